@@ -10,6 +10,7 @@ from common.domain.status import Answer
 
 if TYPE_CHECKING:
     from common.domain.task import Task
+    from dts_client.apply_types import Effective
 
 LARGEST_RESULT = 1_048_576
 """The largest output in a task's `result`, in bytes. Longer output is shortened to an excerpt."""
@@ -84,3 +85,20 @@ class ChangeResult:
     """The schedule after the change, unless the method returns something else."""
     created: bool = False
     """Whether the schedule is new."""
+    effective: "Effective | None" = field(default=None, kw_only=True, compare=False)
+    """For a job or schedule that was stored. It is not in `document`, which equals what a read returns. Internal."""
+
+    @classmethod
+    def received(cls, answer: Answer, document: dict[str, Any] | None = None, created: bool = False) -> "ChangeResult":
+        """Return the result for a `sent_document`. Internal."""
+        if document is None:
+            return cls(answer, None, created)
+        fields = dict(document)
+        effective = fields.pop("effective", None)
+        return cls(answer, fields, created, effective=effective)
+
+    def sent_document(self) -> dict[str, Any] | None:
+        """Return the document with `effective` in it, where older processes tolerate that field. Internal."""
+        if self.document and self.effective:
+            return self.document | {"effective": self.effective}
+        return self.document

@@ -22,11 +22,10 @@ LARGEST = 2_500_000
 PREFER_EFFECTIVE = {"Prefer": "`effective` adds that field to the answer"}
 
 
-def as_preferred(document: Document, request: Request) -> Document:
-    """Leave out `effective` unless the request asks for it. Programs compare the answers to PUT and GET. Internal."""
-    if "effective" in request.headers.get("Prefer", "").lower():
-        return document
-    return {name: value for name, value in document.items() if name != "effective"}
+def preferred_fields(request: Request, changed: ChangeResult) -> Document:
+    """Return `effective` only if the request asks for it, because programs compare answers to PUT and GET. Internal."""
+    is_wanted = "effective" in request.headers.get("Prefer", "").lower()
+    return {"effective": changed.effective} if is_wanted else {}
 
 
 def put_schedule(context: Context, request: Request) -> Reply:
@@ -38,7 +37,7 @@ def put_schedule(context: Context, request: Request) -> Reply:
         lambda: context.service.put_schedule(schedule_id, request.body, request.by, request.query.revision)
     )
     document = with_warnings(_document(changed, schedule_id), context.receiver_warnings(request.body.document()))
-    document = as_preferred(document, request)
+    document |= preferred_fields(request, changed)
     return Reply(document, 201 if changed.created else 200, {"Location": f"/api/v1/schedules/{schedule_id}"})
 
 

@@ -87,8 +87,8 @@ SUBMITTED = Codec(
 ATTEMPT = Codec(lambda one: [one.task_id, one.attempt], lambda payload: Attempt(*payload))
 GRANT = Codec(read=lambda payload: (Answer(payload[0]), payload[1]))
 CHANGED = Codec(
-    lambda changed: [changed.answer, changed.document, changed.created],
-    lambda payload: ChangeResult(Answer(payload[0]), *payload[1:]),
+    lambda changed: [changed.answer, changed.sent_document(), changed.created],
+    lambda payload: ChangeResult.received(Answer(payload[0]), *payload[1:]),
 )
 BYTES = Codec(lambda data: b64encode(data).decode(), b64decode)
 TUPLE = Codec(read=tuple)

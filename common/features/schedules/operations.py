@@ -117,7 +117,7 @@ class StoreSchedules(Operations):
             if answer.done or (revision and answer is not Answer.STALE_STATE):
                 found = self.schedule(schedule_id)
                 document = found and _explained(self._store, found, schedule, projects)
-                return ChangeResult(answer, document, created=answer is Answer.OK and record is None)
+                return ChangeResult.received(answer, document, created=answer is Answer.OK and record is None)
         return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
 
     @changes(

@@ -13,7 +13,7 @@ from common.domain.status import Answer
 from common.features.workflows.call_arguments import check_calls
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Refused
-from dts_client.local_zone import as_stored, warn_of_definition
+from dts_client.local_zone import warn_of_definition
 from dts_client.resources import read_page
 from dts_client.schedules import PATH, Schedules
 from dts_client.selections import uploader, with_bundle_ids
@@ -51,7 +51,7 @@ class ApiSchedules(Schedules):
         from common.features.schedules.schedule import Schedule
 
         document = with_bundle_ids(schedule_document(fields), uploader(self._http))
-        return as_stored(self.put_schedule(schedule_id, Schedule.of(document)).document or {})
+        return self.put_schedule(schedule_id, Schedule.of(document)).document or {}
 
     def schedules(self, limit: int = 100, cursor: str = "") -> tuple[list[Document], str]:
         """Return a page of schedules, sorted by id, and the next cursor ('' after the last one)."""
@@ -91,7 +91,7 @@ def _body(schedule: "Schedule") -> Document:
 def _change(request: Callable[..., Document | None], *args: object) -> ChangeResult:
     """Send a request, and return a refusal as the answer that the service gives."""
     try:
-        return ChangeResult(Answer.OK, request(*args))
+        return ChangeResult.received(Answer.OK, request(*args))
     except Refused as refused:
         if refused.code == "INVALID_SCHEDULE":
             raise InvalidSchedule(str(refused)) from refused

@@ -62,6 +62,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     Exit codes: 0 created, or already there with the same fields · 2 a field is invalid
       4 refused: the id exists with other fields · 5 no server
     """
+    from common.features.schedules.assumptions import schedule_assumptions
     from common.features.schedules.schedule import Schedule, check_id
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.uploads import Uploads
@@ -85,6 +86,8 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     if before:
         print_difference(schedule, before)
     show([done], as_json=False)
+    if schedule_assumptions(schedule).missing:
+        print_note("To set `timezone`, repeat this with --replace --timezone ZONE.")
 
 
 def _fields(

@@ -108,7 +108,7 @@ def put(schedules: "Tasks", schedule_id: str, schedule: "Schedule") -> Done:
     changed = schedules.put_schedule(schedule_id, schedule, BY)
     if not changed.answer.done:
         raise Refused(f"{schedule_id} was not stored, because another program keeps changing it. Try again")
-    now = changed.document or {}
+    now = changed.sent_document() or {}
     same = before is not None and before["revision"] == now.get("revision")
     return schedule_id, "created" if before is None else "unchanged" if same else "changed", now
 

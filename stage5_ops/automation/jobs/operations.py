@@ -139,8 +139,7 @@ class StoreJobs(Operations):
         answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
         if not (found := self.job(job_id)):
             return ChangeResult(answer, None, created)
-        document = with_warnings(found, warnings) | {"effective": assumed.effective(found["next"])}
-        return ChangeResult(answer, document, created)
+        return ChangeResult(answer, with_warnings(found, warnings), created, effective=assumed.effective(found["next"]))
 
     @reads(Role.OPERATOR, project=From.NEW_NAME, forms={"job": JOB})
     def check_job_draft(self, job_id: str, job: Job, admin: bool) -> dict[str, list[documents.AllowedAgent]]:

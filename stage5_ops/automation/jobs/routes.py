@@ -8,7 +8,7 @@ from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
-from stage4_api.api.schedules import PREFER_EFFECTIVE, as_preferred
+from stage4_api.api.schedules import PREFER_EFFECTIVE, preferred_fields
 from stage5_ops.automation.jobs import api_models as models
 from stage5_ops.automation.jobs.api_models import IDS, LOCATION, no_job
 from stage5_ops.automation.jobs.documents import JobDocument
@@ -54,7 +54,7 @@ def put_job(context: Context, request: Request) -> Reply:
     if not changed.answer.done:
         raise _changed(job_id, changed.document["revision"])
     document = with_warnings(changed.document, context.receiver_warnings(request.body.document()))
-    document = as_preferred(document, request)
+    document |= preferred_fields(request, changed)
     return Reply(document, 201 if changed.created else 200, {"Location": PATH.format(jobId=job_id)})
 
 

@@ -126,6 +126,14 @@ def test_a_caller_in_shanghai_is_warned_until_the_zone_is_written(ways: Ways, mo
     assert [text.count("has Asia/Shanghai. Write") for text in texts] == [int(not zone)] * len(texts)
 
 
+def test_schedule_add_names_the_options_that_set_the_zone(ways: Ways) -> None:
+    command = ("schedule", "add", "a", "--cron=@daily", "true")
+    assert "repeat this with --replace --timezone ZONE" in ways.dts(*command)
+    text = ways.dts(*command, "--replace", "--timezone", "Asia/Shanghai")
+    assert "a: time zone Asia/Shanghai" in text
+    assert "repeat this" not in text
+
+
 def test_an_import_names_its_zone_also_in_the_files_that_it_prints(ways: Ways, move_to: Move) -> None:
     move_to("Asia/Shanghai")
     command = ("schedule", "import", "--user", "--timezone=UTC")
