@@ -58,5 +58,5 @@ def test_tasks_share_no_list_or_dict() -> None:
 
 
 def test_a_result_with_output_keeps_all_other_fields() -> None:
-    result = Result(*(field.name for field in fields(Result)))
+    result = Result(**{field.name: field.name for field in fields(Result)})
     assert result.with_output("hi", 2) == replace(result, output="hi", output_bytes=2)
