@@ -40,6 +40,7 @@ def convert_arguments(
     may_shift = is_decorated and len(free) != len(args) + offset
     # Only a job names the types of plain values. Another caller's text may be parsed by the function itself.
     in_job = "#" in os.environ.get("TASK_RUN", "") or any(name.startswith("PARAM_") for name in os.environ)
+    changes: list[str] = []
 
     def converted(key: int | str, value: Any) -> Any:
         hint, where = Hint.of_argument(function, key, offset), place_of(key)
@@ -52,15 +53,18 @@ def convert_arguments(
         if converter.mismatch and value is None and _takes_default(parameters.get(name)):
             value = parameters[name].default
             if value is not None:
-                _warn_of_change(f"{where}: it arrives as its default, not as None", warnings)
+                changes.append(f"{where} is its default instead of None")
         elif converter.dict_for_model and not is_decorated:
             _warn_run(converter.dict_for_model, warnings)
         elif converter.mismatch and not is_decorated:
             _print_warning(f"{converter.mismatch}. Pass that type, or annotate the one that arrives")
-        _warn_of_change(converter.change, warnings)
+        changes.append(converter.change)
         return value
 
-    return [converted(*pair) for pair in enumerate(args)], {key: converted(key, kwargs[key]) for key in kwargs}
+    new_args = [converted(*pair) for pair in enumerate(args)]
+    new_kwargs = {key: converted(key, kwargs[key]) for key in kwargs}
+    _warn_of_changes(changes, warnings)
+    return new_args, new_kwargs
 
 
 def has_decorator(function: Any) -> bool:
@@ -72,11 +76,12 @@ def _without_submittable(function: Any) -> Any:
     return function.__wrapped__ if type(function).__module__ == "dts_client.functions" else function
 
 
-def _warn_of_change(change: str, warnings: list[str]) -> None:
-    """Warn of a converted argument if the job's revision is older than these conversions."""
-    if change and (job := os.environ.get(UNTYPED_JOB)):
+def _warn_of_changes(changes: list[str], warnings: list[str]) -> None:
+    """Warn of the converted arguments if the job's revision is older than these conversions."""
+    if any(changes) and (job := os.environ.get(UNTYPED_JOB)):
+        listed = "; ".join(filter(None, changes))
         message = (
-            f"{change}. That changed in dts 0.15.0, after the job {job} was stored. If the function needs the old "
+            f"the job {job} was stored before dts 0.15.0, and now {listed:.600}. If the function needs an old "
             "type, annotate that one. Otherwise change the job, for example its description, to end this warning"
         )
         _warn_run(message, warnings)
@@ -160,7 +165,7 @@ class Converter:
                 found = _converted(kind, value)
                 if not self._only_restore or isinstance(found, tuple) or (isinstance(found, Enum) and found == value):
                     if not self.change:
-                        self.change = f"{where}: it arrives as {kind.__name__}, not as {type(value).__name__}"
+                        self.change = f"{where} is {kind.__name__} instead of {type(value).__name__}"
                     return found
         names = " | ".join(dict.fromkeys(kind.__name__ for kind in kinds))
         problem = f"its type is {type(value).__name__}, but its annotation is {names}".replace("NoneType", "None")

@@ -100,8 +100,12 @@ def test_its_own_code_gets_plain_values_as_a_task_a_subtask_and_a_step(client: C
 
 
 @pytest.mark.parametrize("name", ["installed", "other-files"])
-def test_other_code_gets_types_and_warnings_until_the_job_changes(client: Client, name: str) -> None:
-    assert run(client, name) == (TYPED, ["argument-type"] * len(PARAMS))
+def test_other_code_gets_types_and_a_warning_until_the_job_changes(client: Client, name: str) -> None:
+    task_id = client.run_job(name).run_id
+    assert outcome(client, task_id) == (TYPED, ["argument-type"])
+    message = client.wait(task_id).warnings[0].message
+    assert "kwargs['region'] is Region instead of str" in message
+    assert message.count(" instead of ") == len(PARAMS)
     store_again(client, name, description="checked")
     assert run(client, name) == (TYPED, [])
 
