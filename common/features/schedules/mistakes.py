@@ -102,7 +102,7 @@ def _cron_warning(text: str) -> str:
     match text.split():
         case [minute, hour, days, month, day] if days in _WEEKS and re.fullmatch(r"[0-7]|[A-Za-z]{3}", day):
             day = _WEEKDAYS[int(day) - 1] if day.isdigit() else day.upper()
-            english = "it runs on all of the days {}, and also on each {}. For one day a month, write `cron: {}`"
+            english = "it runs on all of the days {}, and also on each {}. For one day a month, write `cron: '{}'`"
             return phrase("schedule.either-day", english, days, day, f"{minute} {hour} * {month} {day}#{_WEEKS[days]}")
         case [minute, "*", "*", "*", "*"] if re.fullmatch(r"\*/(3[1-9]|[45]\d)", minute):
             english = "it runs at the minutes 0,{0} of each hour. For equal intervals, write `every: {0}m` instead"

@@ -7,6 +7,7 @@ import pytest
 
 from common.features.schedules.cron import Cron, Zone
 from common.features.schedules.cron_syntax import dialect_warning
+from common.features.schedules.quartz import from_quartz
 from common.features.schedules.schedule import Timetable
 from common.features.schedules.timing import format_time, parse_time, upcoming
 
@@ -48,18 +49,20 @@ HINTS = {
     "H 2 * * *": "jitter",
     "0~30 2 * * *": "jitter",
     "0 30 2 * * *": "five fields",
-    "0 30 2 * * * 2027": "write `30 2 * * *`. Limit the years with `from` and `until`",
-    "0 0 12 * * ?": "If the first is seconds, write `0 12 * * *`",
+    "0 30 2 * * * 2027": "write `30 2 * * *`; limit the years with `from` and `until`",
+    "0 0 12 * * ?": "if the first is seconds, write `0 12 * * *`",
     "*/10 * * * * * *": "write `every: 10s`",
-    "*/10 * * * * *": "`every: 10s` instead of `cron`. If the last is a year, write `*/10 * * * *`",
-    "0 12 ? * MON-FRI *": "If the last is a year, write `0 12 * * MON-FRI`",
-    "0 0 12 ? * 2": "write `0 12 * * DAY`. For DAY write names like MON",
+    "*/10 * * * * *": "`every: 10s` instead of `cron`; if the last is a year, write `*/10 * * * *`",
+    "0 12 ? * MON-FRI *": "if the last is a year, write `0 12 * * MON-FRI`",
+    "0 0 12 ? * 2": "`0 12 * * MON` (from Quartz or XXL-JOB, where 1 is Sunday) or `0 12 * * TUE` (from Spring)",
+    "0 0 12 15W * ?": "nearest working day",
+    "*/90 9-17 * * *": "list the times",
     "0, 30 * * * *": "blanks within a field",
     "0 3 * * * root /opt/backup --all": "a user or a command",
     "@daily 3 * * *": "remove what follows",
     "30 2 * *": "five fields",
     "0 0 15W * *": "LW",
-    "0 0 L-3 * *": "write L",
+    "0 0 L-3 * *": "only L",
     "@reboot": "dts submit",
     "@every 5m": "every: 5m",
     "@noon": "@daily",
@@ -88,6 +91,32 @@ def test_an_invalid_expression_is_refused_with_advice(text: str) -> None:
     with pytest.raises(ValueError) as refused:  # noqa: PT011  the hint is compared below
         Cron(text, Zone("UTC"))
     assert HINTS[text] in str(refused.value)
+
+
+@pytest.mark.parametrize(
+    ("quartz", "fields"),
+    [
+        ("0 15 10 ? * 2-6 *", {"cron": "15 10 * * MON-FRI"}),
+        ("0 0 9 ? * 6#3", {"cron": "0 9 * * FRI#3"}),
+        ("0 0 9 ? * 2/3", {"cron": "0 9 * * MON,THU"}),
+        ("0 0 9 ? nov-feb 7-1", {"cron": "0 9 * 11,12,1,2 SAT,SUN"}),
+        ("0 0 9 ? * L", {"cron": "0 9 * * SAT"}),
+        ("0,30 * * 1/1 * ?", {"every": "30s"}),
+        ("10 0/5 * * * ?", {"every": "300s", "offset": "10s"}),
+        # Some zones are half an hour from UTC, in which `every` counts.
+        ("10 0 * * * ?", {}),
+        ("0/30 * 9-17 ? * MON-FRI", {}),
+        ("0/30 * * L * ?", {}),
+        ("0/45 * * * * ?", {}),
+        ("0 0 9 * * ? 2027", {}),
+        ("0 0 9 * * 2", {}),
+        ("0 0 9 13 * FRI", {}),
+        ("0 0 9 ? * 0", {}),
+        ("0 9 * * *", {}),
+    ],
+)
+def test_an_expression_of_quartz_is_converted_exactly_or_not_at_all(quartz: str, fields: dict[str, str]) -> None:
+    assert from_quartz(quartz) == fields
 
 
 def test_numbered_days_in_the_syntax_of_quartz_get_a_warning() -> None:
