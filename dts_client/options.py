@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
 from dts_client.errors import InvalidTask
-from dts_client.field_names import SIMILAR, fields_for
 from dts_client.mistakes import warn
 from dts_client.times import Duration, Time
 
@@ -96,16 +95,30 @@ def check_options(options: Mapping[str, object], known: frozenset[str], function
             continue
         if name in ("content", "args", "kwargs", "encoded"):
             raise InvalidTask(f"{function}: {name}: is set by `submit`; pass the function's arguments to it")
-        from difflib import get_close_matches
+        raise InvalidTask(f"{function}: there is no option {name}. {_advice(name, options[name], known)}")
 
-        advice = "`dts docs fields` lists the fields of a task"
-        if name in StepOptions.__optional_keys__:
-            advice = f"Write .{'step(...)' if name == 'allow_failure' else 'map(items)'}.options({name}=...)"
-        elif ours := sorted(option for option in known if json_name(option) in fields_for(name)):
-            advice = f"Did you mean {' or '.join(ours)}?"
-        elif not fields_for(name) and (similar := sorted(get_close_matches(name, known, cutoff=SIMILAR))):
-            advice = f"Did you mean {' or '.join(similar)}?"
-        raise InvalidTask(f"{function}: there is no option {name}. {advice}")
+
+def _advice(name: str, value: object, known: frozenset[str]) -> str:
+    """Return what to write instead of an unknown option."""
+    from difflib import get_close_matches
+
+    from dts_client.field_names import SIMILAR, Spelling, is_foreign, spellings_for
+
+    options = {json_name(option): option for option in known | StepOptions.__optional_keys__}
+    for field, ours in (Spelling(json_name(name)), *spellings_for(name, value)):
+        option = options.get(field)
+        if option in known:
+            return f"Did you mean {option}?" if ours is None else f"Did you mean {option}={ours!r}?"
+        if option:
+            step = "step(...)" if option == "allow_failure" else "map(items)"
+            return f"Write .{step}.options({option}={ours or '...'})"
+        if field == "needs":
+            return "Write .after(step)"
+        if field in ("cron", "every"):
+            return f"Write Client().apply_schedule(ID, {field}=..., task=function)"
+    if not is_foreign(name) and (similar := sorted(get_close_matches(name, known, cutoff=SIMILAR))):
+        return f"Did you mean {' or '.join(similar)}?"
+    return "`dts docs fields` lists the fields of a task"
 
 
 def merged(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from pydantic_core import ErrorDetails
 from common.domain.errors import BadText, InvalidTask
 from common.domain.parsing.coercion import coerce, first_valid, parse_json
 from common.domain.parsing.names import ONLY_JOBS, WORKFLOW_FIELDS, RequestId, TaskId, error_message
-from common.domain.parsing.validation import similar_fields
+from common.domain.parsing.validation import in_step, similar_fields, spelling_among
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task_fields import (
@@ -213,10 +213,18 @@ def _error_message(detail: ErrorDetails) -> str:
     if where == "approval":
         return f"{where!r} is not a field of a task{ONLY_JOBS}"
     if detail["type"] == "extra_forbidden":
-        known = [to_camel(name) for name in Submission.model_fields]
-        near = similar_fields(where, known)
-        return f"{where!r} is not a field of a task" + (f" (did you mean {near[0]!r}?)" if near else "")
+        return f"{where!r} is not a field of a task{_suggestion(where, detail['input'])}"
     message = error_message(detail)
     if detail["loc"][-1:] == ("[key]",):
         return f"{detail['loc'][0]}: the name {_shortened(str(detail['loc'][-2]))!r} {message}"
     return in_field(where, message) if where else message
+
+
+def _suggestion(name: str, value: object) -> str:
+    known = [to_camel(field) for field in Submission.model_fields]
+    if spelling := spelling_among(name, value, known):
+        return f" (did you mean {spelling}?)"
+    if spelling := spelling_among(name, value, WORKFLOW_FIELDS):
+        return in_step(spelling)
+    near = similar_fields(name, known)
+    return f" (did you mean {near[0]!r}?)" if near else ""

@@ -1,13 +1,14 @@
 """What the models of all documents share. Internal."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from difflib import SequenceMatcher, get_close_matches
 
 from pydantic import ConfigDict
 from pydantic.alias_generators import to_camel
 
-from dts_client.field_names import SIMILAR, bare_name, fields_for
+from common.text.phrases import phrase
+from dts_client.field_names import SIMILAR, Spelling, bare_name, is_foreign, spellings_for
 
 DOCUMENT_CONFIG = ConfigDict(
     strict=True,
@@ -19,6 +20,8 @@ DOCUMENT_CONFIG = ConfigDict(
     allow_inf_nan=False,
 )
 """Settings of the models: JSON names are camelCase, unknown fields and wrong types are refused."""
+OF_GROUPS = {"atOnce": "onEach/forEach/shards", "stopAfter": "onEach/forEach/shards", "requireAll": "onEach"}
+"""Fields that a step can have only beside one of these others."""
 
 
 class BadField(ValueError):
@@ -38,10 +41,22 @@ def checking(*path: str) -> Iterator[None]:
         raise BadField((*path, *getattr(error, "path", ())), str(error)) from None
 
 
+def spelling_among(name: str, value: object, known: Collection[str]) -> Spelling | None:
+    """Return how to write a field with one of the `known` ones, which has its name or does the same."""
+    same = [Spelling(field) for field in known if bare_name(field) == bare_name(name)]
+    return next((spelling for spelling in (*spellings_for(name, value), *same) if spelling.field in known), None)
+
+
 def similar_fields(name: str, known: list[str]) -> list[str]:
     """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
-    if ours := fields_for(name):
-        return [field for field in ours if field in known]
-    same = [field for field in known if bare_name(field) == bare_name(name)]
-    near = same or get_close_matches(name, known, cutoff=SIMILAR)
+    if spelling := spelling_among(name, "", known):
+        return [spelling.field]
+    near = [] if is_foreign(name) else get_close_matches(name, known, cutoff=SIMILAR)
     return sorted(near, key=lambda field: (-SequenceMatcher(None, field, name).ratio(), known.index(field)))
+
+
+def in_step(spelling: Spelling) -> str:
+    """Return the end of an error message, for a field that only the tasks of workflows have."""
+    if groups := OF_GROUPS.get(spelling.field):
+        return phrase("document.of-group", "; write {} in a task of a workflow that has {}", str(spelling), groups)
+    return phrase("document.of-step", "; write {} in a task of a workflow", str(spelling))

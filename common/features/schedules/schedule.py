@@ -15,6 +15,7 @@ from common.features.schedules.timetable import (
     LARGEST,
     MOST_EXCEPTIONS,
     MOST_EXPRESSIONS,
+    NOT_IN_TASKS,
     READER,
     Days,
     ScheduleId,
@@ -66,10 +67,10 @@ class Schedule(Timetable):
     def _without_times(cls, task: Any) -> Any:
         if not isinstance(task, dict):
             return task
-        for name, instead in _NOT_IN_TASKS.items():
+        for name, instead in NOT_IN_TASKS.items():
             if task.get(name):
                 raise ValueError(f"{name}: {instead}")
-        return {name: value for name, value in task.items() if name not in _NOT_IN_TASKS}
+        return {name: value for name, value in task.items() if name not in NOT_IN_TASKS}
 
     @field_validator("workflow")
     @classmethod
@@ -140,16 +141,6 @@ class Schedule(Timetable):
         """Return a short hash of all fields except `paused`."""
         fields = {name: value for name, value in self.document().items() if name != "paused"}
         return hashlib.blake2b(json.dumps(fields, sort_keys=True).encode(), digest_size=12).hexdigest()
-
-
-_NOT_IN_TASKS = {
-    "taskId": "each run gets its own id, made of the schedule's id and its time",
-    "requestId": "each run is stored once anyway",
-    "startAt": "the schedule says when it starts",
-    "delay": "the schedule says when it starts; `jitter` spreads runs",
-    "startBy": "it would fit only one run; write startWithin, which counts from the time of each run",
-    "needs": "it would fit only one run; write a `workflow` instead of `task`",
-}
 
 
 def check_id(schedule_id: str) -> str:

@@ -40,7 +40,15 @@ from common.text.phrases import Phrase, phrase
 MOST_EXPRESSIONS, MOST_EXCEPTIONS = 20, 400
 LARGEST = 2_500_000
 """The largest schedule, including its task or workflow, in bytes."""
-READER = DocumentReader("schedule", InvalidSchedule, TaskSpec, LARGEST)
+NOT_IN_TASKS = {
+    "taskId": "each run gets its own id, made of the schedule's id and its time",
+    "requestId": "each run is stored once anyway",
+    "startAt": "the schedule says when it starts",
+    "delay": "the schedule says when it starts; `jitter` spreads runs",
+    "startBy": "it would fit only one run; write startWithin, which counts from the time of each run",
+    "needs": "it would fit only one run; write a `workflow` instead of `task`",
+}
+READER = DocumentReader("schedule", InvalidSchedule, TaskSpec, LARGEST, not_in_task=NOT_IN_TASKS)
 ID = r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}"
 ScheduleId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """The length is limited, because the id is a part of the runs' task ids and a tag."""

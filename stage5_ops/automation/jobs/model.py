@@ -161,6 +161,16 @@ class Job(BaseModel):
         english = "name the one job that it follows, like `after: {}`"
         raise ValueError(phrase("job.after-fields", english, f"{{job: {name}}}"))
 
+    @field_validator("schedule", mode="before")
+    @classmethod
+    def _not_only_times(cls, schedule: Any) -> Any:
+        if not isinstance(schedule, str | list):
+            return schedule
+        fields = "{cron: [EXPRESSION, ...]}"
+        if isinstance(schedule, str):
+            fields = f"{{{'every' if parse_duration(schedule) else 'cron'}: {schedule[:100]!r}}}"
+        raise ValueError(phrase("job.schedule-fields", "write its fields, like `schedule: {}`", fields))
+
     @field_validator("params")
     @classmethod
     def _named(cls, params: dict[str, Parameter]) -> dict[str, Parameter]:
@@ -347,7 +357,7 @@ _PARTS: dict[str, type[BaseModel]] = {
     "hook": Hook,
     "after": After,
 }
-_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST, _PARTS)
+_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST, _PARTS, not_in_task=_NOT_IN_TASKS)
 
 
 def check_id(job_id: str) -> str:

@@ -238,7 +238,7 @@ def test_invisible_characters_around_a_name_are_removed() -> None:
         ("type", "taskType TASK_TYPE executor"),
         ("content", "command script code taskCommand executionContent shellCommand"),
         ("timeout", "timeoutSeconds taskTimeout"),
-        ("retries", "retryCount retry_count maxRetries maxRetryCount retryLimit maxAttempts taskRetryCount"),
+        ("retries", "retryCount retry_count maxRetries maxRetryCount retryLimit taskRetryCount"),
         ("retryDelay", "retryInterval"),
         ("taskId", "id jobId TASK_ID"),
     ],

@@ -29,15 +29,15 @@ def test_notify_at_the_top_of_a_job_is_that_of_what_it_runs(api: ApiClient, fiel
 @pytest.mark.parametrize(
     ("job", "hint"),
     [
-        (with_step(serial=1), "did you mean 'atOnce'"),
+        (with_step(serial=1), "write 'atOnce' in a task of a workflow that has onEach"),
         (with_step(after="src"), "did you mean 'needs'"),
         (with_step(depends_on=["src"]), "did you mean 'needs'"),
         (with_step(with_items=[1]), "did you mean 'forEach'"),
         (with_step(foreach=[1]), "did you mean 'forEach'"),
         ({"workflow": {"steps": {}}}, "did you mean 'tasks'"),
-        ({"task": TASK | {"runs-on": "web"}}, "did you mean 'labels'"),
+        ({"task": TASK | {"runs-on": "web"}}, "did you mean `labels: {role: web}`"),
         ({"task": TASK | {"serial": 1}}, "write 'atOnce' in a task of a workflow"),
-        ({"task": TASK, "cron": "@daily"}, "did you mean 'schedule'"),
+        ({"task": TASK, "cron": "@daily"}, "write 'cron' inside `schedule`"),
         ({"task": TASK, "hosts": "web"}, "write 'labels' inside the task"),
         ({"task": TASK, "timeout": 5}, "write 'timeout' inside the task"),
         ({"task": TASK, "after": "src"}, "like `after: {job: src}`"),
