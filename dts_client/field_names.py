@@ -62,9 +62,9 @@ RENAMED = {
     "description": "desc doc docmd",
     "env": "environment variables vars",
     "every": "interval runevery",
-    "forEach": "loop matrix withitems withparam",
+    "forEach": "loop matrix parallel withitems withparam",
     "from": "startdate starttime startat",
-    "jobId": "dagid",
+    "jobId": "name dagid",
     "kwargs": "opkwargs",
     "labels": "hosts nodeselector workerselector nodefilters",
     "lateAfter": "sla",
@@ -102,7 +102,8 @@ CONVERTED: list[tuple[str, str, Conversion]] = [
     ("catchUp", "catchup", _flag("all", "last")),
     ("catchUp", "misfirestrategy", _choice(donothing="none", fireoncenow="last")),
     # A list in `content` is one command with its arguments.
-    ("content", "commands run script", _matching(r"\[['\"{].*", lambda _: "FIRST && SECOND")),
+    ("content", "commands run script", _matching(r"\[[^ \[].*\]", lambda _: "FIRST && SECOND")),
+    ("keep", "histretentiondays", _in_unit("d")),
     ("labels", "queue queuename routingkey", _matching(_WORD, lambda name: {"queue": name})),
     ("labels", "runson appname", _matching(_WORD, lambda name: {"role": name})),
     ("notify", "mailto email alarmemail", _matching(r"[\w.+-]{1,40}@[\w.-]{1,40}", lambda to: f"mailto:{to}")),
@@ -131,7 +132,8 @@ CONVERTED: list[tuple[str, str, Conversion]] = [
 ]
 """The same for names whose values differ from ours. Of the rows for a name, the most general is the last."""
 _WITHOUT_COUNTERPART = (
-    "dagruntimeout heartbeattimeout scheduletoclosetimeout catchupwindow dontautoretryfor retryjitter priorityweight"
+    "dagruntimeout heartbeattimeout scheduletoclosetimeout catchupwindow dontautoretryfor retryjitter priorityweight "
+    "uses"
 )
 """Names that look like typing errors for our fields, but mean something else."""
 

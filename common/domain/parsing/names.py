@@ -193,6 +193,8 @@ def _advice(detail: ErrorDetails) -> str:
         return phrase("document.number", "write a whole number like 3")
     if kind == "string_type" and given is None:
         return phrase("document.empty", 'write a value in quotes; "" is an empty text')
+    if name == "strategy" and isinstance(given, dict):
+        return phrase("field.matrix", "it chooses the agent; for a matrix, write `forEach: [a, b]` in a step")
     if kind == "string_type" and isinstance(given, dict | list):
         return phrase("document.text", "if its brackets or colons are text, put it in quotes")
     if kind == "model_type" and (name == "task" or detail["loc"][-2:-1] == ("tasks",)):
