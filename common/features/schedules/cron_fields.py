@@ -174,7 +174,7 @@ def _refuse_random_values(words: list[str]) -> None:
         return
     fixed, widths = zip(*map(_earliest, FIELDS, words), strict=True)
     normalize_fields(list(fixed))
-    english = "cron has no 'H' or '~': write `{}`, and `jitter: {}` to spread schedules over that many seconds"
+    english = "cron has no 'H' or '~': write `cron: '{}'`, and `jitter: {}` to spread schedules over that many seconds"
     raise ValueError(phrase("cron.random", english, " ".join(fixed), 60 * widths[0]))
 
 

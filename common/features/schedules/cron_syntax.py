@@ -95,6 +95,8 @@ def _surplus(words: list[str]) -> str:
     """Return the error message for more than five fields, with what to write for each meaning that they may have."""
     english = "remove seconds, a year, a user or a command, and blanks within a field"
     hints = list(_readings([word.upper() for word in words])) or [phrase("cron.remove", english)]
+    if any("`*" in hint for hint in hints):
+        hints.append(phrase("cron.quotes", "in YAML, put the expression in quotes"))
     advice = in_sequence(hints)
     return Phrase(f"{len(words)} fields, but {FIVE}; {advice}", "cron.surplus", len(words), advice)
 

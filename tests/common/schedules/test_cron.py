@@ -55,6 +55,7 @@ HINTS = {
     "*/10 * * * * *": "`every: 10s` instead of `cron`; if the last is a year, write `*/10 * * * *`",
     "0 12 ? * MON-FRI *": "if the last is a year, write `0 12 * * MON-FRI`",
     "0 0 12 ? * 2": "`0 12 * * MON` (from Quartz or XXL-JOB, where 1 is Sunday) or `0 12 * * TUE` (from Spring)",
+    "0 */5 * * * ?": "`*/5 * * * *`; in YAML, put the expression in quotes",
     "0 0 12 15W * ?": "nearest working day",
     "*/90 9-17 * * *": "list the times",
     "0, 30 * * * *": "blanks within a field",

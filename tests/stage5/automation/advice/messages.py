@@ -64,9 +64,9 @@ TIMES = [
     times("cron.backwards", "cron: 0 0 * * «SAT-TUE/2→§1»", "01-02 00:00", "01-04 00:00", "01-09 00:00"),
     times("cron.long-interval", "«cron: '*/120 * * * *'→§2»", "01-01 18:00", "01-01 20:00"),
     times("cron.long-interval", "«cron: 30 */48 * * *→§2\n§3»", "01-02 00:30", "01-04 00:30"),
-    times("cron.random", "cron: «H/15 9-17 * * 1-5→'§1'\n§2»", "01-04 09:00", "01-04 09:15"),
-    times("cron.random", "cron: «H H(2-4) * * *→'§1'\n§2»", "01-02 02:00", "01-03 02:00"),
-    Case("cron.random", "cron: «10~14 2 * * *→'§1'\n§2»" + TASK, has("jitter", 300)),
+    times("cron.random", "«cron: H/15 9-17 * * 1-5→§1\n§2»", "01-04 09:00", "01-04 09:15"),
+    times("cron.random", "«cron: H H(2-4) * * *→§1\n§2»", "01-02 02:00", "01-03 02:00"),
+    Case("cron.random", "«cron: 10~14 2 * * *→§1\n§2»" + TASK, has("jitter", 300)),
     times("schedule.either-day", "«cron: '*/30 9 8-14 * 1'→§1»", "01-11 09:00", "01-11 09:30", "02-08 09:00"),
     times("schedule.uneven", "«cron: '*/45 * * * *'→§1»", "01-01 18:00", "01-01 18:45", "01-01 19:30"),
     times("schedule.every-zone", "«every: 1d\noffset: 9h→§2»" + BERLIN, "01-02 09:00"),
@@ -136,10 +136,27 @@ STEPS = [
     Case("workflow.job-labels", "workflow: {tasks: {b: {job: j, labels: {a: b}, «→§2»}}}", has(f"{STEP}.onEach", True)),
 ]
 SCRIPTS = [
+    Case("effect.long-wait", script("sleep 7200") + "  «→§2»", has("task.timeout", 3 * 3600)),
+    Case("shell.bash", script("[ a «==→§2» a ] && echo same"), prints("same")),
+    Case("shell.bash", script("echo 'A=1' > FILE; «source FILE→§2»; echo $A"), prints("1")),
+    Case("shell.bash", script("sh -c 'echo a >&2' «|&→§2» tr a b"), prints("b")),
+    Case("shell.bash", script("sh -c 'echo a >&2' «>& FILE→§2»; cat FILE"), prints("a")),
+    Case("shell.bash", script("«→§2 »cat« <<< TEXT→»"), prints("TEXT")),
+    Case("shell.bash", script("echo «{1..9}→§2»"), prints("1 2 3 4 5 6 7 8 9")),
+    Case("shell.ignore", script("echo a$TASK_SHARD «→§3»"), prints("a")),
+    Case(
+        "shell.ignore-list",
+        "task:\n  content: «[printenv, TASK_SHARD]→|\n    printenv TASK_SHARD §4»",
+        prints("1", TASK_SHARD="1"),
+    ),
+    Case("shell.list-of-commands", "task:\n  content: «[echo a, echo b]→echo a §2 echo b»", prints("a\nb")),
+    Case("shell.env-same", task("«env: {PW: $PW}→§1: {PW: db}»"), has("task.secrets.PW", "db")),
+    Case("variable.submits", script("test $TASK_API_TOKEN") + "  «→§2»", has("task.submits", True)),
+    Case("variable.parameter", "every: 1m\n" + script("echo $PARAM_A") + "  «→§2: {PARAM_A: b}»", prints("b")),
     Case("shell.redirect", script("sh -c 'echo a; echo b >&2' «&> FILE→§2»; cat FILE"), prints("a\nb")),
-    Case("shell.bash", script("test «$RANDOM→§2» -ge 0 && echo number"), prints("number")),
+    Case("variable.bash", script("test «$RANDOM→§1» -ge 0 && echo number"), prints("number")),
     Case("effect.flock", script("«flock -n $0 →»echo a") + "«→  §1: {sync: 1}»", has("task.limits.sync", 1)),
-    Case("job.no-returns", script("echo a > $TASK_RETURN") + "«→  §1: text»", has("task.returns", "text")),
+    Case("variable.returns", script("echo a > $TASK_RETURN") + "«→  §1: text»", has("task.returns", "text")),
     Case(
         "job.nul-lines",
         script("«find -print0→§2» > $TASK_RETURN; cat $TASK_RETURN") + "  returns: lines",
@@ -165,10 +182,12 @@ CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 
 ELSEWHERE = {
     "calendar.form": "stage5/automation/calendars/test_pages.py",
+    "effect.null-timeout": "stage5/automation/apply/test_assumed.py",
     "flow.withheld": "stage5/automation/jobs/flows/test_values_of_jobs.py",
     "items-no-list": "stage5/automation/jobs/flows/test_for_each.py",
     "nested.untrusted": "stage5/access/trust/test_protected_jobs.py",
     "reference.boolean": "stage5/automation/jobs/flows/test_resolver.py",
     "run-warning.overlap": "stage5/automation/jobs/references/test_runs_by_hand.py",
+    "schedule.assumed-zone": "stage5/automation/apply/test_assumed.py",
 }
-"""Messages that the text of a job or schedule alone does not cause, and the tests of their subject."""
+"""Messages that come from a run or from other checks than `mistakes_in`, and the tests of their subject."""
