@@ -180,17 +180,21 @@ def _plain(value: object) -> str:
     return str(int(value) if isinstance(value, float) and value.is_integer() else value).replace("' or '", "', '")
 
 
+def _number_advice(name: str) -> str:
+    if name in DURATIONS:
+        return Phrase(f"write seconds, or a duration {EXAMPLES}", "document.seconds")
+    if name in SIZES:
+        return phrase("field.bytes", "write bytes, or a size like 16MiB")
+    return phrase("document.number", "write a whole number like 3")
+
+
 def _advice(detail: ErrorDetails) -> str:
     """Return what to write instead of a value of the wrong type, or ''."""
     kind, given = detail["type"], detail["input"]
     name = str(detail["loc"][-1]) if detail["loc"] else ""
     name = to_camel(name) if "_" in name else name
     if kind in ("int_type", "float_type"):
-        if name in DURATIONS:
-            return Phrase(f"write seconds, or a duration {EXAMPLES}", "document.seconds")
-        if name in SIZES:
-            return phrase("field.bytes", "write bytes, or a size like 16MiB")
-        return phrase("document.number", "write a whole number like 3")
+        return _number_advice(name)
     if kind == "string_type" and given is None:
         return phrase("document.empty", 'write a value in quotes; "" is an empty text')
     if name == "strategy" and isinstance(given, dict):

@@ -48,7 +48,7 @@ def starts(*expected: str) -> Effect:
     """After FRIDAY, its first tasks start at these local times, like `01-04 09:00:30`."""
 
     def check(definition: Any) -> None:
-        timing = (definition.schedule if isinstance(definition, Job) else definition).timing
+        timing = getattr(definition, "schedule", definition).timing
         tasks = definition.workflow.tasks.values() if definition.workflow else [definition.task]
         times = sorted(at + task.delay for at in upcoming(timing, parse_time(FRIDAY), len(expected)) for task in tasks)
         shown = [f"{datetime.fromtimestamp(at, timing.zone.info):%m-%d %H:%M:%S}".removesuffix(":00") for at in times]
