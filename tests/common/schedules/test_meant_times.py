@@ -38,7 +38,7 @@ def test_the_advice_gives_the_meant_times(fields: dict[str, str], form: str, kep
     (mistake,) = schedule_mistakes((), written)
     name, value = re.findall(r"`(\w+): (.+?)`", mistake.why)[0]
     removed = dict.fromkeys(("cron", "every", "offset") if mistake.why.endswith("instead") else ())
-    advised = Timetable.of({**fields, **removed, name: value})
+    advised = Timetable.of({**fields, **removed, name: value.strip("'")})
 
     assert (shown(written, advised.timezone, form), shown(advised, advised.timezone, form)) == (kept, meant)
     assert list(schedule_mistakes((), advised)) == []
