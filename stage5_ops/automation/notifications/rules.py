@@ -16,6 +16,7 @@ from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
     GUEST,
     LEFT_OUT,
+    NOTHING_BEGUN,
     SUBTASK_FAILED,
     Warnings,
     task_warnings,
@@ -424,14 +425,24 @@ class NotificationRules:
             if status is not Status.SUCCESS
             else []
         )
-        data = {"workflowId": workflow_id, "status": status, "error": f"failed: {', '.join(failed[:10])}"}
+        warnings = stored.warnings(tasks)
+        data = {"workflowId": workflow_id, "status": status, "error": _error_of_workflow(failed, warnings)}
         marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
-        warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.job_id
-        shown = data if failed else data | {"error": None}
+        if status is not Status.SUCCESS:
+            warnings = ()
+        job = stored.job_id
         outer = list(outer_receivers(self._store, stored, self._defaults.of(stored.project)))
         yield EndEvent(
-            "workflow", workflow_id, status, receivers, shown, marks, warnings, job, outer, stored.project, whole=stored
+            "workflow", workflow_id, status, receivers, data, marks, warnings, job, outer, stored.project, whole=stored
         )
+
+
+def _error_of_workflow(failed: Sequence[str], warnings: Warnings) -> str | None:
+    """Name the failed steps, and a handler that may have undone the work of an earlier run."""
+    if not failed:
+        return None
+    needless = [warning.message for warning in warnings if warning.kind == NOTHING_BEGUN]
+    return ". ".join([f"failed: {', '.join(failed[:10])}", *needless[:1]])
 
 
 def _left_out(payload: Mapping[str, Any], workflow: StoredWorkflow | None) -> Warnings:

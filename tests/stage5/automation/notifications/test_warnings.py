@@ -246,3 +246,13 @@ def test_a_deleted_run_does_not_turn_green(company: Company, result: Result, job
     assert RunReader(company.store).page("release", 1).runs[0].warnings
     cell = result_of(company.schedules.schedules(1)[0][0])
     assert (cell.text, cell.plain) == ("SUCCESS with warnings", "SUCCESS")
+
+
+def test_the_message_of_a_failure_names_a_rollback_that_had_nothing_to_undo(company: Company) -> None:
+    workflow = steps(deploy={}, undo={"needs": ["deploy"], "when": "failure"})
+    company.put("release", workflow=workflow | {"notify": OPS})
+    run = company.start("release")
+    company.ends(company.run(f"{run}.deploy"), failure(Reason.SPAWN_ERROR, "no such directory"))
+    company.work()
+    assert company.sent() == [("workflow.failed", OPS)]
+    assert company.body["data"]["error"].startswith("failed: deploy. undo ran although none of the work")
