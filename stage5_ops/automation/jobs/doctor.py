@@ -95,7 +95,7 @@ def _converted_parameters(name: str, job: Job) -> Iterator[CheckResult]:
         )
         if job.bundles:
             seen += (
-                ". With agents of 0.19.0 or newer, a function in its `files` gets plain values until the job changes"
+                ". With agents of 0.18.0 or newer, a function in its `files` gets plain values until the job changes"
             )
         advice = "where it needs text or None, annotate `str` or `| None`. The next change of the job ends this warning"
         yield warn(name, seen, advice)
