@@ -2,9 +2,11 @@
 
 import re
 from collections.abc import Sequence
+from itertools import pairwise
 
 _TAKES_SCRIPT = re.compile(r"(?:.*/)?(?:(?:ba|da|a|z|k)?sh|su|runuser|flock)")
 _SCRIPT_OPTION = re.compile("-[a-z]{0,5}c[a-z]{0,5}")
+_OPTION_WITH_VALUE = re.compile("[-+][a-z]{0,10}[oO]")
 _HAS_SHELL = re.compile(r"ssh|pdsh|pssh|parallel|watch|tmux|su|runuser|ansible|salt|adb|hyperfine|concurrently|dts")
 """These programs pass their arguments to a shell."""
 _HAS_LANGUAGE = re.compile(r"[gm]?awk|sed|perl|php|pwsh|[jy]q|[efz]?grep|rg|tr|expr|test|make|envsubst|systemd-run")
@@ -51,6 +53,17 @@ def script_index(words: Sequence[str]) -> int:
             return number + 1
         in_shell = in_shell or bool(_TAKES_SCRIPT.fullmatch(word))
     return 0
+
+
+def script_after_options(words: Sequence[str]) -> str:
+    """Return the script of a list like [bash, -c, -o, pipefail, --, SCRIPT], or '' if it has none."""
+    index = script_index(words)
+    if not index:
+        return ""
+    for before, word in pairwise(words[index - 1 :]):
+        if not word.startswith(("-", "+")) and not _OPTION_WITH_VALUE.fullmatch(before):
+            return word
+    return ""
 
 
 def split_script(content: str | Sequence[str]) -> tuple[str, list[str]]:

@@ -1,6 +1,6 @@
 """{from: NAME} in the tasks of a job: where it may be written, and how a run fills it in. Internal."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Annotated, Any
 
 from pydantic import Field, PlainSerializer, TypeAdapter, ValidationError, ValidatorFunctionWrapHandler, WrapValidator
@@ -10,12 +10,13 @@ from common.domain.parsing.documents import BadField, checking
 from common.domain.parsing.names import EnvName, LabelName, LabelValue
 from common.domain.task import CALL, TaskSpec
 from common.domain.task_fields import MAX_ARGUMENTS
+from common.features.admission.mistake import Mistake, Path
 from common.features.stage5.flows.references import ITEM, Condition, Reference
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.workflows.value_types import ValueType, check_use
 from common.features.workflows.workflow import WorkflowTaskSpec
 from common.text.phrases import phrase
-from common.text.syntax.word_lists import split_script
+from common.text.syntax.word_lists import script_after_options, split_script
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.values import Parameters, message_of, undeclared
@@ -111,10 +112,21 @@ def _check_placeholders(task: TaskSpec, found: Mapping[tuple[str, str], Placehol
             if field == "labels":
                 _check_label(placeholder.name, parameter)
             elif field == "content" and placeholder in code and parameter.type != "choice":
-                english = (
-                    "the value of {} would run as a program or script; make it a choice, or pass it as an argument"
-                )
-                raise ValueError(phrase("reference.code", english, repr(placeholder.name)))
+                raise ValueError(_runs_as_code(placeholder))
+
+
+def parameter_as_script(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[Mistake]:
+    """Yield a parameter that is a shell's script after further options. Stored jobs may have one, so it is valid."""
+    if task.type != "SHELL" or isinstance(task.content, str):
+        return
+    script = script_after_options(task.content)
+    if isinstance(script, Placeholder) and parameters[script.name].type != "choice":
+        yield Mistake((*path, "content"), script.name, _runs_as_code(script))
+
+
+def _runs_as_code(placeholder: Placeholder) -> str:
+    english = "the value of {} would run as a program or script; make it a choice, or pass it as an argument"
+    return phrase("reference.code", english, repr(placeholder.name))
 
 
 def _check_label(name: str, parameter: Parameter) -> None:

@@ -175,3 +175,14 @@ def test_the_new_fields_are_refused_while_an_older_manager_runs(system: System) 
             system.submit({"a": {"content": "date", **step}})
     with pytest.raises(InvalidJob, match="manager old"):
         system.put_job("new", params={"text": {}}, task={"content": ["echo", TEXT]})
+
+
+@pytest.mark.parametrize("options", ["-c --", "-c -e", "-c +x -o pipefail --", "-co pipefail"])
+def test_a_parameter_as_a_script_after_further_options_gets_a_warning(options: str) -> None:
+    def is_warned(*words: object) -> bool:
+        content = ["bash", *options.split(), *words]
+        job = Job.of({"params": {"text": {}}, "task": {"content": content}})
+        return any("would run as a program" in mistake.why for mistake in mistakes_in(job))
+
+    assert is_warned(TEXT)
+    assert not is_warned('echo "$1"', "bash", TEXT)
