@@ -12,6 +12,9 @@ def with_killed_programs(result: Result, spec: TaskSpec) -> Result:
     """Warn if background processes were killed before they had finished."""
     if not result.killed_programs or Kind.BACKGROUND in ignored(spec.content):
         return result
+    # A script that kills its watchdog or heartbeat leaves the `sleep` of that subshell behind.
+    if result.killed_programs == ("sleep",) and "kill " in str(spec.content):
+        return result
     return _warned(result, spec, BACKGROUND_KILLED, ", ".join(result.killed_programs))
 
 

@@ -28,6 +28,10 @@ _ERROR = re.compile(
 _ABOUT = re.compile(r"(?:eval: )?(?:can(?:not|'t) (?:create|open) )?([^:]*)")
 _WORD = re.compile(r"""[^\s;&|()<>'"`=/]+""")
 _SHELLS = ("sh", "ash", "bash", "dash", "ksh")
+_IN_FUNCTION = "environment"
+"""The name that `bash -c` gives itself inside a function."""
+_BEFORE_EXPANSION = re.compile(r"(?<![\w./$-])[\w.-]{3,40}+(?=\$)")
+"""The known beginning of a name like tool-$(uname -m)."""
 _ENDS_WITH_SH = re.compile(r"(?<!\w\.)(?<![bd]a)sh$")
 _CAUSES = {"": '"$', "Bad substitution": "${"}
 """Some errors name no word of the command. It must then have this text. An empty name comes from an unset variable."""
@@ -99,6 +103,8 @@ class ShellErrorWatch:
             return self._file if shell or _ERROR.search(message) else ""
         if not _ERROR.search(message):
             return ""
+        if name == _IN_FUNCTION and shell == "bash":
+            name = last = shell
         if last in _SHELLS:
             is_own = (name == shell and not self._file) or name in self._command.split()
             return name if is_own and self._is_about_command(message) else ""
@@ -113,12 +119,18 @@ class ShellErrorWatch:
         about = _ABOUT.findall(message)[0]
         if about in _CAUSES:
             return _CAUSES[about] in self._command
+        if about.startswith(self._beginnings):
+            return True
         return any(word in self._words for word in _WORD.findall(about)[-2:] if word not in ("bin", "sbin"))
 
     @cached_property
     def _command(self) -> str:
         content = self._spec.content
         return content if isinstance(content, str) else " ".join(content)
+
+    @cached_property
+    def _beginnings(self) -> tuple[str, ...]:
+        return tuple(_BEFORE_EXPANSION.findall(self._command, 0, CHECKED))
 
     @cached_property
     def _words(self) -> frozenset[str]:

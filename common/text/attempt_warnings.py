@@ -17,7 +17,8 @@ def attempt_warning(kind: str, detail: str, *, in_script: bool) -> Phrase:
     if kind == SHELL_ERROR:
         english = (
             "the shell reported an error and went on: `{}`. "
-            "Correct that command; if it needs bash, begin its script with the line #!/bin/bash"
+            "Correct that command, or add 2>/dev/null if it may fail. "
+            "The commands of bash need a first line #!/bin/bash"
         )
         message = phrase("run-warning.shell-error", english, detail)
         return with_ignore_advice(message, Kind.SHELL_ERROR) if in_script else message

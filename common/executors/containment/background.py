@@ -21,6 +21,7 @@ _HELPER = re.compile(
 """Matches the commands of caches and key agents. Only their names tell them from a service that somebody needs."""
 _INTERPRETER = re.compile(r"(?:ba|da|a|z|k)?sh|(?:python|perl|ruby|php|node)[\d.]*")
 _STAT = re.compile(rb"(\d{1,9}) \((.{0,64})\) [A-Za-z] (\d{1,9}) (\d{1,9}) (\d{1,9}) ", re.DOTALL)
+_FIRST_WORD = re.compile(r"[A-Za-z0-9]{1,14}(?![A-Za-z0-9])|")
 _READ = 16_384
 """How many bytes of a command are read."""
 
@@ -48,7 +49,10 @@ class BackgroundProcess:
         if _INTERPRETER.fullmatch(program):
             has_script = self.arguments and not self.arguments[0].startswith("-")
             return _base_name(self.arguments[0]) if has_script else program
-        return program if program.startswith(self.short_name) else self.short_name
+        if program.startswith(self.short_name):
+            return program
+        # A title can have a secret, which the kernel may have cut. Only whole secrets are masked later.
+        return _FIRST_WORD.findall(self.short_name)[0] or "?"
 
 
 def parse_process(stat: bytes, cmdline: bytes) -> BackgroundProcess | None:

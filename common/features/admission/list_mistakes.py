@@ -29,7 +29,7 @@ def list_mistakes(path: Path, content: Sequence[str], args: Sequence[str]) -> It
             index -= len(content)
         english = (
             "item {} is passed as plain text, because a list runs without a shell. "
-            "Write the whole command as one text in `content`; if the item is meant literally, put it in single quotes"
+            "Write the whole command as one text in `content`. In that text, single quotes keep the item literal"
         )
         yield Mistake((*path, field), written, phrase("shell.list-item", english, index + 1))
 

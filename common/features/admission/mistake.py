@@ -30,6 +30,8 @@ class Mistake:
     def line(self, values: Mapping[str, Any], text: str) -> int:
         """Return its line in the text that `values` were read from, also inside a script; 0 if that is unknown."""
         first, written = line_of(values, self.path), re.compile(rf"{re.escape(self.written)}(?!\w)", re.ASCII)
+        if not self.written:
+            return first
         lines = enumerate(text.split("\n")[max(first - 1, 0) :], max(first, 1))
         return next((number for number, line in lines if written.search(line) and not COMMENT.match(line)), first)
 

@@ -33,7 +33,7 @@ def ignored(script: str | Sequence[str]) -> frozenset[str]:
 def with_ignore_advice(warning: str, kind: Kind) -> Phrase:
     """Return the warning, followed by the comment that turns it off."""
     if warning.endswith("?"):
-        english = "{} If not, add the comment `# dts: ignore[{}]` to the script (in YAML, under `|`)"
+        english = "{} If not, add the comment `# dts: ignore[{}]` to `content` (in YAML, under `|`)"
         return phrase("shell.ignore-if-not", english, warning, kind.value)
-    english = "{}. If this is intended, add the comment `# dts: ignore[{}]` to the script (in YAML, under `|`)"
+    english = "{}. If this is intended, add the comment `# dts: ignore[{}]` to `content` (in YAML, under `|`)"
     return phrase("shell.ignore", english, warning, kind.value)

@@ -97,6 +97,8 @@ def test_a_process_is_known_by_its_command(command: bytes, names: tuple[str, ...
         ("ehco a; echo done", "ehco: "),
         ("echo a\nehco b\necho done", "2: ehco: "),
         ("#!/bin/bash\nprintf a\n[ a -gt 1 ]\necho done", "line 3: [: a: integer"),
+        ("tool-$(uname -m); echo done", "tool-"),
+        (["bash", "-c", "f() { ehco; }; f; echo done"], "ehco: "),
         ("cd /missing; echo done", "/missing"),
         ("date > /missing/$(date +%F); echo done", "/missing/"),
         ("$HOME/bin/dump | cat", "/bin/dump: "),
@@ -127,6 +129,7 @@ def test_an_error_of_the_shell_is_quoted(start: Start, folder: str, content: Con
         "ehco 2>/dev/null; cat missing; echo done",
         'echo "$0: starting"\necho "$0: 3 files not found"',
         "#!/bin/bash\ntype ehco\nsleep 60 & kill -9 $!\nwait $!\nkill $!\necho $(printf 'a\\0')",
+        "(sleep 600 & echo > started; wait) & watchdog=$!; ./quick; kill $watchdog",
         "ehco a; ./starter\n# dts: ignore[shell-error, background]",
     ],
 )
@@ -142,3 +145,13 @@ def test_an_error_is_found_in_any_language_and_in_pieces(error: str) -> None:
     for byte in f"first\n/work/{error}\n/work/job: 3: later\n".encode():
         watch.write(bytes([byte]))
     assert watch.error == error
+
+
+@pytest.mark.parametrize(
+    ("title", "name"),
+    [(b"db hunter2-long-password", "db"), (b"db://a:hunter2long@host/x", "db"), (b"hunter2longpassword/x", "?")],
+)
+def test_a_title_that_the_kernel_has_cut_shows_no_part_of_a_password(title: bytes, name: str) -> None:
+    process = parse_process(b"7 (%s) S 1 7 7 0" % title[:15], title)
+    assert process
+    assert process.name == name

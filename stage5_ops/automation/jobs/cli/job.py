@@ -122,7 +122,11 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     elif not as_yaml:
         _print_job(found, now, commit)
     elif _fields(found, "task", "workflow"):
-        text = yaml_text([_fields(found, "jobId", "description", "params") | _definition(found)])
+        definition = _fields(found, "jobId", "description", "params") | _definition(found)
+        if "schedule" in definition:
+            # UTC is not stored. Without it, applying this file in another zone would warn.
+            definition["schedule"].setdefault("timezone", "UTC")
+        text = yaml_text([definition])
         click.echo(many_lines(text) if on_terminal() else text, nl=False)
     else:
         raise Refused(f"your token may run {job_id}, but not read what it runs. Leave out --yaml")

@@ -40,7 +40,7 @@ def test_a_likely_mistake_in_a_stored_job_is_named(redis: Redis) -> None:
     (found,) = [result for result in checks(store.store, Settings()) if result.verdict == "warn"]
     assert found.name == "job greet"
     assert found.seen.endswith(
-        "did you mean PARAM_NAME? If not, add the comment `# dts: ignore[variable]` to the script (in YAML, under `|`)"
+        "did you mean PARAM_NAME? If not, add the comment `# dts: ignore[variable]` to `content` (in YAML, under `|`)"
     )
 
 
