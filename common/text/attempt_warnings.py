@@ -2,7 +2,7 @@
 
 from common.text.error_line import error_line
 from common.text.phrases import Phrase, phrase
-from common.text.syntax.ignores import Kind, with_ignore_advice
+from common.text.syntax.ignores import Kind, with_ignore_advice, with_script_advice
 
 BACKGROUND_KILLED = "background-killed"
 SHELL_ERROR = "shell-error"
@@ -21,13 +21,19 @@ def attempt_warning(kind: str, detail: str, *, in_script: bool) -> Phrase:
             "The commands of bash need a first line #!/bin/bash"
         )
         message = phrase("run-warning.shell-error", english, detail)
-        return with_ignore_advice(message, Kind.SHELL_ERROR) if in_script else message
+        return _with_advice(message, Kind.SHELL_ERROR, in_script=in_script)
     english = (
         "these programs were still running when the task ended, and were killed: {}. "
         "Wait for each one (in a shell: `wait PID`), or start a service with `systemd-run`"
     )
     message = phrase("run-warning.background", english, detail)
-    return with_ignore_advice(message, Kind.BACKGROUND) if in_script else message
+    return _with_advice(message, Kind.BACKGROUND, in_script=in_script)
+
+
+def _with_advice(message: str, kind: Kind, *, in_script: bool) -> Phrase:
+    if in_script:
+        return with_ignore_advice(message, kind)
+    return with_script_advice(message, kind)
 
 
 def read_attempt_warning(kind: str, text: str) -> str:

@@ -8,7 +8,7 @@ from typing import Any
 from common.domain.task import TaskSpec
 from common.text.phrases import phrase
 from common.text.syntax.expansion import COMMENT
-from common.text.syntax.ignores import Kind, ignored, with_ignore_advice
+from common.text.syntax.ignores import Kind, ignored, with_ignore_advice, with_script_advice
 from common.text.syntax.values import line_of
 from common.text.syntax.word_lists import split_script
 
@@ -45,5 +45,4 @@ def unless_ignored(task: TaskSpec, kind: Kind, mistake: Mistake) -> Iterator[Mis
     elif split_script(task.content)[0]:
         yield replace(mistake, why=with_ignore_advice(mistake.why, kind))
     else:
-        english = "{}. If this is intended, write `content` as a script with `# dts: ignore[{}]` (in YAML, under `|`)"
-        yield replace(mistake, why=phrase("shell.ignore-list", english, mistake.why, kind.value))
+        yield replace(mistake, why=with_script_advice(mistake.why, kind))

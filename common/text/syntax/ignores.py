@@ -37,3 +37,9 @@ def with_ignore_advice(warning: str, kind: Kind) -> Phrase:
         return phrase("shell.ignore-if-not", english, warning, kind.value)
     english = "{}. If this is intended, add the comment `# dts: ignore[{}]` to `content` (in YAML, under `|`)"
     return phrase("shell.ignore", english, warning, kind.value)
+
+
+def with_script_advice(warning: str, kind: Kind) -> Phrase:
+    """Like `with_ignore_advice`, for a `content` that can't have a comment."""
+    english = "{}. If this is intended, write `content` as a script with `# dts: ignore[{}]` (in YAML, under `|`)"
+    return phrase("shell.ignore-list", english, warning, kind.value)

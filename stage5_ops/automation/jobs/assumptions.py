@@ -14,6 +14,9 @@ from common.text.syntax.values import to_plain
 from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.model import Job
 
+BROWSER = phrase("schedule.zone-of-browser", "your browser")
+"""The source of the time zone that the console's editor sends."""
+
 
 def job_assumptions(job: Job, job_zones: JobZones = lambda _: None) -> Assumptions:
     """Return the assumptions for a job as it was written."""

@@ -49,7 +49,8 @@ def warnings_of(attempt: Attempt) -> dict[str, str]:
 def test_a_killed_program_is_named_however_it_was_started(start: Start, folder: str, content: Content) -> None:
     message = warnings_of(start(content, cwd=folder))["background-killed"]
     assert "were killed: slow. " in message
-    assert ("# dts: ignore[background]" in message) == isinstance(content, str)
+    assert "# dts: ignore[background]" in message
+    assert ("write `content` as a script" in message) == isinstance(content, list)
 
 
 def test_a_python_script_gets_the_warning_too(start: Start, folder: str) -> None:

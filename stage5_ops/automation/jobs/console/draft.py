@@ -9,7 +9,7 @@ from typing import Any
 from common.text.phrases import find_phrase, id_of, phrase, values_of
 from common.text.syntax.values import line_of
 from common.text.yaml_files import parse_typed_documents
-from stage5_ops.automation.jobs.assumptions import empty_timeouts, job_assumptions
+from stage5_ops.automation.jobs.assumptions import BROWSER, empty_timeouts, job_assumptions
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
@@ -76,8 +76,7 @@ class Draft:
         assumed = job_assumptions(job)
         # Without a schedule, the form for a run takes its dates from the browser anyway.
         if job.schedule and self.browser_zone:
-            browser = phrase("schedule.zone-of-browser", "your browser")
-            assumed = replace(assumed, other_zones=[*assumed.other_zones, (browser, self.browser_zone)])
+            assumed = replace(assumed, other_zones=[*assumed.other_zones, (BROWSER, self.browser_zone)])
         return [
             Finding(mistake.message, mistake.line(self._values, self.text), is_warning=True)
             for mistake in (*mistakes_in(job), *assumed.mistakes(), *empty_timeouts(job, self._values))

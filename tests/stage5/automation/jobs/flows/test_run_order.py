@@ -274,5 +274,5 @@ def test_a_rollout_that_does_not_decide_gets_advice(field: dict[str, bool], step
 
 
 def test_the_field_inside_the_workflow_is_refused_with_its_place() -> None:
-    with pytest.raises(Rejected, match="write 'oneAtATime' beside `task` or `workflow`"):
+    with pytest.raises(Rejected, match="write 'oneAtATime' at the top level"):
         Job.of({"workflow": workflow(RELEASE) | {"oneAtATime": True}})
