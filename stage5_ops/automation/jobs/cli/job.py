@@ -123,9 +123,9 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
         _print_job(found, now, commit)
     elif _fields(found, "task", "workflow"):
         definition = _fields(found, "jobId", "description", "params") | _definition(found)
-        if "schedule" in definition:
+        if isinstance(schedule := definition.get("schedule"), dict):
             # UTC is not stored. Without it, applying this file in another zone would warn.
-            definition["schedule"].setdefault("timezone", "UTC")
+            schedule.setdefault("timezone", "UTC")
         text = yaml_text([definition])
         click.echo(many_lines(text) if on_terminal() else text, nl=False)
     else:
