@@ -115,7 +115,8 @@ def test_managers_say_that_the_broker_has_damaged_its_groups_and_the_manual_help
         repeat_last_batch(segment)
     for name in (*managers, "kafka"):
         cluster.start(name)
-    stuck = apis.submit().body["taskId"]
+    # `start` did not wait for the managers, because Kafka was down.
+    stuck = until(lambda: apis.submit(requestId="stuck").body.get("taskId"), WITHIN, every=0.2, what="a manager")
 
     complaint = "does not form the consumer group task-manager;"
     until(lambda: complaint in cluster.log("manager-1").read_text(), WITHIN, every=0.2, what="a manager to say why")
