@@ -39,7 +39,8 @@ def duration_text(seconds: float) -> str:
     """Return a duration as people write it, like 1h30m. Nothing is rounded."""
     if seconds % 1:
         return str(seconds)
-    text, rest = "", int(seconds)
+    text = ""
+    rest = int(seconds)
     for unit, size in (("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)):
         count, rest = divmod(rest, size)
         text += f"{count}{unit}" if count else ""

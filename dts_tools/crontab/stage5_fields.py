@@ -12,7 +12,8 @@ OF_0_5: Mapping[str, Any] = {"task": {"onAgentLost": "wait"}}
 
 def with_fields_of(schedule: Schedule, other: Mapping[str, Any], user: str = "") -> Schedule:
     """Return the schedule with these fields as the `other` document has them, and a user. Raises InvalidSchedule."""
-    fields, task = schedule.as_request(), other.get("task") or {}
+    fields = schedule.as_request()
+    task = other.get("task") or {}
     fields["task"] |= {"maxLost": task.get("maxLost")} | ({"user": user} if user else {})
     fields["task"]["onAgentLost"] = "wait" if task.get("onAgentLost") == "wait" else "requeue"
     return Schedule.of(fields | {"startByNext": other.get("startByNext", False)})

@@ -66,7 +66,8 @@ def timetable(zone: str, stored: StoredSchedule) -> Timetable:
 
 def keeps_pause(old: Job | None, new: Job) -> bool:
     """Return whether the stored schedule stays paused or active, whatever the new job's `paused` says."""
-    before, after = _paused(old), _paused(new)
+    before = _paused(old)
+    after = _paused(new)
     return before == after or (after is None and not before)
 
 

@@ -27,7 +27,8 @@ def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Itera
     """Yield the variables of Rundeck in the command at `path`, and the lists and booleans that it misreads."""
     if task.type != "SHELL":
         return
-    place, script = (*path, "content"), COMMENT.sub("", split_script(task.content)[0])
+    place = (*path, "content")
+    script = COMMENT.sub("", split_script(task.content)[0])
     assigned = {*task.env, *task.secrets, *task.secret_files, *re.findall(r"\b(RD_\w++)=", script)}
     for found in _RUNDECK.finditer(script):
         if found[1] not in assigned:
