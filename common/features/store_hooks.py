@@ -38,6 +38,8 @@ NOTIFIES = ("linked", "1", "notifies")
 
 The caller appends the value of `notifies`, which is `default` or `workflow`.
 """
+KEYED = ("limits", "rates")
+"""The fields whose keys count only within a project."""
 GATED = ("secrets", "secretFiles", "submits", ORIGIN)
 """The fields of the tasks that must pass `secret_gate` when they start."""
 BRIEF_SPEC = tuple(name for name in STAGE_5_FIELDS if ":" not in name)
@@ -47,7 +49,7 @@ BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, USES_PROGRESS, "project")
 
 def add_marks(submission: Submission, flat: list[str]) -> None:
     """Add to the fields and values of a new task."""
-    if submission.limits or submission.notify:
+    if submission.limits or submission.rates or submission.notify:
         # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/lib/ending.lua).
         flat += ["linked", "1"]
     if (project := project_fields(submission.project)) or stage_5_fields_used(submission):

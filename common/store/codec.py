@@ -50,10 +50,12 @@ def encode_submission(submission: Submission) -> list[str]:
     if relies_on_progress(submission):
         flat += ["usesProgress", "1"]
     store_hooks.add_marks(submission, flat)
-    values = _optional(submission.__dict__)
-    if submission.limits:
-        limits = {store_hooks.stored_key(submission.project, key): most for key, most in submission.limits.items()}
-        values = _optional(submission.__dict__ | {"limits": limits})
+    given = submission.__dict__
+    for name in store_hooks.KEYED:
+        if given[name]:
+            stored = {store_hooks.stored_key(submission.project, key): value for key, value in given[name].items()}
+            given = given | {name: stored}
+    values = _optional(given)
     return flat if values == _USUAL else flat + _unusual(values)
 
 
@@ -228,8 +230,9 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     for name in fields.keys() & _OPTIONAL.keys():
         if text := fields[name]:
             values[_OPTIONAL[name][0]] = _KINDS[name](text)
-    if values["limits"] and fields.get("project"):
-        values["limits"] = {store_hooks.written_limit(key): most for key, most in dict(values["limits"]).items()}
+    for name in store_hooks.KEYED:
+        if values[name]:
+            values[name] = {store_hooks.written_limit(key): value for key, value in dict(values[name]).items()}
     # Don't validate the values again: `submit` has done that, and it would take longer than the rest of `take`.
     return TaskSpec.trusted(values)
 

@@ -11,11 +11,13 @@ from common.domain.parsing.field_types import (
 from common.domain.parsing.names import (
     EnvName,
     SecretName,
+    TagName,
     UserName,
 )
 from common.domain.task_fields import BaseFields, Since, in_field, sorted_by_key
 from common.domain.task_limits import CALL
 from common.features.stage5.files import BundleId
+from common.features.stage5.rates import RateText
 from common.text.phrases import phrase
 
 JobName = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$")]
@@ -78,6 +80,7 @@ class ServerFields(BaseFields):
     - `submits` gives each attempt a token with which it can submit tasks, and read those.
     - `returns` is the format of the value that a command writes to the file $TASK_RETURN. With it, a function can
       return larger values.
+    - `rates` maps keys to rates like "10/m". Attempts of tasks with the same key start evenly spaced, at most so often.
     """
 
     dependencies: Annotated[Literal["inline", "project"] | None, Since("0.5.0", stage=5, child="free")] = None
@@ -87,6 +90,11 @@ class ServerFields(BaseFields):
     files: Annotated[BundleId, Since("0.6.0", stage=5, child="inherited")] = ""
     submits: Annotated[bool, Since("0.13.0", stage=5, child="free")] = False
     returns: Annotated[Literal["json", "text", "lines"] | None, Since("0.7.0", stage=5, child="free")] = None
+    rates: Annotated[dict[TagName, RateText], Since("0.19.0", stage=5, child="free")] = Field(
+        default_factory=dict, max_length=10
+    )
+
+    _sorted_rates = field_validator("rates")(sorted_by_key)
 
     def _check(self) -> None:
         super()._check()

@@ -9,7 +9,7 @@ from common.domain.task import DEFAULTS, TaskSpec
 from common.features.stage5.fields import PROJECT, WAIT
 from common.features.stage5.trust import REFUSE
 from common.features.task_hooks import DECLARED, STAGE_5_FIELDS, stage_5_fields_used
-from common.features.upgrades.versions import DEPENDENCIES, GUESTS, LATER_FIELDS, MAX_LOST
+from common.features.upgrades.versions import DEPENDENCIES, GUESTS, LATER_FIELDS, MAX_LOST, RATES
 
 _ADDED = [name for name, since in LATER_FIELDS.items() if since.read_by in ("all", "agents")]
 """The fields of all stages that an older agent may lack."""
@@ -38,6 +38,9 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
     if WAIT in known or "joined" in lease:
         # All agents of stage 5 use the start gate and leave their results to a task-manager, which is all it needs.
         known.add(MAX_LOST)
+    if "joined" in lease:
+        # The server runs its start gate. A direct agent runs the script of its own version.
+        known.add(RATES)
     return _NOT_EVERYWHERE - known
 
 

@@ -45,7 +45,7 @@ from stage5_ops.base.agent_api.protocol import (
 
 FOR_THE_SERVER = frozenset({
     "notify", "limits", "labels", "strategy", "tags", "priority", "when", "start_at", "delay", "start_by",
-    "start_within", "retry_delay", "max_retry_delay", "backoff", "late_after", "max_lost",
+    "start_within", "retry_delay", "max_retry_delay", "backoff", "late_after", "max_lost", "rates",
 })  # fmt: skip
 """The fields of a task that agents don't get."""
 _SPEC = {to_camel(name): name for name in TaskSpec.model_fields if name not in FOR_THE_SERVER}
