@@ -58,6 +58,7 @@ from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.automation.descendants.gate import TokenGate
 from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
+from stage5_ops.automation.rates.scan import RateScan
 from stage5_ops.base.overview import full_cluster
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.settings.sync import SettingsSync
@@ -129,6 +130,7 @@ def compose_scheduler(
     leader.pause_after = Gathering(leader.store, resources.clock).pause_after
     leader.start_room = joined.start_limit.room
     leader.server_delay = joined.server_delay
+    rate_lines = resources.waker.work(resources.keys.rate_lines)
 
     def duties(term: Term) -> Sequence[Service]:
         live, pulse = joined.live(), joined.heartbeats(term)
@@ -141,12 +143,15 @@ def compose_scheduler(
             server_delay=joined.server_delay,
         )
         absence, unstarted, inventory = joined.scans(leader.store, term)
+        rates = RateScan(leader.store, term.leader)
+        leader.on_held_back = rates.wakeup.set
         return [
             leader.activity.wakes(absence, 4, alone=4),
             leader.slowed(unstarted),
             leader.activity.wakes(inventory, 4, alone=8),
             *bus_services(leader, joined.orders, term, live, pulse),
             leader.resting(rebalance),
+            rate_lines.wakes(rates),
             leader.activity.wakes(seen.of_term(term, live.agents), 2, alone=8),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]

@@ -28,10 +28,13 @@
     reports:applied            hash     agent -> "<boot> <number>" of its newest status update that was stored
     reports:refused            hash     answer -> how many status updates were refused with it
     queue:delayed              zset     ids of the tasks that wait for a time or a retry, by that time (ms)
-    parked:<line>              zset     ids of the tasks that wait for the same agents or limit, by their turn (ms)
+    parked:<line>              zset     ids of the tasks that wait for the same agents, limit or rate, by turn (ms)
     parking:agents             zset     the lines of tasks that wait for an agent
     parking:reasons            hash     such a line -> why no agent fits, as JSON; empty if it only waits for slots
     parking:limits             zset     the lines of tasks that wait for a limit, by their next check (ms)
+    parking:rates              zset     the lines of tasks that wait for a rate, by their next check (ms)
+    rates:last                 zset     the keys of rates, by their last start (ms); kept for a day
+    rates:assigned:<key>       zset     ids of assigned tasks with this key, by until when their start is expected (ms)
     retry:reserved             hash     by workflow, how many tasks a bulk retry is about to add; expires
     bell:pending               list     at most one element, which wakes a waiting agent
     bell:needs                 list     at most one element, which wakes whoever judges tasks that wait for others
@@ -111,6 +114,8 @@ class Keys:
         self.agent_lines = f"{namespace}parking:agents"
         self.line_reasons = f"{namespace}parking:reasons"
         self.limit_lines = f"{namespace}parking:limits"
+        self.rate_lines = f"{namespace}parking:rates"
+        self.last_starts = f"{namespace}rates:last"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
         self.project_lanes, self.owner_log = f"{namespace}projects:lanes", f"{namespace}agents:projects:log"

@@ -95,6 +95,7 @@ class KeySpace:
         }
         plugins = {name: kind for module in plugin_modules("keys") for name, (kind, _) in module.KEYS.items()}
         plugins |= dict.fromkeys(["project:<id>:tasks:<index>", "project:<id>:workflows:all", "parked:<line>"], "zset")
+        plugins["rates:assigned:<key>"] = "zset"
         plugins["project:<id>:names"] = "set"
         plugins["project:<id>:figures"] = "hash"
         plugins["project:<id>:audit"] = "stream"
@@ -111,6 +112,7 @@ class KeySpace:
             **dict.fromkeys([keys.quarantined, keys.evicted, keys.cancelling, keys.expiring, keys.schedules], "zset"),
             keys.unreachable: "zset",
             **dict.fromkeys([keys.unplaceable, keys.workflows, keys.agent_lines, keys.limit_lines], "zset"),
+            **dict.fromkeys([keys.rate_lines, keys.last_starts], "zset"),
             keys.line_reasons: "hash",
             keys.retry_reserved: "hash",
             **dict.fromkeys(

@@ -43,8 +43,9 @@ class StalledWorkCheck:
         keys = self._keys
         with redis_errors():
             now, _ = self._redis.time()
-            for name in self._redis.zrangebyscore(keys.limit_lines, "-inf", (now - LATE) * 1000, 0, KEPT):
-                yield Finding(PARKED, keys.parked(str(name)), f"its check was due more than {LATE:g} s ago")
+            for index in (keys.limit_lines, keys.rate_lines):
+                for name in self._redis.zrangebyscore(index, "-inf", (now - LATE) * 1000, 0, KEPT):
+                    yield Finding(PARKED, keys.parked(str(name)), f"its check was due more than {LATE:g} s ago")
             for line in TaskReader(self._redis, keys).lines():
                 if line.since and not line.why and self._redis.zscore(keys.pending, line.first.task_id) is None:
                     yield Finding(PARKED, line.first.task_id, f"is next for a free slot, but not in {keys.pending}")

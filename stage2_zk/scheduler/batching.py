@@ -58,6 +58,8 @@ class ReadyBatches:
     """Returns the seconds to rest after all ready tasks were assigned, so that the next batch is larger."""
     start_room: Callable[[], int] | None = None
     """Returns how many more tasks can start soon, if the free slots are not the only limit."""
+    on_held_back: Callable[[], None] | None = None
+    """Called when the store may have parked tasks instead of assigning them."""
 
     def __init__(
         self,
@@ -156,6 +158,8 @@ class ReadyBatches:
         blocked = len(answers) + self._parked < len(ready) == most and self._choices.room
         if blocked and (behind := self._overtaking.next_tasks(ready)):
             answers = [*answers, *assign(behind[: allowed - len(answers)])]
+        if self.on_held_back and Answer.STALE_STATE in answers:
+            self.on_held_back()
         if not (answers or self._parked):
             self._lacks_slots = not (blocked and self._overtaking.is_searching)
             return LOOK_AGAIN

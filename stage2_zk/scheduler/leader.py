@@ -57,6 +57,8 @@ class Leader:
         """Internal. See ReadyBatches."""
         self.start_room: Callable[[], int] | None = None
         """Internal. See ReadyBatches."""
+        self.on_held_back: Callable[[], None] | None = None
+        """Internal. See ReadyBatches."""
         self.server_delay: Callable[[], float] = lambda: 0.0
         """Internal. See OverdueTaskScan."""
         self._unneeded = STORED_BY_AGENT if managed else frozenset()
@@ -139,6 +141,7 @@ class Leader:
         )
         assigner.batches.marks_late, assigner.batches.pause_after = self._marks_late, self.pause_after
         assigner.batches.start_room = self.start_room
+        assigner.batches.on_held_back = self.on_held_back
         parked = ParkedTaskScan(
             store, term, assigner.batches.parking, agents=live.agents, clock=resources.clock, narrow=self._narrow
         )

@@ -36,11 +36,8 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
     else:
         known = set(map(to_camel, _SINCE_0_2)) if version_of(lease) == "0.2.0" else set()
     if WAIT in known or "joined" in lease:
-        # All agents of stage 5 use the start gate and leave their results to a task-manager, which is all it needs.
-        known.add(MAX_LOST)
-    if "joined" in lease:
-        # The server runs its start gate. A direct agent runs the script of its own version.
-        known.add(RATES)
+        # All agents of stage 5 leave the start gate and their results to a task-manager, which is all these need.
+        known.update((MAX_LOST, RATES))
     return _NOT_EVERYWHERE - known
 
 

@@ -67,7 +67,8 @@ end
 
 -- Takes the task out of the queue. Returns why it can't run now after all, or nil.
 local function take(task)
-  local its_turn = task.limits and redis.call('ZSCORE', pending, task.id)
+  local is_paced = task[Hooks.fields.paced]
+  local its_turn = (task.limits or is_paced) and redis.call('ZSCORE', pending, task.id)
   if redis.call('ZREM', pending, task.id) == 0 then
     return 'STALE_STATE'
   elseif task.parkedIn then
@@ -78,8 +79,12 @@ local function take(task)
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)
     return 'TERMINAL'
+  elseif is_paced and not Hooks.may_assign.paced_task(task, its_turn) then
+    return 'STALE_STATE'
   elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, its_turn) then
     return 'STALE_STATE'
+  elseif is_paced then
+    Hooks.moved.paced_task(task)
   end
 end
 

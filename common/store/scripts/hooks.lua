@@ -18,6 +18,7 @@ local Gates = require 'stage5.gates'
 local GroupPlaces = require 'stage5.group_places'
 local Groups = require 'stage5.groups'
 local Guests = require 'stage5.guests'
+local HandBack = require 'stage5.hand_back'
 local Handlers = require 'stage5.handlers'
 local Items = require 'stage5.items'
 local JobSchedules = require 'stage5.job_schedules'
@@ -35,6 +36,8 @@ local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
 local Queue = require 'lib.queue'
 local Quotas = require 'stage5.quotas'
+local RateLines = require 'stage5.rate_lines'
+local Rates = require 'stage5.rates'
 local RetryPlans = require 'stage5.retry_plans'
 local Rollbacks = require 'stage5.rollbacks'
 local RunOrder = require 'stage5.run_order'
@@ -55,14 +58,14 @@ local Warnings = require 'stage5.warnings'
 
 Hooks.fields.due = { 'calendarRevision', 'trusted', 'digest', 'writtenBy' }
 Hooks.fields.fire = { 'calendarRevision', 'askedBy' }
-Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry' }
+Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry', 'rates' }
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
   'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning', 'when' }
-Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost' }
+Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost', 'rates' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry', 'behind',
-  'inLineSince' }
+  'inLineSince', 'rates' }
 Hooks.fields.claim = { 'stage5', 'project' }
 Hooks.fields.promote = { 'unapproved', 'unresolved', 'ancestry' }
 Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached', 'behind', 'undoesSince',
@@ -71,6 +74,7 @@ Hooks.fields.need = { 'stub', 'outputLeft', 'deleted' }
 Hooks.fields.log = { 'outputLeft' }
 Hooks.fields.purge = { 'job', 'ancestry' }
 Hooks.fields.waiting = { 'unapproved', 'unresolved' } -- A task with one of them stays among the delayed tasks.
+Hooks.fields.paced = 'rates' -- Only a task with it passes `may_assign.paced_task` and `moved.paced_task`.
 Hooks.fields.pauses_deadline = 'unapproved' -- `startWithin` does not count while a task has it.
 
 ---- read: what else is there to know about it?
@@ -380,6 +384,11 @@ function Hooks.may_assign.task(task)
   return true
 end
 
+-- It had this score in the queue. A feature that says no lets it wait elsewhere.
+function Hooks.may_assign.paced_task(task, score)
+  return RateLines.admit(task, score)
+end
+
 -- An agent of stage 1 has taken the task from the queue. After a no, the task is delayed.
 function Hooks.may_assign.by_claim(task)
   if task.stage5 or task.project then
@@ -402,8 +411,15 @@ function Hooks.may_start.on_agent(task, agent)
     and not Machines.machine_role(owners, agent.lease, task.project) then
     Machines.take_back_from_lender(task.id, agent.held)
     return false
+  elseif task.job and Used.uses_approvals() and ApprovalRules.take_back_for_approval(task.id, agent.held) then
+    return false
+  elseif task.rates and not Rates.count_start(task) then -- The last check, because it spends the rates.
+    if HandBack.take_back(task.id, agent.held, 'RATE_LIMITED') then
+      RateLines.keep_turn(task)
+    end
+    return false
   end
-  return not (task.job and Used.uses_approvals() and ApprovalRules.take_back_for_approval(task.id, agent.held))
+  return true
 end
 
 ---- started: an attempt has been granted, perhaps for the second time
@@ -515,6 +531,11 @@ function Hooks.moved.back_to_queue(task)
   end
 end
 
+-- It goes to an agent.
+function Hooks.moved.paced_task(task)
+  Rates.expect(task)
+end
+
 function Hooks.moved.from_agent(id)
   if Used.has_project_indexes() then
     Quotas.free_quota(id)
@@ -550,6 +571,7 @@ end
 -- The clock went back from the time `from`. The owner of a lock has `lock_ms` to renew it.
 function Hooks.changed.clock(from, lock_ms)
   Timers.reset_timers(from, lock_ms)
+  RateLines.reset_times()
 end
 
 -- Returns whether a feature has corrected the end of this lease after the clock went back.
@@ -584,6 +606,9 @@ end
 
 -- Its places under limits are free again.
 function Hooks.ended.places(task, after)
+  if task.rates then
+    Rates.stop_expecting(task)
+  end
   if task.group then
     Groups.leave_group(task.key, task.id, after, task.group, Ending.settle)
   end

@@ -1,14 +1,10 @@
 -- Which approval a task needs now, and who may not give it. approvals.lua has the requests.
-local Attempts = require 'lib.attempts'
-local Ending = require 'lib.ending'
-local History = require 'lib.history'
+local HandBack = require 'stage5.hand_back'
 local People = require 'stage5.people'
 local Queue = require 'lib.queue'
-local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
 local Trust = require 'stage5.trust'
-local Watches = require 'lib.watches'
 
 -- Records in a task's approval who has scheduled its run, and who wrote its jobs and workflow. They can't approve it.
 local function note_people(task)
@@ -161,22 +157,9 @@ local function take_back_for_approval(id, held)
   if not stricter_rule(id) then
     return false
   end
-  local task = space .. 'task:' .. id
-  local status, attempt, agent, boot, watches, cancelled =
-    hmget(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested')
-  if cancelled == '1' then
-    -- `requeue` ends it.
-    return true
-  end
-  Status.move(id, task, status, 'PENDING')
-  Attempts.let_go(held, id)
-  redis.call('RPUSH', task .. ':history',
-    History.entry('requeue', status, 'PENDING', attempt, ',"reason":"UNAPPROVED"' .. History.where_of(agent, boot)))
-  Ending.settle(task, id, 'PENDING')
-  follow_present_rule(id)
-  Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + 1))
-  if watches then
-    Watches.wake(id, task, watches)
+  if HandBack.take_back(id, held, 'UNAPPROVED') then
+    follow_present_rule(id)
+    Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + 1))
   end
   return true
 end

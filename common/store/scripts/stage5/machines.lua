@@ -1,12 +1,8 @@
 -- The owners and guests of machines (common/features/stage5/teams/projects.py). `stored` is an entry of agents:projects.
-local Attempts = require 'lib.attempts'
-local Ending = require 'lib.ending'
-local History = require 'lib.history'
+local HandBack = require 'stage5.hand_back'
 local Queue = require 'lib.queue'
-local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Used = require 'stage5.used'
-local Watches = require 'lib.watches'
 
 -- Returns the owner of a machine.
 local function owner_in(stored)
@@ -35,21 +31,8 @@ end
 
 -- Returns an assigned task to the queue, because the loan of its machine has ended.
 local function take_back_from_lender(id, held)
-  local task = space .. 'task:' .. id
-  local status, attempt, agent, boot, watches, cancelled, priority =
-    hmget(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested', 'priority')
-  if cancelled == '1' then
-    -- `requeue` ends it.
-    return
-  end
-  Status.move(id, task, status, 'PENDING')
-  Attempts.let_go(held, id)
-  redis.call('RPUSH', task .. ':history',
-    History.entry('requeue', status, 'PENDING', attempt, ',"reason":"HANDED_BACK"' .. History.where_of(agent, boot)))
-  Queue.ready(space .. 'queue:pending', space .. 'bell:pending', id, priority)
-  Ending.settle(task, id, 'PENDING')
-  if watches then
-    Watches.wake(id, task, watches)
+  if HandBack.take_back(id, held, 'HANDED_BACK') then
+    Queue.ready(space .. 'queue:pending', space .. 'bell:pending', id, hmget(space .. 'task:' .. id, 'priority'))
   end
 end
 

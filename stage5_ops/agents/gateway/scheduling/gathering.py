@@ -35,7 +35,8 @@ class Gathering:
         gap, self._assigned_at = now - self._assigned_at, now
         # Clients give a requestId to each single task. The steps of workflows, which wait for each other, have none.
         is_single = all(task.request_id for task in assigned)
-        if not is_single or now < self._not_before or gap > (RECENT if has_paused else PAUSE):
+        is_paced = any(task.spec.rates for task in assigned)
+        if not is_single or is_paced or now < self._not_before or gap > (RECENT if has_paused else PAUSE):
             self._in_a_row = 0
         elif not has_paused:
             self._in_a_row += 1

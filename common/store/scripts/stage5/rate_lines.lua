@@ -1,0 +1,166 @@
+-- Tasks that wait for a rate (rates.lua) are parked in the line rates:<rate>:<key>. parking:rates has the lines by the
+-- time of their next check. Turns in these lines have no lane, so an urgent task goes first even if its run is large.
+local Clock = require 'lib.clock'
+local Hooks = require 'hooks'
+local Lanes = require 'stage5.lanes'
+local Limits = require 'lib.limits'
+local Parking = require 'lib.parking'
+local Queue = require 'lib.queue'
+local Rates = require 'stage5.rates'
+local Time = require 'lib.time'
+local Used = require 'stage5.used'
+
+local checks, pending = space .. 'parking:rates', space .. 'queue:pending'
+local BACKLOG, BATCH = 20, 500
+
+local function line_of(key, rate)
+  return 'rates:' .. tostring(rate) .. ':' .. key
+end
+
+local function without_lane(score)
+  return string.format('%.17g', score % Lanes.LANE)
+end
+
+-- Returns the line in which a task with these rates and this turn has to wait longest, or nil if it can go on.
+local function blocking_line(rates, turn)
+  local found, latest = nil, -1
+  for key, rate in pairs(decoded(rates)) do
+    local line = line_of(key, rate)
+    local due = Rates.next_assignment(key, rate)
+    local first_turn = redis.call('ZRANGE', Parking.key_of(line), 0, 0, 'WITHSCORES')[2]
+    local would_overtake = first_turn and tonumber(first_turn) < tonumber(turn)
+    if (due > Time.now or would_overtake) and due > latest then
+      found = line
+      latest = due
+    end
+  end
+  return found
+end
+
+-- A new line is checked at once, which finds out its time.
+local function park(task, id, line, turn)
+  redis.call('HDEL', task, 'waiting', 'waitingIds')
+  Parking.park(task, id, line, turn, redis.call('ZSCORE', checks, line) or Time.now_text)
+end
+
+-- Parks the tasks behind this one that have the same rates and labels. The leader offers only as many tasks as there
+-- are free slots, so a backlog would hold up the queue for long. A script does this once.
+local has_parked_followers = false
+local function park_followers(task, line, from_score)
+  if has_parked_followers or redis.call('ZCARD', Parking.key_of(line)) < BACKLOG then
+    return
+  end
+  has_parked_followers = true
+  local source = task.parkedIn and Parking.key_of(task.parkedIn) or pending
+  local labels = hmget(task.key, 'labels')
+  local found = redis.call('ZRANGEBYSCORE', source, from_score, '+inf', 'WITHSCORES', 'LIMIT', 0, BATCH)
+  for at = 1, #found, 2 do
+    local id = found[at]
+    local key = space .. 'task:' .. id
+    local status, rates, its_labels = hmget(key, 'status', 'rates', 'labels')
+    local turn = without_lane(found[at + 1])
+    local is_alike = status == 'PENDING' and rates and its_labels == labels
+    local its_line = is_alike and (rates == task.rates and line or blocking_line(rates, turn))
+    if its_line then
+      redis.call('ZREM', pending, id)
+      park(key, id, its_line, turn)
+    end
+  end
+end
+
+-- A limit may have woken this task for a free place. Wakes the next one instead, unless it has the same rates.
+local function pass_places_on(task)
+  for key, most in pairs(decoded(task.limits)) do
+    local limit = space .. 'limit:' .. key
+    local next_id = redis.call('ZRANGE', limit .. ':waiting', 0, 0)[1]
+    local is_free = redis.call('SCARD', limit) < (tonumber(most) or 1)
+    if next_id and is_free and hmget(space .. 'task:' .. next_id, 'rates') ~= task.rates then
+      Limits.next_in_limit(limit)
+    end
+  end
+end
+
+-- Parks a task that has left the queue with this score, unless its rates allow an assignment. Returns whether they do.
+local function admit(task, score)
+  local turn = without_lane(score)
+  local line = blocking_line(task.rates, turn)
+  if not line then
+    redis.call('HSET', task.key, 'rateTurn', turn)
+    return true
+  end
+  park(task.key, task.id, line, turn)
+  park_followers(task, line, score)
+  pass_places_on(task)
+  return false
+end
+
+local function make_ready(task, turn)
+  Used.family_paths[task.id] = hmget(task.key, 'ancestry')
+  local score = Hooks.turn.task(task.id, 0) + turn
+  Queue.ready_at(pending, space .. 'bell:pending', task.id, string.format('%.17g', score))
+end
+
+-- Returns a task that the gate has refused to the queue, with the turn that it had.
+local function keep_turn(task)
+  make_ready(task, tonumber(hmget(task.key, 'rateTurn') or '') or Time.now)
+end
+
+-- Wakes up to `wanted` tasks of a line. Those that another key blocks move to its line. Returns how many it has read.
+local function wake_front(line, wanted)
+  local most, read = wanted + BACKLOG, 0
+  while wanted > 0 and read < most and redis.call('ZSCORE', checks, line) do
+    read = read + 1
+    for _, task in ipairs(Parking.front(line, 1)) do
+      local other_line = blocking_line(hmget(task.key, 'rates'), task.turn)
+      if other_line then
+        park(task.key, task.id, other_line, task.turn)
+      else
+        Parking.leave(task.key, task.id)
+        make_ready(task, task.turn)
+        wanted = wanted - 1
+      end
+    end
+  end
+  return read
+end
+
+-- The bounds (ms) for the next check of a line whose time depends on tasks that are on their way.
+local SOONEST, LATEST = 10, 250
+-- Woken tasks may find no agent, or no place under a limit, like many behind them. So the number of tasks that a check
+-- wakes doubles with each so many ms in which their rate goes unused.
+local DOUBLES_AFTER = 50
+
+-- Wakes the tasks of a line that may be assigned now. Returns the ms until its next check, and how many it has read.
+local function check_line(line)
+  local rate, key = string.match(line, '^rates:([^:]*):(.*)')
+  local due, expects_tasks = Rates.next_assignment(key or '', rate)
+  if due > Time.now then
+    local wait = due - Time.now
+    return expects_tasks and math.min(math.max(wait, SOONEST), LATEST) or wait, 0
+  end
+  local unused = Time.now - due
+  local wanted = math.min(Rates.room_since(due, rate) * 2 ^ math.floor(unused / DOUBLES_AFTER), BATCH)
+  return math.min(math.max(unused, SOONEST), LATEST), wake_front(line, wanted)
+end
+
+-- Checks a batch of the lines that are due. Returns the time of the next check, or nil without lines.
+local function check_lines()
+  local work = 0
+  for _, line in ipairs(redis.call('ZRANGEBYSCORE', checks, '-inf', Time.now_text, 'LIMIT', 0, BATCH)) do
+    local wait, read = check_line(line)
+    redis.call('ZADD', checks, 'XX', Time.now + math.ceil(wait), line)
+    work = work + read
+    if work >= BATCH then
+      break
+    end
+  end
+  return redis.call('ZRANGE', checks, 0, 0, 'WITHSCORES')[2]
+end
+
+-- Corrects all times after the clock may have gone back. A check that comes too early only stores its time again.
+local function reset_times()
+  Clock.make_due(Rates.last_starts, Time.now)
+  Clock.make_due(checks, Time.now)
+end
+
+return { admit = admit, keep_turn = keep_turn, check_lines = check_lines, reset_times = reset_times }

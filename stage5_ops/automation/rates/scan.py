@@ -1,0 +1,28 @@
+"""RateScan: the leader's service that wakes the tasks which wait for a rate. Internal."""
+
+import threading
+
+from common.process.service import LONG_WAIT, Service
+from common.store.tasks import TaskStore
+from stage5_ops.automation.rates.store import RateLines
+
+
+class RateScan(Service):
+    """Sleeps until the next task may start. Set `wakeup` when the assigner may have parked a task."""
+
+    name = "rates"
+
+    def __init__(self, store: TaskStore, by: str) -> None:
+        self._lines = RateLines(store)
+        self._by = by
+        self._has_lines = False
+        self.wakeup: threading.Event = threading.Event()
+
+    def step(self) -> float:
+        wait = self._lines.wake(self._by)
+        self._has_lines = wait is not None
+        # A longer sleep would miss a step of the store's clock.
+        return LONG_WAIT if wait is None else min(wait, LONG_WAIT)
+
+    def may_idle(self) -> bool:
+        return not self._has_lines
