@@ -28,7 +28,7 @@ from dts_tools.bench.server_speed import COMMAND, PAUSE
 from dts_tools.lab.until import until
 from tests.stage5.hosting.server.running import ServerProcess
 
-RATES = (20, 50, 100, 200, 500, 1000)
+RATES = (20, 50, 100, 200, 500)
 SETTLE = 2.0
 COLUMNS = ("next task, ms", "% of a core", "other run, ms", "% of the rate", "most in 1 s", "handed back")
 

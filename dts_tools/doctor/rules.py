@@ -124,7 +124,7 @@ OVERDUE = Rule(
 )
 PARKED = Rule(
     "parked tasks",
-    "tasks that wait for a slot or a limit are woken",
+    "tasks that wait for a slot, a limit or a rate are woken",
     "the leading scheduler, or the agent of stage 1, checks them every five seconds: start one, or read its log",
     verdict=Verdict.WARN,
 )

@@ -21,7 +21,8 @@ local function without_lane(score)
   return string.format('%.17g', score % Lanes.LANE)
 end
 
--- Returns the line in which a task with these rates and this turn has to wait longest, or nil if it can go on.
+-- Returns the line in which a task with these rates and this turn has to wait longest, and that line's time.
+-- Returns nil if the task can go on.
 local function blocking_line(rates, turn)
   local found, latest = nil, -1
   for key, rate in pairs(decoded(rates)) do
@@ -34,7 +35,7 @@ local function blocking_line(rates, turn)
       latest = due
     end
   end
-  return found
+  return found, latest
 end
 
 -- A new line is checked at once, which finds out its time.
@@ -43,8 +44,9 @@ local function park(task, id, line, turn)
   Parking.park(task, id, line, turn, redis.call('ZSCORE', checks, line) or Time.now_text)
 end
 
--- Parks the tasks behind this one that have the same rates and labels. The leader offers only as many tasks as there
--- are free slots, so a backlog would hold up the queue for long. A script does this once.
+-- Parks the tasks behind this one that have to wait too. The leader offers only as many tasks as there are free slots,
+-- so a backlog would hold up the queue for long. A script does this once. Tasks with other labels may have no agent, and
+-- would be in the way in a rate's line.
 local has_parked_followers = false
 local function park_followers(task, line, from_score)
   if has_parked_followers or redis.call('ZCARD', Parking.key_of(line)) < BACKLOG then
@@ -83,12 +85,16 @@ end
 -- Parks a task that has left the queue with this score, unless its rates allow an assignment. Returns whether they do.
 local function admit(task, score)
   local turn = without_lane(score)
-  local line = blocking_line(task.rates, turn)
+  local line, due = blocking_line(task.rates, turn)
   if not line then
     redis.call('HSET', task.key, 'rateTurn', turn)
     return true
   end
   park(task.key, task.id, line, turn)
+  if due > Time.now then
+    -- Its checks may have become rare while the rate went unused.
+    redis.call('ZADD', checks, 'LT', math.ceil(due), line)
+  end
   park_followers(task, line, score)
   pass_places_on(task)
   return false
