@@ -378,6 +378,7 @@ def test_a_time_has_the_same_digest_in_every_time_zone() -> None:
         {"maxLost": 1},
         {"submits": True},
         {"returns": "json"},
+        {"rates": {"bank": "1/s"}},
         {"files": "sha256:" + "a" * 64},
         {"limits": {"db": 1}},
         {"needs": ["a"]},

@@ -24,6 +24,7 @@ UNUSUAL: list[dict[str, Any]] = [
     {"notify": {"url": "https://example.org/hook"}},
     {"type": "CALL", "retry_on": ["OSError", "shop.Declined"]},
     {"type": "CALL", "args": [1], "kwargs": {"0": 2}, "encoded": [0, "0"]},
+    {"rates": {"bank": "10/m"}},
     {"type": "CALL", "reuse": True, "late_after": 1800.0, "sandbox": True, "max_lost": 1, "returns": "json"},
     {"dependencies": "project", "files": "sha256:" + "a" * 64},
     {"type": "PYTHON", "dependencies": "inline", "content": "# /// script\n# ///"},

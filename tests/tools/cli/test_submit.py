@@ -56,7 +56,7 @@ def test_every_option_reaches_the_task(dts: Dts) -> None:
         "memory": 536_870_912, "processes": 100, "cwd": "/srv", "script_encoding": "", "user": "",
         "secrets": {}, "secret_files": {}, "reuse": False, "dependencies": None, "late_after": None,
         "submits": False,
-        "sandbox": False, "max_lost": None, "files": "", "returns": None, "retry_on": [],
+        "sandbox": False, "max_lost": None, "files": "", "returns": None, "retry_on": [], "rates": {},
         "encoded": [],
         "limits": {"db": 2}, "needs": [], "when": "success", "notify": {"url": "https://example.com/hook"},
     }  # fmt: skip

@@ -68,6 +68,7 @@ TASK: list[Warned | Counts] = [
     Counts("processes", "an agent that can't enforce it does not run the task"),
     Refused("cwd", {"cwd": "~/app"}, "absolute path", {"cwd": "/srv/app"}),
     Refused("limits", {"limits": {"db": 0}}, "limits", {"limits": {"db": 1}}),
+    Refused("rates", {"rates": {"bank": "10/min"}}, "like 10/m", {"rates": {"bank": "10/m"}}),
     Refused("needs", {"needs": ["a", "a"]}, "more than once", {"needs": ["a"]}),
     Warned("when", {"when": "always"}, "starts at once", {"when": "always", "needs": ["a"]}),
     Refused("when", {"when": "failure"}, "needs", {"when": "failure", "needs": ["a"]}),
