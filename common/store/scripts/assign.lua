@@ -25,6 +25,7 @@ local newest_epoch, pending, drained, quarantined, known_agents = unpack(KEYS, 8
 local epoch = ARGV[3]
 local FIELDS = { 'status', 'attempt', 'taskId', 'expiresAt', 'waiting', 'limits', 'watches', 'parkedIn',
   unpack(Hooks.fields.assign) }
+local PACED = Hooks.fields.paced
 local count = (#ARGV - 3) / 6
 local function request(n)
   -- `held` is the agent's list of tasks, and `most` how many it may have. `why` and `why_id` are JSON or ''.
@@ -67,7 +68,7 @@ end
 
 -- Takes the task out of the queue. Returns why it can't run now after all, or nil.
 local function take(task)
-  local is_paced = task[Hooks.fields.paced]
+  local is_paced = task[PACED]
   local its_turn = (task.limits or is_paced) and redis.call('ZSCORE', pending, task.id)
   if redis.call('ZREM', pending, task.id) == 0 then
     return 'STALE_STATE'

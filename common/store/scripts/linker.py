@@ -22,6 +22,8 @@ _TOKEN = re.compile(
     re.DOTALL,
 )
 """A comment, a string, or a name with its members."""
+_MOST_LOADED = ("hooks", "lib.history", "lib.status", "lib.time", "stage5.used")
+"""Nearly each call loads these modules. Branches are tried in their order, so theirs come first."""
 _ON_FIRST_USE = "setmetatable(modules, { __index = function(t, name) t[name] = load_module(name) return t[name] end })"
 
 
@@ -129,7 +131,8 @@ def link(name: str, folder: str = CORE) -> list[Line]:
 
     follow(script)
     loader = [Line("local modules = {}"), Line("local function load_module(module_name)")]
-    for module, offers in sorted(used.items()):
+    for module in sorted(used, key=lambda module: (module not in _MOST_LOADED, module)):
+        offers = used[module]
         definitions = find(module).definitions.items()
         loader.append(Line(f"if module_name == '{module}' then"))
         loader += dict.fromkeys(line for word, lines in definitions if (module, word) in kept for line in lines)
