@@ -459,6 +459,7 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "submits",
             "files",
             "returns",
+            "rates",
             "retry_on",
             "encoded",
         )
