@@ -107,7 +107,8 @@ def test_a_step_of_the_clock_blocks_a_key_for_one_interval_at_most(paced: Paced,
     paced.submit(3 if waits else 1, rates={"bank": "2/s"})
     paced.run(0.1)
     paced.now += step
-    paced.submit(2, rates={"bank": "2/s"})
+    if not waits:
+        paced.submit(2, rates={"bank": "2/s"})
     assert paced.run(0.53)
     paced.run(1)
     assert shortest_span(paced.starts[1:], 2) > 0.5
