@@ -35,6 +35,7 @@ class _SharedOptions(TypedDict, total=False):
     late_after: Duration | str | None
     when: Literal["success", "failure", "always"] | None
     limits: Mapping[str, int] | None
+    rates: Mapping[str, str] | None
     labels: Mapping[str, str] | None
     strategy: str | None
     notify: Receivers | None
@@ -77,7 +78,7 @@ COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_withi
 """The fields that set the same thing, as a time or as a duration. Internal."""
 _UNLISTED = ("type", "scriptEncoding")
 """Fields of a task that are of no use as options, but were always accepted."""
-_MAPPINGS = ("env", "secrets", "secret_files", "labels", "limits", "tags")
+_MAPPINGS = ("env", "secrets", "secret_files", "labels", "limits", "rates", "tags")
 
 
 def json_name(name: str) -> str:

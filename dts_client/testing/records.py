@@ -28,7 +28,7 @@ DEFAULTS: Document = {
     **dict.fromkeys(("maxRetryDelay", "startAt", "startBy", "startWithin", "memory", "processes", "cwd", "notify")),
     **dict.fromkeys(("dependencies", "lateAfter", "maxLost", "returns")),
     **{name: [] for name in ("args", "needs", "retryOn", "encoded")},
-    **{name: {} for name in ("kwargs", "env", "labels", "tags", "limits", "secrets", "secretFiles")},
+    **{name: {} for name in ("kwargs", "env", "labels", "tags", "limits", "rates", "secrets", "secretFiles")},
 }
 """The fields of a task. A test compares them with the server's."""
 CHILD_RULES = dict.fromkeys(DEFAULTS, "free") | dict.fromkeys(

@@ -11,7 +11,7 @@ from dts_client.fields import workflow_document
 from dts_client.options import Options, StepOptions
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned
 
-MAPPINGS = ("env", "secrets", "secret_files", "labels", "limits", "tags")
+MAPPINGS = ("env", "secrets", "secret_files", "labels", "limits", "rates", "tags")
 EARLIER: Fields = {name: {"A": "1"} for name in MAPPINGS}
 SENT = (
     "name", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "on_agent_lost", "max_lost", "priority",
