@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from dts_client.jobs import Run
     from dts_client.options import Options
     from dts_client.query import Query
+    from dts_client.retry_after import RetryAfter
     from dts_client.search import Match
     from dts_client.status import Answer, RunWarning, Status, Submitted
     from dts_client.steps import Step, param
@@ -62,6 +63,7 @@ __all__ = [
     "Refused",
     "Rejected",
     "Result",
+    "RetryAfter",
     "Run",
     "RunWarning",
     "Status",
@@ -94,6 +96,7 @@ _MODULES = {
     "Refused": "http",
     "Rejected": "errors",
     "Result": "task",
+    "RetryAfter": "retry_after",
     "Run": "jobs",
     "RunWarning": "status",
     "Status": "status",

@@ -28,6 +28,8 @@ FROM_TEXT = {
 _PLAIN = {"str", "int", "float", "bool", "list", "dict", "NoneType", "object"}
 _SPACES = str.maketrans("[],|'\"", "      ")
 _INFINITY = float("inf")
+_RETRY_AFTER = "dts_client.RetryAfter"
+_INVALID_RETRY_AFTER = "dts_client.retry_after.InvalidRetryAfter"
 _CALLERS = (
     *("dts_client.", "_dts_warm.", "importlib.", "asyncio.", "concurrent.futures."),
     *("asgiref.", "django.tasks.", "django_tasks."),
@@ -175,7 +177,7 @@ def returned(name: str, value: Any, most: int, function: Any = None, args: Any =
 
 
 def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str, Any]:
-    """Return the outcome of a function that has raised an exception. It is `final` if `retry_on` forbids a retry."""
+    """Return the outcome of a function that has raised an exception. It is `final` if it must not be retried."""
     import traceback
 
     try:
@@ -189,11 +191,22 @@ def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str
         "traceback": _shortened("".join(lines), 6000),
     }
     text = f"{name} raised {brief(error)}; the output has the traceback"
-    final = bool(retry_on) and not _is_retried(error, retry_on, name.partition(":")[0].partition(".")[0])
-    if final:
+    outcome = {"error": text, "exception": exception, "final": False}
+    own_package = name.partition(":")[0].partition(".")[0]
+    errors = _unwrapped(error, own_package) if "dts_client.retry_after" in sys.modules else []
+    if any(_is_instance(found, _INVALID_RETRY_AFTER) for found in errors):
+        text += ". The task is not retried, because any time might be too early"
+        outcome.update(error=text, final=True)
+    elif retry_on and not _is_retried(error, [*retry_on, _RETRY_AFTER], own_package):
         text += f". The task is not retried, because retryOn has only {_shortened(', '.join(retry_on), 500)}"
         text += f". To retry this error too, add {exception['type']}"
-    return {"error": text, "exception": exception, "final": final}
+        outcome.update(error=text, final=True)
+    elif requests := [found for found in errors if _is_instance(found, _RETRY_AFTER)]:
+        outcome["retry_after"] = {
+            "seconds": max((found.seconds for found in requests if found.seconds is not None), default=None),
+            "at": max((found.at for found in requests if found.at is not None), default=None),
+        }
+    return outcome
 
 
 def trim_traceback(error: BaseException) -> BaseException:
@@ -230,6 +243,14 @@ def _is_retried(error: BaseException, retry_on: Sequence[str], own_package: str)
         return True
     members = _members(error)
     return bool(members) and all(_is_retried(member, retry_on, own_package) for member in members)
+
+
+def _unwrapped(error: BaseException, own_package: str) -> list[Any]:
+    """Return the error, the causes of a library's wrapper, and the same for each member of a group."""
+    errors = _with_causes(error) if _is_of_library(type(error), own_package) else [error]
+    for member in _members(error):
+        errors += _unwrapped(member, own_package)
+    return errors
 
 
 def _is_of_library(kind: type, own_package: str) -> bool:

@@ -9,6 +9,8 @@ LARGEST_VALUE = 65_536
 """The largest value that a function may return, in bytes of JSON."""
 WITH_RETURNS = 4 * 1_048_576
 """The same for a task with `returns`."""
+LONGEST_RETRY_AFTER = 30 * 86_400
+"""The longest wait that a function may set with RetryAfter, in seconds."""
 UNTYPED_JOB = "TASK_UNTYPED_JOB"
 """The variable with a function's job, if its revision is from before 0.15.0, when parameters stayed plain JSON."""
 ARGUMENT_TYPE = "argument-type"

@@ -10,6 +10,7 @@ from common.domain.errors import BadMessage, CorruptTask
 from common.domain.output import TailPart, as_bytes, as_text
 from common.domain.progress import ProgressUpdate, decode_progress, encode_progress
 from common.domain.result import Reason, Result, TerminationProof, failure
+from common.domain.retry_time import error_to_send, received_error, retry_time_of
 from common.domain.status import FINAL, STATUSES
 from common.domain.task import Task
 from common.domain.tracing import remember_trace, traces
@@ -139,11 +140,12 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
         status = STATUSES.get(result["status"])
         if status is None or status not in FINAL:
             raise ValueError(f"{result['status']!s:.50} is not a final status")
+        retry_after = retry_time_of(result.get("retry_after"))
         read = Result(
             status=status,
             reason=Reason(result["reason"]) if result["reason"] else None,
             exit_code=None if result["exit_code"] is None else _whole(result["exit_code"]),
-            error=str(result["error"]),
+            error=received_error(str(result["error"]), retry_after),
             output=str(result["output"]),
             output_bytes=_whole(result["output_bytes"]),
             proof=_proof(result.get("proof")),
@@ -154,6 +156,7 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
             has_artifacts=result.get("has_artifacts") is True,
             warnings=warnings_of(result),
             exception=exception_of(result.get("exception")),
+            retry_after=retry_after,
         )
         log = LogChunk(task, _whole(record["offset"]), decode_log(record))
         progress = decode_progress(record.get("progress"))
@@ -215,6 +218,9 @@ def _members(result: Result) -> dict[str, Any]:
         members["warnings"] = warning_documents(result.warnings)
     if result.exception:
         members["exception"] = asdict(result.exception)
+    if result.retry_after:
+        members["retry_after"] = result.retry_after.document()
+        members["error"] = error_to_send(result.error, result.retry_after)
     return members
 
 

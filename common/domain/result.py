@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from common.domain.retry_time import RetryTime
 from common.domain.status import Status
 from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
 from dts_client import task_rules
@@ -116,6 +117,8 @@ class Result:
     """Internal. Which parts of the returned value are masked or missing (stage5_ops.base.gaps)."""
     killed_programs: tuple[str, ...] = field(default=(), kw_only=True)
     """Internal. The names of the background processes that had not finished. Only a warning leaves the agent."""
+    retry_after: RetryTime | None = field(default=None, kw_only=True)
+    """Internal. The time of the next attempt, if a function has raised RetryAfter."""
 
     @property
     def returned(self) -> Any:
@@ -141,7 +144,7 @@ class Result:
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
             self.warnings, self.exception, self.decorator_options, self.gaps_json,
-            killed_programs=self.killed_programs,
+            killed_programs=self.killed_programs, retry_after=self.retry_after,
         )  # fmt: skip
 
 

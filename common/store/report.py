@@ -110,7 +110,12 @@ def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Statu
 
 
 def _budget(result: Result) -> str:
-    """Return the budget that this result uses up: "retries", "lost" or "none"; '' if the result is final."""
+    """Return the budget that this result uses up: "retries", "lost" or "none"; '' if the result is final.
+
+    The time of a RetryAfter follows "retries" as JSON, because an argument of its own would slow every report.
+    """
+    if result.charged and result.retry_after:
+        return f"retries {to_json(result.retry_after.document()).decode()}"
     if result.charged:
         return "retries"
     if result.reason in ("AGENT_ERROR", "AGENT_LOST"):

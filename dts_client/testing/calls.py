@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import pkgutil
+import sys
 import threading
 import traceback
 from collections import ChainMap
@@ -30,6 +31,8 @@ _replaced: dict[str, str | None] = {}
 
 def call(record: Record, needs: Sequence[Record], folder: str) -> None:
     """Run attempts without pauses, until the task has ended. Their files are kept in `folder`."""
+    # Without this, the text of a RetryAfter warns that it is ignored.
+    vars(sys)["_dts_retry_after"] = True
     while not record.status.final:
         attempt = record.task["attempt"] + 1
         record.update(attempt=attempt, agent="test")
@@ -43,6 +46,8 @@ def call(record: Record, needs: Sequence[Record], folder: str) -> None:
             record.end(Status.SUCCESS, exitCode=0, returned=json.loads(outcome["returned"]))
         elif outcome.get("done") or outcome.get("final") or attempt > record.task["retries"]:
             error = f"{outcome['error']}. {NOT_RETRIED}" if outcome.get("done") else outcome["error"]
+            if "retry_after" in outcome:
+                error += f". No retry is left, because `retries` is {record.task['retries']}"
             ending = {"reason": outcome.get("reason", "EXIT_CODE"), "exitCode": outcome.get("code", 1)}
             record.end(Status.FAILED, error=error, exception=outcome.get("exception"), **ending)
         else:

@@ -45,6 +45,7 @@ def run_call(request: dict[str, Any], call: int, failed: dict[str, BaseException
 def run_script(path: str) -> NoReturn:
     """Run a script in a new module `__main__`, as `python -u -X utf8 ARGV...` does."""
     info_logging.stop_watching_imports()
+    vars(sys).pop("_dts_retry_after", None)
     sys.orig_argv = [sys.executable, "-u", "-X", "utf8", *sys.argv]
     sys.path.insert(0, path.rpartition("/")[0])
     code, interrupted = _script(path)

@@ -12,6 +12,8 @@ if __name__ == "__main__":
     sys.path[:] = [path for path in sys.path if path not in ("", folder)]
     # With this, decorators of dts_client don't read the application's files.
     vars(sys)["_dts_agent"] = True
+    # Without this, the text of a RetryAfter warns that it is ignored.
+    vars(sys)["_dts_retry_after"] = True
     package = sys.modules["_dts_warm"] = type(sys)("_dts_warm")
     # outcomes.py is in dts_client. A copy of this folder for another user has its own.
     package.__path__ = [folder, os.path.join(folder, "..", "..", "..", "dts_client")]

@@ -29,6 +29,7 @@ local function request(n)
   local key, history, log, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
   local id, attempt, agent, boot, status, reason, exit_code, error_text, output, output_bytes,
     budget, -- 'retries': it uses up a retry; 'lost': it counts as a lost agent; 'none': handed back; '': final
+    -- After a RetryAfter, `budget` is like 'retries {"seconds":30}'.
     jitter, -- from 0 to 1
     log_offset, log_text, -- the output that was not sent before
     proof, -- that its processes have ended, as JSON
@@ -97,7 +98,8 @@ end
 -- Returns what the history says about a result, as members of a JSON object.
 local function detail(result, wait, ended)
   return (result.log_bytes and ',"logBytes":' .. result.log_bytes or '')
-    .. (result.reason ~= '' and ',"reason":' .. cjson.encode(result.reason) or '')
+    .. (result.reason ~= '' and ',"reason":' .. cjson.encode(result.reason)
+      .. (result.retry_after and ',"retryAfter":' .. result.retry_after or '') or '')
     .. (result.exit_code ~= '' and ',"exitCode":' .. result.exit_code or '')
     .. (result.error ~= '' and ',"error":' .. cjson.encode(result.error) or '')
     .. (result.proof ~= '' and ',"proof":' .. result.proof or '')

@@ -6,6 +6,7 @@ from typing import Any
 
 from common.contracts import Cancellation
 from common.domain.result import Reason, Result, TerminationProof, failure, stopped_result, success
+from common.domain.retry_time import RetryTime
 from common.domain.status import Status
 from common.domain.task import Task
 from common.executors.lost_options import with_lost_options
@@ -33,6 +34,8 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
         result = replace(result, error=text, has_artifacts=returned.has_artifacts, warnings=returned.warnings)
     if type(returned) is Result and returned.gaps_json:
         result = replace(result, gaps_json=returned.gaps_json)
+    if type(returned) is Result and isinstance(returned.retry_after, RetryTime):
+        result = replace(result, retry_after=returned.retry_after)
     if type(returned) is Result and task.spec.returns:
         result = replace(result, returned_json=returned.returned_json, retryable=returned.retryable)
     if type(returned) is not Result or not isinstance(returned.proof, TerminationProof):

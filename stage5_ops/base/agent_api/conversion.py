@@ -16,6 +16,7 @@ from common.domain.messages import Heartbeat
 from common.domain.output import TailPart, as_text
 from common.domain.progress import ProgressUpdate
 from common.domain.result import Reason, Result, TerminationProof
+from common.domain.retry_time import RetryTime, error_to_send, received_error
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.domain.task_limits import LONGEST_WARNING
@@ -36,6 +37,7 @@ from stage5_ops.base.agent_api.protocol import (
     Chunk,
     End,
     EndException,
+    EndRetryAfter,
     EndWarning,
     Log,
     Proof,
@@ -188,13 +190,14 @@ def end_to_wire(end: FinishedAttempt) -> End:
         status=result.status.value,  # type: ignore[arg-type]  # results have only final ones
         reason=None if result.status is Status.SUCCESS else reason,
         exit_code=result.exit_code if abs(result.exit_code or 0) < 2**32 else None,
-        error=_fitting(result.error),
+        error=_fitting(error_to_send(result.error, result.retry_after)),
         result=_fitting(result.output),
         output_bytes=max(0, result.output_bytes),
         returned_json=result.returned_json,
         gaps_json=result.gaps_json,
         exception=EndException(**raised) if raised else None,
         retryable=result.retryable,
+        retry_after=EndRetryAfter(**result.retry_after.document()) if result.retry_after else None,
         has_artifacts=result.has_artifacts,
         warnings=[EndWarning(kind=one.kind, message=one.message[:LONGEST_WARNING]) for one in result.warnings],
         background_ended=result.background_ended,
@@ -209,11 +212,13 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
     log = chunk_from_wire(end, agent)
     proof = proof_from_wire(end.proof) if end.proof else None
     exception = Raised(**{name: _printable(text) for name, text in end.exception}) if end.exception else None
+    retry_after = RetryTime(end.retry_after.seconds, end.retry_after.at) if end.retry_after else None
+    error = _printable(received_error(end.error, retry_after))
     result = Result(
-        Status(end.status), end.reason, end.exit_code, _printable(end.error), end.result, end.output_bytes, proof,
+        Status(end.status), end.reason, end.exit_code, error, end.result, end.output_bytes, proof,
         end.background_ended, returned_json=end.returned_json, retryable=end.retryable, exception=exception,
         has_artifacts=end.has_artifacts, warnings=tuple(RunWarning(one.kind, one.message) for one in end.warnings),
-        gaps_json=end.gaps_json,
+        gaps_json=end.gaps_json, retry_after=retry_after,
     )  # fmt: skip
     return FinishedAttempt(log.task, result, log, end.seconds, progress=progress_from_wire(end.progress))
 

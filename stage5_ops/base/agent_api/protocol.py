@@ -21,6 +21,7 @@ from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
 from common.features.stage5.trust import RUN
 from common.text.decoding import UNSAFE
 from dts_client.checkpoints import LONGEST
+from dts_client.task_rules import LONGEST_RETRY_AFTER
 from stage5_ops.base.failing_services import FailingService
 from stage5_ops.base.gaps import LONGEST_REPORT
 
@@ -313,6 +314,13 @@ class EndException(Model):
     traceback: str = Field(max_length=MAX_TEXT)
 
 
+class EndRetryAfter(Model):
+    """The earliest time of the next attempt: a wait, or a date in seconds since 1970."""
+
+    seconds: float | None = Field(default=None, ge=0, le=LONGEST_RETRY_AFTER)
+    at: Seconds | None = None
+
+
 class End(Chunk):
     """The result of an attempt, with the rest of its output."""
 
@@ -326,6 +334,7 @@ class End(Chunk):
     gaps_json: str = Field(default="", max_length=LONGEST_REPORT)
     exception: EndException | None = None
     retryable: bool = True
+    retry_after: EndRetryAfter | None = None
     has_artifacts: bool = False
     warnings: list[EndWarning] = Field(default_factory=list, max_length=MOST_WARNINGS)
     background_ended: Count = 0

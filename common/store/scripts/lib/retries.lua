@@ -1,4 +1,5 @@
 -- Decides whether and when a task runs again after an attempt that did not succeed. Times are in ms.
+local Time = require 'lib.time'
 
 -- Returns how long a task waits for its next attempt after this many failures.
 local function backoff(key, failures, jitter, longest_wait)
@@ -12,15 +13,30 @@ local function backoff(key, failures, jitter, longest_wait)
   return math.min(doubled * (1 + jitter / 4), longest or math.huge) * 1000
 end
 
+-- Returns the wait that a function has set with RetryAfter, or nil if it has named no time.
+local function requested_wait(retry_after)
+  local time = cjson.decode(retry_after or '{}')
+  if time.seconds or time.at then
+    return math.ceil(math.max((time.seconds or 0) * 1000, (time.at or 0) * 1000 - Time.now))
+  end
+end
+
 -- Returns the task's next status, and its wait. Counts the attempt in `task.failures` or `task.lost`.
+-- After a RetryAfter, it sets `result.retry_after`, and may add to `result.error`.
 local function decide(task, result, most_lost, longest_wait)
   local wait = 0
-  if result.budget == 'retries' then
+  result.retry_after = string.match(result.budget, '^retries (.+)')
+  if result.budget == 'retries' or result.retry_after then
     local failures = tonumber(task.failures) or 0
-    if failures >= (tonumber(hmget(task.key, 'retries')) or 0) then
+    local retries = tonumber(hmget(task.key, 'retries')) or 0
+    if failures >= retries then
+      if result.retry_after then
+        result.error = result.error .. '. No retry is left, because `retries` is ' .. retries
+      end
       return result.status, 0
     end
-    task.failures, wait = failures + 1, backoff(task.key, failures, tonumber(result.jitter), longest_wait)
+    task.failures = failures + 1
+    wait = requested_wait(result.retry_after) or backoff(task.key, failures, tonumber(result.jitter), longest_wait)
   elseif result.budget == 'lost' then
     task.lost = (tonumber(task.lost) or 0) + 1
     -- An agent that has outlived its lease reports AGENT_LOST. That has the same effect as in `requeue`.

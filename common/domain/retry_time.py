@@ -1,0 +1,47 @@
+"""RetryTime: the time of the next attempt, which a function has set with `dts_client.RetryAfter`. Internal."""
+
+from dataclasses import dataclass
+
+from dts_client.task_rules import LONGEST_RETRY_AFTER
+
+_LATEST_DATE = 1e10
+_IGNORED = "; warning: the time of RetryAfter is ignored, because a server is older than dts 0.19.0. Upgrade it"
+
+
+@dataclass(frozen=True, slots=True)
+class RetryTime:
+    """If both fields are set, the later time counts. If neither is, the task's usual delay does."""
+
+    seconds: float | None = None
+    at: float | None = None
+    """In seconds since 1970. Only the store turns it into a wait, because the agent's clock may be wrong."""
+
+    def document(self) -> dict[str, float]:
+        """Return it as a JSON object."""
+        members = {"seconds": self.seconds, "at": self.at}
+        return {name: value for name, value in members.items() if value is not None}
+
+
+def retry_time_of(document: object) -> RetryTime | None:
+    """Read what `RetryTime.document` returned. Returns None for anything else."""
+    if not isinstance(document, dict):
+        return None
+    seconds = document.get("seconds")
+    at = document.get("at")
+    if _is_valid(seconds, LONGEST_RETRY_AFTER) and _is_valid(at, _LATEST_DATE):
+        return RetryTime(seconds, at)
+    return None
+
+
+def error_to_send(error: str, retry_after: RetryTime | None) -> str:
+    """Add a warning to an attempt's error. Only a server that does not know `retry_after` stores that warning."""
+    return error + _IGNORED if retry_after and retry_after.document() else error
+
+
+def received_error(error: str, retry_after: RetryTime | None) -> str:
+    """Remove the warning of `error_to_send`, unless an older server on the way has dropped `retry_after`."""
+    return error.removesuffix(_IGNORED) if retry_after else error
+
+
+def _is_valid(value: object, most: float) -> bool:
+    return value is None or (isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= most)
