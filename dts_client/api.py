@@ -35,6 +35,23 @@ _REFUSED = {
 }
 
 
+def raise_if_refused(submitted: Submitted) -> None:
+    """Raise Rejected, with the API's code, if the task was not accepted. Internal."""
+    task_id = submitted.task_id
+    if submitted.answer is Answer.CONFLICT:
+        error = Rejected(f"task {task_id} has that id, and was submitted with other fields; nothing was submitted")
+        error.api_code = "ID_TAKEN"
+    elif submitted.answer is Answer.NOT_FOUND:
+        error = Rejected(f"there is no task {task_id}, which this one needs; nothing was submitted")
+        error.api_code = "UNKNOWN_NEED"
+    elif submitted.answer is Answer.FULL:
+        error = Rejected(submitted.reason or "the task queue is full; nothing was submitted. Try again later")
+        error.api_code = "QUEUE_FULL"
+    else:
+        return
+    raise error
+
+
 class _HasTaskId(Protocol):
     @property
     def task_id(self) -> str: ...

@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
 
 from dts_client.agents import Agents
-from dts_client.api import Api, TaskOrId, id_of, path_of
+from dts_client.api import Api, TaskOrId, id_of, path_of, raise_if_refused
 from dts_client.apply import Apply
 from dts_client.approvals import Approvals
 from dts_client.artifacts import Artifacts
@@ -34,7 +34,7 @@ from dts_client.schedules import Schedules
 from dts_client.secrets import Secrets
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.sessions import Sessions
-from dts_client.status import Answer, Raised, Status, Submitted
+from dts_client.status import Raised, Status, Submitted
 from dts_client.task import Task, document_of, task_of
 from dts_client.team_projects import Projects
 from dts_client.times import Duration, seconds
@@ -118,14 +118,7 @@ class Tasks(Api[T]):
             submitted, stored = self._send_with_files(document, skipped)
         except Unanswered as lost:
             raise repeat_with(lost, *repeat) from lost
-        if submitted.answer is Answer.CONFLICT:
-            raise Rejected(
-                f"task {submitted.task_id} has that id, and was submitted with other fields; nothing was submitted"
-            )
-        if submitted.answer is Answer.NOT_FOUND:
-            raise Rejected(f"there is no task {submitted.task_id}, which this one needs; nothing was submitted")
-        if submitted.answer is Answer.FULL:
-            raise Rejected(submitted.reason or "the task queue is full; nothing was submitted. Try again later")
+        raise_if_refused(submitted)
         # Servers before 0.13.0 answer without the task.
         return self._read(stored) if stored else self._stored(submitted.task_id)
 
