@@ -1,6 +1,7 @@
 """The ends of attempts: results, retries and their delays, lost agents, cancels and manual retries."""
 
 import json
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -8,6 +9,7 @@ from redis import Redis
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, Result, failure, success
+from common.domain.retry_time import RetryTime
 from common.domain.status import Answer, Status
 from common.store.assign import Assignment
 from common.store.base import Limits
@@ -150,6 +152,26 @@ def test_a_task_can_set_the_delays_of_its_retries(
     assert driver.report(task_id, FAILED) == (Answer.OK, Status.PENDING)
     entry = driver.store.history(task_id)[-1]
     assert millis(entry.get("retryAt", entry["at"])) == millis(entry["at"]) + wait * 1000
+
+
+@pytest.mark.parametrize(
+    ("asked", "wait"),
+    [(RetryTime(900), 900), (RetryTime(0), 0), (RetryTime(at=1), 0), (RetryTime(2, at=1), 2), (RetryTime(), 10)],
+)
+def test_a_function_can_set_the_wait_before_its_retry(asked: RetryTime, wait: int, driver: TaskDriver) -> None:
+    task_id = driver.running(retries=1, retry_delay=10, max_retry_delay=10)
+    assert driver.report(task_id, replace(FAILED, retry_after=asked)) == (Answer.OK, Status.PENDING)
+    entry = driver.store.history(task_id)[-1]
+    assert millis(entry.get("retryAt", entry["at"])) == millis(entry["at"]) + wait * 1000
+    assert entry["retryAfter"] == asked.document()
+    assert driver.task(task_id).failures == 1
+
+
+def test_the_date_of_a_retry_counts_by_the_clock_of_the_store(redis: Redis, driver: TaskDriver) -> None:
+    task_id = driver.running(retries=1)
+    date = int(driver.store.now()) + 3600
+    driver.report(task_id, replace(FAILED, retry_after=RetryTime(at=date)))
+    assert redis.zscore("queue:delayed", task_id) == date * 1000
 
 
 @pytest.mark.parametrize(("longest", "wait"), [(300, 2), (1, 1)])

@@ -1,0 +1,118 @@
+"""A function sets the time of its next attempt."""
+
+import pickle
+import sys
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+from urllib.error import URLError
+
+import pytest
+
+from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, decode_finished, encode_finished
+from common.domain.result import Reason, Result
+from common.domain.retry_time import RetryTime, retry_time_of
+from common.domain.status import Status
+from dts_client import RetryAfter, TaskFailed, submittable
+from dts_client.outcomes import raised
+from stage5_ops.base.agent_api.conversion import end_from_wire, end_to_wire
+from tests.client.test_failures import NEEDS_SANDBOX, WAYS
+from tests.stage5.agents.joined.servers import Site
+from tests.support.task_driver import millis
+
+DATE = "Sun, 06 Nov 1994 08:49:37 GMT"
+AT = 784_111_777
+BANK = "import dts_client\nasync def charge(): raise dts_client.RetryAfter(0.3)"
+NO_RETRY_LEFT = r"raised dts_client.RetryAfter: retry in 0.3 s; the output [^:]* No retry is left, .* is 1\n"
+
+
+@submittable(retries=1, retry_on=[OSError])
+def charge() -> None:
+    raise RetryAfter(0.3)
+
+
+def time_of(error: BaseException, *retry_on: str) -> RetryTime | None:
+    return retry_time_of(raised("bank:charge", error, retry_on).get("retry_after"))
+
+
+@pytest.mark.parametrize(
+    ("wait", "expected"),
+    [
+        (0, RetryTime(0)),
+        (timedelta(days=30), RetryTime(30 * 86_400)),
+        (" 1.5 ", RetryTime(1.5)),
+        (DATE, RetryTime(at=AT)),
+        ("Sunday, 06-Nov-94 08:49:37 GMT", RetryTime(at=AT)),
+        ("Sun Nov  6 08:49:37 1994", RetryTime(at=AT)),
+        (None, RetryTime()),
+    ],
+)
+def test_it_takes_seconds_a_timedelta_or_a_header(wait: Any, expected: RetryTime) -> None:
+    assert time_of(RetryAfter(wait), "OSError") == expected
+    assert time_of(pickle.loads(pickle.dumps(RetryAfter(wait)))) == expected  # noqa: S301
+
+
+@pytest.mark.parametrize(
+    "wait", ["soon", "", "-1", -1, True, [30], float("nan"), float("inf"), AT, timedelta.max, DATE.replace("19", "99")]
+)
+def test_an_invalid_time_fails_the_task_without_a_retry(wait: Any) -> None:
+    with pytest.raises(ValueError, match="RetryAfter") as caught:
+        RetryAfter(wait)
+    outcome = raised("bank:charge", caught.value, [])
+    assert outcome["final"]
+    assert repr(wait) in outcome["error"]
+
+
+def test_it_is_found_in_groups_and_in_wrappers_of_libraries() -> None:
+    inner = ExceptionGroup("", [RetryAfter(9), RetryAfter(DATE), KeyError()])
+    group = ExceptionGroup("", [RetryAfter(5), RetryAfter(None), inner])
+    assert time_of(group) == RetryTime(9, AT)
+    assert raised("bank:charge", group, ["OSError"])["final"]
+    assert time_of(URLError(RetryAfter(5)), "KeyError") == RetryTime(5)
+
+
+def test_a_subclass_counts_but_not_another_class_of_that_name() -> None:
+    assert time_of(type("Busy", (RetryAfter,), {})(5)) == RetryTime(5)
+    assert time_of(type("RetryAfter", (Exception,), {})(5)) is None
+
+
+def test_it_warns_in_a_task_that_ignores_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(sys, "_dts_retry_after", raising=False)
+    monkeypatch.setenv("TASK_ATTEMPT", "1")
+    assert "retry in 30 s; warning: this time is ignored" in str(RetryAfter(30))
+
+
+def test_only_a_server_that_drops_the_time_stores_a_warning() -> None:
+    attempt = Attempt("task", 1, "agent", "boot-0001")
+    result = Result(Status.FAILED, Reason.EXIT_CODE, 1, "busy", retry_after=RetryTime(30, AT))
+    end = FinishedAttempt(attempt, result, LogChunk(attempt, 0, ""))
+    record = encode_finished(end)
+    sent = end_to_wire(end)
+    assert decode_finished(record).result == end_from_wire(sent, "agent").result == result
+
+    del record["result"]["retry_after"]
+    assert "RetryAfter is ignored" in decode_finished(record).result.error
+    assert "RetryAfter is ignored" in sent.error
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_it_uses_up_retries_in_the_test_mode() -> None:
+    with pytest.raises(TaskFailed, match=NO_RETRY_LEFT):
+        charge.submit().get()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("way", [pytest.param(way, marks=NEEDS_SANDBOX if way == "sandbox" else ()) for way in WAYS])
+def test_a_function_is_retried_at_its_time_until_no_retry_is_left(site: Site, tmp_path: Path, way: str) -> None:
+    (tmp_path / "bank.py").write_text(BANK)
+    (tmp_path / "requirements.txt").touch()
+    files = {"root": tmp_path, "include": ["bank.py", "requirements.txt"]}
+    fields = {"type": "CALL", "files": files, "retries": 1, "retry_on": [OSError], **WAYS[way]}
+    with site.client() as client:
+        task = client.submit("bank:charge", retry_delay=0.1, max_retry_delay=0.1, **fields)
+        with pytest.raises(TaskFailed, match=NO_RETRY_LEFT):
+            client.result_of(task, 120)
+        history = client.history(task.task_id)
+    (failed,) = [entry for entry in history if entry.get("retryAt")]
+    _, second = [entry for entry in history if entry["verb"] == "start"]
+    assert millis(second["at"]) >= millis(failed["retryAt"]) == millis(failed["at"]) + 300
