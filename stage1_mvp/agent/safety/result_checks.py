@@ -29,16 +29,23 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
     result = _checked(returned, task)
     if result.status is not Status.SUCCESS:
         result = _with_reason(result, task, cancelled)
-    if type(returned) is Result and (returned.has_artifacts or returned.warnings):
+    if type(returned) is not Result:
+        return result
+    return _with_details(result, returned, task)
+
+
+def _with_details(result: Result, returned: Result, task: Task) -> Result:
+    """Copy the fields that only the executors of dts set from `returned` to the checked result."""
+    if returned.has_artifacts or returned.warnings:
         text = result.error or _text(returned.error or "")
         result = replace(result, error=text, has_artifacts=returned.has_artifacts, warnings=returned.warnings)
-    if type(returned) is Result and returned.gaps_json:
+    if returned.gaps_json:
         result = replace(result, gaps_json=returned.gaps_json)
-    if type(returned) is Result and isinstance(returned.retry_after, RetryTime):
+    if isinstance(returned.retry_after, RetryTime):
         result = replace(result, retry_after=returned.retry_after)
-    if type(returned) is Result and task.spec.returns:
+    if task.spec.returns:
         result = replace(result, returned_json=returned.returned_json, retryable=returned.retryable)
-    if type(returned) is not Result or not isinstance(returned.proof, TerminationProof):
+    if not isinstance(returned.proof, TerminationProof):
         return result
     return replace(
         result,
