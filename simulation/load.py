@@ -33,6 +33,8 @@ with a delay, and that have a limit in common with others.
 """
 PERSISTENT = 0.25
 """The share of the failing tasks that fail several times in quick succession."""
+RETRY_AFTER = 0.7
+"""Half of the other failing tasks set this wait themselves. It is longer than their `retryDelay`."""
 IN_WORKFLOWS = 0.1
 """The share of the tasks that belong to workflows."""
 WAITING, WAITING_LONG, HANGING = 0.4, 0.15, 0.03
@@ -202,7 +204,8 @@ class Load:
         if cancelled:
             seconds = 30.0
         elif chance < CANCELLED + FAILING:
-            code, fields["retries"] = "1 1", 50
+            code = f"1 1 {RETRY_AFTER}" if self._number % 2 else "1 1"
+            fields["retries"] = 50
             if random.random() < PERSISTENT:
                 # So a late message about one attempt arrives while another one runs.
                 seconds, code = 0.2, f"1 {self._failures}"

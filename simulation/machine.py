@@ -10,6 +10,7 @@ from greenlet import GreenletExit
 
 from common.contracts import Output
 from common.domain.result import Reason, Result, TerminationProof, failure, stopped_result, success
+from common.domain.retry_time import RetryTime
 from common.domain.task import Task
 from dts_tools.doctor.history.records import JournalLine
 from simulation.lists import item_fails, returned_by
@@ -114,7 +115,7 @@ def _marked(task: Task, mark: Mapping[str, str]) -> bool:
 
 class SimulatedExecutor:
     """The executor. The content of a task is "run SECONDS CODE", or "run SECONDS CODE FAILURES" if it succeeds after
-    so many failures.
+    so many failures. With a further number, each failure is a RetryAfter of so many seconds.
     """
 
     def __init__(self, machine: Machine) -> None:
@@ -139,7 +140,8 @@ class SimulatedExecutor:
         if command.code < 0:
             return failure(Reason.SIGNAL, "ended by SIGKILL", exit_code=137)
         if command.code:
-            return failure(Reason.EXIT_CODE, "exit code 1", exit_code=command.code)
+            retry_after = RetryTime(float(tries[1])) if len(tries) > 1 else None
+            return replace(failure(Reason.EXIT_CODE, "exit code 1", exit_code=command.code), retry_after=retry_after)
         return replace(success(), returned_json=returned_by(task))
 
     def _watch(self, command: SimulatedCommand, cancelled: WakingCancelToken, limit: float) -> Reason | None:

@@ -49,7 +49,7 @@ def time_of(error: BaseException, *retry_on: str) -> RetryTime | None:
 )
 def test_it_takes_seconds_a_timedelta_or_a_header(wait: Any, expected: RetryTime) -> None:
     assert time_of(RetryAfter(wait), "OSError") == expected
-    assert time_of(pickle.loads(pickle.dumps(RetryAfter(wait)))) == expected  # noqa: S301
+    assert time_of(pickle.loads(pickle.dumps(RetryAfter(wait)))) == expected
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from common.domain.result import CHARGED
+from common.domain.retry_time import RetryTime, retry_time_of
 from common.domain.status import Status, Verb
 from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I9, I10, Violation
@@ -20,16 +21,24 @@ def check_results(life: TaskRecords, *, max_lost: int, journaled_until: float) -
 
 
 def check_retry_waits(life: TaskRecords, since: float) -> Iterator[Violation]:
-    """Yield the retries that began before their `retryAt`, for failures after `since`. Internal.
+    """Yield the retries that began before their `retryAt` or `retryAfter`, for failures after `since`. Internal.
 
     `retryAt` is not compared with `retryDelay`, because older versions waited only a random part of that.
     """
     changes = (entry for entry in life.entries if entry.verb in (Verb.REPORT, Verb.RETRY, Verb.ASSIGN))
     for failed, following in pairwise(changes):
-        due = failed.more.get("retryAt")
-        if due and following.verb is Verb.ASSIGN and failed.at > since and following.at < to_seconds_or_zero(due):
+        if following.verb is Verb.ASSIGN and failed.at > since and following.at < _earliest_retry(failed):
             seen = f"attempt {following.attempt} was assigned before its wait was over"
             yield Violation(I10, life.task_id, seen, (failed.raw, following.raw))
+
+
+def _earliest_retry(failed: Entry) -> float:
+    """Return the time that the store has noted, or that of the function's RetryAfter if it is later; 0 for neither."""
+    requested = retry_time_of(failed.more.get("retryAfter")) or RetryTime()
+    times = [to_seconds_or_zero(failed.more.get("retryAt", "")), requested.at or 0.0]
+    if requested.seconds:
+        times.append(round(failed.at + requested.seconds, 3))
+    return max(times)
 
 
 def _results(life: TaskRecords, journaled_until: float) -> Iterator[Violation]:

@@ -1,5 +1,6 @@
 """The checker finds a violation of each invariant, and reports nothing for correct histories."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -263,6 +264,15 @@ def test_changes_after_the_other_records_were_read_are_no_violations() -> None:
     assert violations_of(young, now=DAWN + 4.5) == []
     asked = task(SUBMIT, *RUN, DONE, journal=ONCE, request_id="r", calls=["-1 submit fail - r"])
     assert violations_of(asked, now=DAWN - 0.5) == []
+
+
+@pytest.mark.parametrize(("asked", "count"), [({"seconds": 60}, 1), ({"at": DAWN + 12}, 1), ({"at": DAWN + 11}, 0)])
+def test_a_retry_is_early_before_the_time_that_its_function_has_set(asked: dict[str, float], count: int) -> None:
+    retried = task(SUBMIT, *RUN, FAILED, *AGAIN, DONE_AGAIN, journal=TWICE, retries=1)
+    entries = list(retried.entries)
+    failed = entries[1 + len(RUN)]
+    entries[1 + len(RUN)] = replace(failed, more={**failed.more, "retryAfter": asked})
+    assert len(violations_of(replace(retried, entries=entries))) == count
 
 
 @pytest.mark.parametrize(("due", "jumped"), [(11, 0), (60, 55)])
