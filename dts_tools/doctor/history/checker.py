@@ -33,6 +33,7 @@ from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
 from dts_tools.doctor.history.machine_owners import OwnerLog, check_machine_owners
 from dts_tools.doctor.history.machine_runs import MachineRuns
 from dts_tools.doctor.history.outermost_runs import OutermostRuns
+from dts_tools.doctor.history.rates import RateCheck
 from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
 from dts_tools.doctor.history.results import check_results, check_retry_waits
@@ -85,6 +86,8 @@ class CheckSettings:
     owners: OwnerLog = field(default_factory=OwnerLog)
     clock_jumped: float = field(default=0.0, kw_only=True)
     """The store's time before the last jump of its clock. Earlier entries don't show how long a task has waited."""
+    rates_reset: float = field(default=0.0, kw_only=True)
+    """The time of the latest start with a rate that the clock has gone back behind, even by a small step."""
 
 
 @dataclass(slots=True)
@@ -126,6 +129,7 @@ class HistoryChecker:
         self._assignments, self._needs = Assignments(terms.holds), DependencyCheck()
         self._requests, self._ids = Requests(STUBS if terms.archived else math.inf), TaskIds()
         self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries(terms.lookup)
+        self._rates = RateCheck(max(terms.clock_jumped, terms.rates_reset), terms.holds)
         self._crowds = AgentConcurrency(terms.agents.slots)
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
         self._groups, self._causes = GroupCheck(terms.now), CausedRuns(terms.lookup) if terms.lookup else None
@@ -210,6 +214,7 @@ class HistoryChecker:
         self._note(self._assignments.violations())
         self._note(self._crowds.violations())
         self._note(self._places.violations())
+        self._note(self._rates.violations())
         self._note(self._groups.violations())
         self._note(self._rollbacks.violations())
         self._note(self._waits.violations())
@@ -233,6 +238,7 @@ class HistoryChecker:
         self._assignments.note(life)
         self._crowds.note(life)
         self._places.note(life)
+        self._rates.note(life)
         self._groups.note(life)
         self._rollbacks.note(life)
         self._items.note(life)
@@ -240,6 +246,7 @@ class HistoryChecker:
     def _forget(self, before: float) -> None:
         """Finish the checks across tasks up to a time. All tasks that were created earlier have been seen."""
         self._note(self._places.violations(before))
+        self._note(self._rates.violations(before))
         self._note(self._needs.violations(self._terms.now, self._terms.quiet, before))
         self._needs.forget(before - STUBS)
         self._requests.forget(before)

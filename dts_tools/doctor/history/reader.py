@@ -12,6 +12,7 @@ from common.domain.status import Status
 from common.features.queries.reader import TaskReader
 from common.features.stage5.flows.phases import UNRESOLVED
 from common.features.stage5.flows.shared_values import FOR_READERS, add_shared
+from common.features.stage5.rates import Rate
 from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership
 from common.features.stage5.teams.store import read_ownerships, read_projects
@@ -41,6 +42,7 @@ _FIELDS = (
     "workflow",
     "limits",
     "limitedBy",
+    "rates",
     "parkedIn",
     "onAgentLost",
     "timeout",
@@ -207,6 +209,7 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         needs=_needs(found["needs"]),
         linked=bool(found["linked"] or found["workflow"]),
         limits=_limits(found["limits"]),
+        rates=_rates(found["rates"]),
         approval=_approval(found["approval"], found["approvalAfter"]) if found["approval"] else None,
         late_after=float(found["lateAfter"] or 0),
         progress_info=found["progressInfo"],
@@ -246,6 +249,10 @@ def _needs(text: str | None) -> tuple[str, ...]:
 
 def _limits(text: str | None) -> dict[str, int]:
     return {str(key): int(most) for key, most in json.loads(text).items()} if text else {}
+
+
+def _rates(text: str) -> dict[str, Rate]:
+    return {key: Rate.parse(rate) for key, rate in json.loads(text).items()} if text else {}
 
 
 def _whole(text: str) -> int:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from common.domain.status import Status, Verb
+from common.features.stage5.rates import Rate
 from common.text.timestamps import to_seconds, to_seconds_or_zero
 
 _LATE, _FILES = '"verb":"late"', '"verb":"files"'
@@ -178,6 +179,7 @@ class StoredTask:
     """For a rollback: when it has followed a retry."""
     progress_info: str = field(default="", kw_only=True)
     """Which attempt has stored its progress, and when, as JSON."""
+    rates: Mapping[str, Rate] = field(default_factory=dict, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

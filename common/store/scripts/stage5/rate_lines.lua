@@ -165,7 +165,7 @@ end
 
 -- Corrects all times after the clock may have gone back. A check that comes too early only stores its time again.
 local function reset_times()
-  Clock.make_due(Rates.last_starts, Time.now)
+  Rates.reset_starts()
   Clock.make_due(checks, Time.now)
 end
 

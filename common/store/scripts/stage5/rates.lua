@@ -1,5 +1,6 @@
 -- Rates by key. Each key has one time, that of its last start, and a task may start one interval of its own rate later.
 -- The start gate enforces that. Assignments follow the same rule, so that the gate rarely has to refuse one.
+local Clock = require 'lib.clock'
 local Time = require 'lib.time'
 
 local last_starts = space .. 'rates:last'
@@ -22,11 +23,21 @@ local function interval_of(rate)
   return (PERIODS[unit or 's'] + TOLERANCE + 1) / (starts or 1)
 end
 
+-- Corrects the times that are in the future because the clock went back. Earlier and later starts then mix in histories,
+-- so `ratesReset` has the time up to which the history checker can't compare them.
+local function reset_starts()
+  local latest = tonumber(redis.call('ZRANGE', last_starts, -1, -1, 'WITHSCORES')[2] or 0)
+  if latest > Time.now then
+    local known = tonumber(hmget(Clock.clock_key, 'ratesReset') or '') or 0
+    redis.call('HSET', Clock.clock_key, 'ratesReset', math.max(known, math.ceil(latest) + TOLERANCE))
+    Clock.make_due(last_starts, Time.now)
+  end
+end
+
 local function last_start(key)
   local last = tonumber(redis.call('ZSCORE', last_starts, key) or 0)
   if last > Time.now then
-    -- The clock went back.
-    redis.call('ZADD', last_starts, Time.now_text, key)
+    reset_starts()
     return Time.now
   end
   return last
@@ -94,6 +105,6 @@ local function forget_old_starts()
 end
 
 return {
-  last_starts = last_starts, next_assignment = next_assignment, room_since = room_since, expect = expect,
+  reset_starts = reset_starts, next_assignment = next_assignment, room_since = room_since, expect = expect,
   stop_expecting = stop_expecting, count_start = count_start, forget_old_starts = forget_old_starts,
 }

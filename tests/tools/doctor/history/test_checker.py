@@ -206,7 +206,8 @@ def test_there_is_a_bad_history_for_each_invariant() -> None:
     # Those for I47 and I48 are in tests/stage5/automation/approvals/test_gates.py.
     # Those for I49 are in tests/common/store/test_progress.py.
     # Those for I50 are in tests/stage5/automation/jobs/flows/test_handlers.py.
-    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 51))}
+    # Those for I51 are in tests/stage5/automation/rates/test_history_check.py.
+    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 52))}
     assert shown | elsewhere == {invariant.name for invariant in INVARIANTS}
 
 
