@@ -46,6 +46,9 @@ LATE_AFTER, LATE_EVERY = (0.1, 0.6, 3.0), 5
 """In stage 5, one task in five has one of these values as its `lateAfter`."""
 MAX_LOST_EVERY = 7
 """In stage 5, one task in seven has `maxLost: 1`."""
+RATES = ({"bank": "10/s"}, {"bank": "10/s"}, {"bank": "10/s", "mail": "180/m"}, {"bank": "50/s"}, {"mail": "180/m"})
+RATES_EVERY = 6
+"""In stage 5, one task in six has one of these values as its `rates`."""
 RETRY_WITHIN = 2.0
 """Seconds after its submission within which a client retries the failed tasks of a workflow."""
 NEEDS = {"a": "", "b": "", "c": "a", "d": "a b", "e": "c d"}
@@ -191,6 +194,8 @@ class Load:
             fields |= {"retries": 50, "backoff": "fixed", "retry_delay": 0.05}
         if kind.limit:
             fields["limits"] = {"shared": kind.limit}
+        if kind.rate:
+            fields["rates"] = {"shared": kind.rate}
         if kind.waits:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
         return Submission.of(**fields), kind.cancelled
@@ -219,6 +224,8 @@ class Load:
         if self._waiting and random.random() < WAITING:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
             seconds = self._waiting_seconds(seconds) if code == "0" and not cancelled else seconds
+        if self._waiting and self._number % RATES_EVERY == 0:
+            fields["rates"] = RATES[self._number % len(RATES)]
         fields["max_lost"] = 1 if self._waiting and self._number % MAX_LOST_EVERY == 0 else None
         return Submission.of(content=f"run {seconds} {code}", late_after=self._late_after(), **fields), cancelled
 

@@ -92,6 +92,8 @@ class TaskKind:
     waits: bool = False
     """Whether it has `onAgentLost: wait`."""
     cancelled: bool = False
+    rate: str = ""
+    """The rate that such tasks share, like 2/s."""
 
 
 @dataclass(frozen=True, slots=True)

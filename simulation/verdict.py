@@ -13,6 +13,7 @@ from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.lateness import check_lateness
 from dts_tools.doctor.history.leftovers import Leftovers
+from dts_tools.doctor.history.rates import read_rates_reset
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.records import ClientCall, JournalLine
 from dts_tools.doctor.history.schedule_times import read_schedules
@@ -77,6 +78,7 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
         lookup=lives.fields,
         read_tasks=lives.task_fields,
         quiet=FaultPeriods([(WALL + begun, WALL + over) for begun, over in broken]),
+        rates_reset=read_rates_reset(redis, cluster.keys),  # type: ignore[arg-type]
     )
     checker = HistoryChecker(terms, _by_task(cluster.journal), log)
     ids = cluster.servers["redis"].call("ZRANGE", cluster.keys.all, 0, -1)

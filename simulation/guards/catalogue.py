@@ -164,6 +164,14 @@ GUARDS: Mapping[str, Guard] = {
         tasks=[WAITING, TaskKind(0.05, failures=6)],
         faults=[Fault(0.5, "freeze", "api-1", 1.4)],
     ),
+    # Assignments are paced too, so only an agent that has stalled needs the check at the gate.
+    "rate": Guard(
+        stage=5,
+        prevents="I51",
+        edits=[Edit(f"{SCRIPTS}/stage5/rates.lua", "if due > Time.now then", "if false then")],
+        tasks=[TaskKind(0.1, rate="4/s")],
+        faults=[Fault(1.5, "freeze", f"agent-{number}", 1.0) for number in (1, 2, 3)],
+    ),
     # The script checks the step and the id of each item. Either is enough, so both are removed.
     "items": Guard(
         stage=5,

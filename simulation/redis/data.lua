@@ -587,18 +587,21 @@ return function()
     return 1
   end
   function commands.ZADD(key, ...)
-    local args, new, first, only_new = { ... }, 0, 1, false
-    if args[1] == 'NX' then
-      first, only_new = 2, true
+    local args, new = { ... }, 0
+    local option = (args[1] == 'NX' or args[1] == 'XX' or args[1] == 'LT') and remove(args, 1)
+    if option == 'XX' and not find(key, 'zset') then
+      return 0
     end
     local set = made(key, 'zset')
-    for i = first, #args, 2 do
+    for i = 1, #args, 2 do
       local score, member = score_of(args[i]), text(args[i + 1])
       local before = set.scores[member]
-      if not before then
+      local is_new = not before and option ~= 'XX'
+      local is_kept = not before or before == score or option == 'NX' or option == 'LT' and score > before
+      if is_new then
         new = new + 1
       end
-      if before ~= score and not (before and only_new) then
+      if is_new or not is_kept then
         takes_out(set, member)
         insert(set.order, place_of(set, score, member), member)
         set.scores[member] = score

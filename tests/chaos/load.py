@@ -30,6 +30,8 @@ CANCELLED, FAILING, LONG = 0.04, 0.08, 0.04
 """The shares of tasks that are cancelled, fail in their first attempt, or take some seconds."""
 WAITING, WAIT_TIMEOUT = 0.2, 45
 """The share of tasks with `onAgentLost: wait`, in stage 5, and their timeout in seconds."""
+PACED = 0.1
+"""The share of tasks with a rate, in stage 5. It allows twice as many, so tasks wait, and a backlog ends soon."""
 LOUD = 0.02
 """The share of tasks that print more than their limit."""
 REUSED = 0.2
@@ -85,6 +87,9 @@ class Load:
         self.broken: list[BaseException] = []
         self.waiting = 0.0
         """The share of `wait` tasks."""
+        self.paced = 0.0
+        """The share of tasks with a rate."""
+        self._rates = {"bank": f"{round(2 * PACED * rate * 60)}/m"}
         self.printing_tasks: list[str] = []
         """The ids of the load's own tasks. Each attempt runs PRINT."""
         self.loud_tasks: list[str] = []
@@ -154,6 +159,8 @@ class Load:
             content = self._journal.task(seconds, PRINT)
         if self.waiting and rng.random() < self.waiting:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
+        if self.paced and rng.random() < self.paced:
+            fields["rates"] = self._rates
         if rng.random() < REUSED and not is_loud:
             fields |= {"type": "CALL", "reuse": True, "args": [content], "kwargs": {"shell": True}}
             content = "subprocess:check_call"

@@ -38,6 +38,7 @@ COMMANDS: dict[str, tuple[Any, ...]] = {
     "LTRIM": (KEYS, RANKS, RANKS),
     "LREM": (KEYS, ("1", "2"), NAMES),
     "ZADD": (KEYS, SCORES, NAMES, SCORES, NAMES),
+    "ZADD with an option": (KEYS, ("NX", "XX", "LT"), SCORES, NAMES),
     "ZREM": (KEYS, NAMES),
     "ZSCORE": (KEYS, NAMES),
     "ZRANK": (KEYS, NAMES),
@@ -78,7 +79,7 @@ def test_every_command_answers_a_script_as_in_redis(redis: Redis, simulated: Sim
     random = Random(7)
     for number in range(6000):
         name = random.choice(list(COMMANDS))
-        words = [name, *(random.choice(choice) for choice in COMMANDS[name])]
+        words = [name.split()[0], *(random.choice(choice) for choice in COMMANDS[name])]
         if name == "DEL" and number % 4:
             continue
         asked = f"{number}: {' '.join(words)}"

@@ -82,9 +82,10 @@ def test_random_tasks_and_faults_find_a_missing_guard_too(name: str, first: int)
         ("newer-run", "I46"),
         ("ask-again", "I47"),
         ("approved-revision", "I48"),
+        ("rate", "I51"),
     ],
 )
-def test_the_faults_of_lists_and_releases_are_found(name: str, seen: str) -> None:
+def test_the_faults_of_lists_releases_and_rates_are_found(name: str, seen: str) -> None:
     program = f"""
 from simulation.guards.catalogue import GUARDS
 from simulation.run import run_plan, simulation
