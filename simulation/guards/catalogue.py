@@ -169,8 +169,8 @@ GUARDS: Mapping[str, Guard] = {
         stage=5,
         prevents="I51",
         edits=[Edit(f"{SCRIPTS}/stage5/rates.lua", "if due > Time.now then", "if false then")],
-        tasks=[TaskKind(0.1, rate="4/s")],
-        faults=[Fault(1.5, "freeze", f"agent-{number}", 1.0) for number in (1, 2, 3)],
+        tasks=[TaskKind(0.5, rate="10/s")],
+        faults=[Fault(0.5, "freeze", "agent-2", 1.0)],
     ),
     # The script checks the step and the id of each item. Either is enough, so both are removed.
     "items": Guard(
