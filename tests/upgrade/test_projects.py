@@ -45,6 +45,9 @@ def test_jobs_of_0_7_1_work_unchanged_and_then_in_their_project(source_of: Sourc
             earlier = export(admin)
         del server.env["PYTHONPATH"]
         assert "too old for projects" in dts("submit", "--project", "billing", "date", code=2)
+        assert "too old for rates" in dts("submit", "--rate", "bank=1/s", "date", code=2)
+        (tmp_path / "pay.yaml").write_text("jobId: pay\ntask: {content: date, rates: {bank: 1/s}}")
+        assert "too old for rates" in dts("apply", tmp_path / "pay.yaml", code=2)
         assert "this server has no projects" in dts("project", "add", "billing", code=2)
 
         site.restart()
