@@ -14,6 +14,7 @@ Conversion = Callable[[str], object]
 """Takes another tool's value as text. Returns our value, or None if the field can't express it."""
 _COUNT = r"[1-9][0-9]{0,3}"
 _WORD = r"[A-Za-z][A-Za-z0-9._-]{0,39}"
+_PERIODS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 
 
 class Spelling(NamedTuple):
@@ -48,6 +49,19 @@ def _in_unit(unit: str) -> Conversion:
 def _followed_job(text: str) -> dict[str, str]:
     only = re.fullmatch(rf"(?:\[')?({_WORD})(?:'\])?", text)
     return {"job": only[1] if only else "NAME"}
+
+
+def _rates(text: str) -> dict[str, str] | None:
+    """Convert a rate of Celery. It may have a fraction, and counts per second if it has no unit."""
+    found = re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]{1,20})?)(?:/([smhd]))?", text)
+    if not found:
+        return None
+    period = _PERIODS[found[2] or "s"]
+    for unit, seconds in _PERIODS.items():
+        starts = round(float(found[1]) * seconds / period, 6)
+        if seconds >= period and starts >= 1 and (starts.is_integer() or unit == "d"):
+            return {"KEY": f"{int(starts)}/{unit}"}
+    return None
 
 
 RENAMED = {
@@ -118,6 +132,7 @@ CONVERTED: list[tuple[str, str, Conversion]] = [
     ("overlap", "cancelinprogress", _flag("replace", "queue")),
     ("limits", "concurrency maxactiveruns maxactivetisperdag", _matching(_COUNT, lambda count: {"KEY": int(count)})),
     ("limits", "concurrency mutex lock resourcegroup", _matching(_WORD, lambda key: {key: 1})),
+    ("rates", "ratelimit ratelimits defaultratelimit maxdispatchespersecond maxactivitiespersecond", _rates),
     ("paused", "enabled scheduleenabled", _flag(False, True)),
     ("stopAfter", "failfast anyerrorsfatal", _flag(1, None)),
     ("onEach", "executorroutestrategy", _choice(shardingbroadcast=True)),

@@ -56,6 +56,11 @@ task     | runs-on: linux                      | task.labels.role: linux
 task     | timeoutMs: 1500                     | task.timeout: 1.5
 task     | retry_delay_minutes: 2              | task.retryDelay: 120
 task     | delayHours: 1                       | task.delay: 3600
+task     | rate_limit: 120/m                   | task.rates.KEY: 120/m
+task     | rate_limit: 5                       | task.rates.KEY: 5/s
+task     | rate_limit: 0.1/s                   | task.rates.KEY: 6/m
+task     | rate_limit: 0.1/h                   | task.rates.KEY: 2/d
+task     | maxDispatchesPerSecond: 2.5         | task.rates.KEY: 150/m
 task     | script: [make, make test]           | task.content: FIRST && SECOND
 task     | run: make                           | task.content: make
 task     | depends_on: [a]                     | {STEP}.needs: [a]
@@ -159,6 +164,7 @@ def test_a_field_without_a_counterpart_in_a_job_gets_no_advice(name: str) -> Non
         ({"max_attempts": 3}, "retries", 2),
         ({"timeout_minutes": 5}, "timeout", 300),
         ({"concurrency": 2}, "limits", {"KEY": 2}),
+        ({"rate_limit": "10/m"}, "rates", {"KEY": "10/m"}),
         ({"acks_late": False}, "on_agent_lost", "fail"),
     ],
 )
