@@ -78,7 +78,8 @@ class Adoption:
         self._read_definitions()
         obstacles = [
             *(why for name, definition in self._definitions for why in crossings(self._project, name, definition)),
-            *self._shared_limits(),
+            *self._shared_keys("limit"),
+            *self._shared_keys("rate"),
             *self._server_receivers(),
             *filter(None, refusals.values()),
             *self._refused_loans(),
@@ -123,16 +124,16 @@ class Adoption:
         own = {name for name, job in self._jobs.items() if job.schedule}
         return [*self._jobs.items(), *(pair for pair in self._schedules.items() if pair[0] not in own)]
 
-    def _shared_limits(self) -> Iterator[str]:
+    def _shared_keys(self, wanted_kind: str) -> Iterator[str]:
         users: dict[str, tuple[list[str], list[str]]] = {}
         for name, definition in self._definitions:
             for kind, key in references_of(name, definition):
-                if kind == "limit" and project_of_name(name, self._others) == DEFAULT_PROJECT:
+                if kind == wanted_kind and project_of_name(name, self._others) == DEFAULT_PROJECT:
                     users.setdefault(key, ([], []))[name.startswith(self._prefix)].append(name)
         for key, (staying, moving) in sorted(users.items()):
             if staying and moving:
                 yield (
-                    f"the key {key!r} of `limits` would no longer hold between {some_of(moving)} and "
+                    f"the key {key!r} of `{wanted_kind}s` would no longer hold between {some_of(moving)} and "
                     f"{some_of(staying)}, because it counts within a project. Give one side another key, or rename "
                     "them so that they are in one project"
                 )

@@ -57,12 +57,12 @@ def project_fields(project: str) -> list[str]:
 
 
 def stored_key(project: str, key: str) -> str:
-    """Return a requestId or a key of `limits` as it is stored, so that it counts only within its project."""
+    """Return a requestId or a key of `limits` or `rates` as it is stored, so that it counts only within its project."""
     return f"{project}={key}" if key and project not in ("", DEFAULT_PROJECT) else key
 
 
 def written_limit(stored: str) -> str:
-    """Return a key of `limits` without its project. The keys that people write have no "="."""
+    """Return a key of `limits` or `rates` without its project. The keys that people write have no "="."""
     return stored.rpartition("=")[2]
 
 

@@ -10,9 +10,9 @@ from stage5_ops.automation.jobs.model import Job
 
 
 class Reference(NamedTuple):
-    """A name in a definition. That of a "limit" is a key of `limits`."""
+    """A name in a definition. That of a "limit" or "rate" is a key of `limits` or `rates`."""
 
-    kind: Literal["job", "secret", "calendar", "limit"]
+    kind: Literal["job", "secret", "calendar", "limit", "rate"]
     name: str
 
 
@@ -38,6 +38,7 @@ def _of_part(part: object) -> Iterator[Reference]:
     if isinstance(part, TaskSpec):
         yield from (Reference("secret", name) for name in (*part.secrets.values(), *part.secret_files.values()))
         yield from (Reference("limit", key) for key in part.limits)
+        yield from (Reference("rate", key) for key in part.rates)
     elif isinstance(part, Timetable) and part.calendar:
         yield Reference("calendar", part.calendar)
     elif isinstance(part, Job):

@@ -195,6 +195,18 @@ def test_request_ids_count_within_a_project(teams: Teams) -> None:
         assert submit(teams.service, task_id="t", request_id=stored) == Submitted("t", Answer.CONFLICT)
 
 
+def test_steps_items_and_scheduled_runs_share_the_rates_of_their_project(teams: Teams) -> None:
+    task: dict[str, Any] = {"content": "true", "rates": {"bank": "1/h"}}
+    teams.put_job({"jobId": "billing-pay", "task": task})
+    teams.put_flow("billing-all", {"a": {"job": "billing-pay"}, "b": task | {"forEach": [1, 2]}})
+    teams.service.put_schedule("billing-nightly", Schedule.of(YEARLY | {"task": task}), ANN)
+    teams.service.run_schedule("billing-nightly", ANN)
+    teams.run("billing-all")
+    teams.settle()
+    stored = [teams.redis.hget(teams.keys.task(task_id), "rates") for task_id in teams.all_ids()]
+    assert stored == ['{"billing=bank":"1/h"}'] * 5
+
+
 def test_limits_count_within_a_project(teams: Teams) -> None:
     teams.backend.agent("agent-2")
     ids = [submit(caller, limits={"db": 1}).task_id for caller in (teams.service, teams.billing, teams.billing)]

@@ -44,6 +44,7 @@ ON_DAYS = "scheduleId: {}\ncron: 0 0 * * *\ncalendar: {}\npaused: true\ntask: {{
         ([job("dump", task="notify: 'secret:billing-db'")], "uses the secret billing-db, which would move into"),
         (["calendarId: billing-days", ON_DAYS.format("daily", "billing-days")], "uses the calendar billing-days"),
         ([job(name, task="limits: {db: 1}") for name in ("billing-a", "dump")], "between billing-a and dump"),
+        ([job(name, task="rates: {bank: 1/s}") for name in ("billing-a", "dump")], "'bank' of `rates` would no"),
         ([job(f"billing-{name}", "schedule: {every: 1d}") for name in "ab"], "for id in billing-a billing-b; do"),
         ([job("billing-a", "schedule: {every: 1d}")], "`dts schedule pause billing-a`"),
     ],
