@@ -47,7 +47,7 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
     values = _command_fields(tuple(options["content"]), options["file"], type_, argv=options["argv"])
     values |= {name: options[name] for name in _SAME_NAME if options[name] is not None}
     values |= {name: list(options[name]) for name in ("args", "needs", "retry_on") if options[name]}
-    values |= {name: dict(options[name]) for name in _PAIRS if options[name]}
+    values |= {name: dict(options[name]) for name in _PAIRS if options.get(name)}
     values |= _arguments(options["json_args"], options["kwargs"], given="args" in values)
     if values.get("type") == CALL:
         values.setdefault("name", str(values["content"])[:LONGEST_NAME])
@@ -64,7 +64,7 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
     return values
 
 
-_PAIRS = ("env", "labels", "tags", "secrets", "secret_files")
+_PAIRS = ("env", "labels", "tags", "secrets", "secret_files", "rates")
 _SAME_NAME = (
     *("name", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit", "output_encoding"),
     *("memory", "processes", "on_agent_lost", "strategy", "priority", "delay", "start_at", "task_id", "request_id"),

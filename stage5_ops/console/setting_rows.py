@@ -9,7 +9,7 @@ from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.formats import format_bytes, format_duration, format_json, show_invisible
 
 DURATIONS = ("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter")
-_PAIRS = ("tags", "labels", "limits", "env", "secrets", "secretFiles", "params", "longParams")
+_PAIRS = ("tags", "labels", "limits", "rates", "env", "secrets", "secretFiles", "params", "longParams")
 _CHOICES = ("backoff", "onAgentLost", "when", "dependencies", "returns")
 _SWITCHES = {
     "submits": "choice.submits",

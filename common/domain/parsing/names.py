@@ -203,6 +203,8 @@ def _advice(detail: ErrorDetails) -> str:
         return phrase("document.text", "if its brackets or colons are text, put it in quotes")
     if kind == "model_type" and (name == "task" or detail["loc"][-2:-1] == ("tasks",)):
         return Phrase("write its fields, like {content: ./run.sh}", "document.fields")
+    if kind == "dict_type" and name == "rates":
+        return Phrase("give the rate a key of your choice, like {bank: 10/m}", "field.rate-key")
     if kind in ("dict_type", "model_type") and name:
         return Phrase("write names with their values, like {name: value}", "document.pairs")
     return phrase("document.list", "write a list like [a, b]") if kind == "list_type" else ""

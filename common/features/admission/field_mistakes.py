@@ -10,6 +10,7 @@ from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.features.admission.time_mistakes import timeout_for
 from common.features.admission.variables import RESERVED
 from common.features.notifications.receivers import NotifyValue, list_receivers
+from common.features.stage5.rates import CEILING, Rate
 from common.text.phrases import phrase
 from common.text.syntax.expansion import COMMENT
 from common.text.syntax.ignores import Kind
@@ -33,6 +34,8 @@ def field_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     # Each submitted task is checked, so a plain one skips the calls.
     if task.labels:
         yield from label_mistakes((*path, "labels"), task.labels)
+    if task.rates:
+        yield from _rate_mistakes((*path, "rates"), task.rates)
     if task.retry_delay != _RETRY_DELAY or task.max_retry_delay or task.backoff == "fixed" or task.retry_on:
         yield from _retry_mistakes(path, task)
     if task.reuse or task.script_encoding or task.strategy or task.max_lost:
@@ -62,6 +65,14 @@ def _retry_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         yield Mistake((*path, "retryDelay"), "retryDelay", phrase("effect.retry-cut", english))
     elif longest and longest > task.retry_delay and task.backoff == "fixed":
         yield no_effect((*path, "maxRetryDelay"), "backoff: fixed")
+
+
+def _rate_mistakes(path: Path, rates: Mapping[str, str]) -> Iterator[Mistake]:
+    english = "one key reaches about {} starts a second, so tasks may start less often than {}; write `{}/s` or less"
+    for key, text in rates.items():
+        rate = Rate.parse(text)
+        if rate.starts > CEILING * rate.period:
+            yield Mistake((*path, key), text, phrase("effect.rate-ceiling", english, CEILING, text, CEILING))
 
 
 def _overruled_fields(path: Path, task: TaskSpec) -> Iterator[Mistake]:

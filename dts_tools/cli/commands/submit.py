@@ -137,6 +137,14 @@ if TYPE_CHECKING:
     multiple=True,
     help="KEY=N: run at most N tasks with this key at once (repeatable).",
 )
+@click.option(
+    "--rate",
+    "rates",
+    type=PairType(),
+    metavar="KEY=RATE",
+    multiple=True,
+    help="Start tasks with this key at most so often, like bank=10/m. Units: s, m, h, d (repeatable; dts server).",
+)
 @click.option("--needs", type=RUN, metavar="ID", multiple=True, help="Start it after this task has ended (repeatable).")
 @click.option(
     "--when",

@@ -38,7 +38,7 @@ _TEMPLATE = re.compile(
 _RUNDECK_PREFIX = "RD_OPTION_"
 _ASSIGNED = re.compile(r"(?<![\w-])(\w++):?=|\b(?:for|read|local|getopts|mapfile) ([\w :-]++)")
 _QUOTED = re.compile(r"""\\.|"(?:\\.|[^"\\])*+"?|'[^']*+'?""", re.DOTALL)
-_LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "params")
+_LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "rates", "params")
 
 
 class _AnyName:

@@ -189,6 +189,7 @@ _LISTED = (
     Field("memory", "limits", _bytes, hint="512MiB"),
     Field("processes", "limits", _count, hint="–"),
     Field("limits", "limits", _counts, _as_pairs, hint="database:2"),
+    Field("rates", "limits", _pairs, _as_pairs, hint="bank:10/m"),
     Field("cwd", "environment", hint="/srv/app"),
     Field("user", "environment", hint="postgres"),
     _switch("sandbox", "as-agent", "sandbox"),

@@ -14,6 +14,7 @@ from common.domain.errors import Unanswered, Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission, Task
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.store.base import Limits
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
@@ -60,6 +61,15 @@ def test_every_option_reaches_the_task(dts: Dts) -> None:
         "encoded": [],
         "limits": {"db": 2}, "needs": [], "when": "success", "notify": {"url": "https://example.com/hook"},
     }  # fmt: skip
+
+
+def test_rates_reach_the_task_and_one_above_the_ceiling_gets_a_warning(dts: Dts) -> None:
+    for process in ("scheduler s1", "manager m1"):
+        dts.place.store.announce(process, {*FEATURES, *STAGE_5_FEATURES}, [], 600)
+    result = dts("submit", "--rate", "bank=999/m", "--rate", "mail=999/s", "date")
+    assert only_task(dts).spec.rates == {"bank": "999/m", "mail": "999/s"}
+    assert "warning: rates.mail" in result.stderr
+    assert "rates.bank" not in result.stderr
 
 
 def test_a_call_has_json_arguments(dts: Dts) -> None:

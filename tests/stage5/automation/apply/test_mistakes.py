@@ -26,6 +26,7 @@ def warnings(text: str) -> list[str]:
         ("task:\n  content: [psql, -c, $PARAM_DB]", 4, "plain text"),
         ("task:\n  content: x\n  cwd: /srv/${PARAM_DB}", 5, "task.cwd: ${PARAM_DB} is"),
         ("task: {content: x, limits: {$PARAM_DB: 1}}", 3, "plain text"),
+        ("task: {content: x, rates: {$PARAM_DB: 1/s}}", 3, "plain text"),
         ("task:\n  content: |\n    echo $PARAM_DB\n    echo $PARAM_db", 6, "set PARAM_db; did you mean PARAM_DB?"),
         ("task:\n  content: echo $PARAM_USRE", 4, "did you mean PARAM_USER?"),
         ("task:\n  content: echo $PARAM_COUNTRY_CODE", 4, "add it to `params`"),

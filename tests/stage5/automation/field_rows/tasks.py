@@ -69,6 +69,8 @@ TASK: list[Warned | Counts] = [
     Refused("cwd", {"cwd": "~/app"}, "absolute path", {"cwd": "/srv/app"}),
     Refused("limits", {"limits": {"db": 0}}, "limits", {"limits": {"db": 1}}),
     Refused("rates", {"rates": {"bank": "10/min"}}, "like 10/m", {"rates": {"bank": "10/m"}}),
+    Warned("rates", {"rates": {"bank": "12001/m"}}, "`200/s` or less", {"rates": {"bank": "200/s"}}),
+    Refused("rates", {"rates": "10/m"}, "a key of your choice", {"rates": {"bank": "10/m"}}),
     Refused("needs", {"needs": ["a", "a"]}, "more than once", {"needs": ["a"]}),
     Warned("when", {"when": "always"}, "starts at once", {"when": "always", "needs": ["a"]}),
     Refused("when", {"when": "failure"}, "needs", {"when": "failure", "needs": ["a"]}),

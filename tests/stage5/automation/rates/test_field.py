@@ -11,6 +11,7 @@ from common.features.upgrades.agents import fields_lacking, fields_used
 from common.features.upgrades.versions import FEATURES, FIELDS, RATES, STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from common.store.codec import decode_task, encode_submission
+from stage5_ops.system.pages.fields import form_values, submission_of
 from tests.stage5.automation.rates.paced import BOOT, Paced
 
 
@@ -26,6 +27,13 @@ def test_a_key_is_stored_with_its_project_and_shown_without_it() -> None:
     assert fields["rates"] == '{"shop=bank":"1/s"}'
     state = {"taskId": "t", "status": "PENDING", "attempt": "0", "createdAt": "", "updatedAt": ""}
     assert decode_task(fields | state).spec.rates == {"bank": "1/s"}
+
+
+def test_the_form_of_the_console_keeps_rates() -> None:
+    task = {"content": "true", "rates": {"bank": "10/m", "mail": "1/s"}}
+    form = form_values(task)
+    assert form["rates"] == "bank:10/m, mail:1/s"
+    assert submission_of(form, "") == (Submission.of(**task), {})
 
 
 def test_all_agents_of_stage_5_get_such_a_task_and_no_others() -> None:
