@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from typing import Any, Generic, Protocol, TypeVar
 from urllib.parse import quote
 
-from dts_client.errors import InvalidTask, Unanswered, Unavailable, Unready
+from dts_client.errors import InvalidTask, Rejected, Unanswered, Unavailable, Unready
 from dts_client.http import Document, Http, Misdirected, Refused, encoded, with_upgrade_advice
 from dts_client.mistakes import warn_of_mistakes
 from dts_client.query import Query
