@@ -15,6 +15,7 @@ from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_t
 from common.features.stage5.flows.shared_values import FOR_READERS, add_shared
 from common.features.stage5.jobs.approval import waiting_text
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, encode_job
+from common.features.stage5.rate_waits import add_rate_reasons
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, written_limit
@@ -24,6 +25,7 @@ from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
 __all__ = [
     "FOR_READERS",
     "SHARED",
+    "add_rate_reasons",
     "add_shared",
     "decode_job",
     "encode_job",

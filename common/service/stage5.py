@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from redis import Redis
 
+from common.domain.task import Task
 from common.features.audit.entry import AuditQuery
 from common.features.queries.overview import ExpiringCalendar, Overview, UnreachableAgent
 from common.process.plugins import Hook
@@ -49,6 +50,7 @@ UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]](
     "stage5_ops.agents.unreachable.store:unreachable_agents"
 )
 PROJECT_OVERVIEW = Hook[Callable[..., Overview]]("stage5_ops.system.problems.project_view:project_overview")
+HAS_AGENT = Hook[Callable[[TaskStore, Task], bool]]("stage5_ops.system.problems.finding.holders:has_fitting_agent")
 SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("stage5_ops.system.problems.finding.holders:slot_holders")
 """Returns which runs fill the agents that a task waits for, or ''."""
 BUNDLES = Hook[Any]("stage5_ops.history.bundles.operations:Bundles")

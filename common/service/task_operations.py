@@ -28,6 +28,7 @@ from common.process.logs import log_by_outcome
 from common.process.tokens import Role
 from common.service import stage5
 from common.store.tasks import TaskStore
+from common.text.phrases import find_phrase, phrase
 from dts_client.status import Submitted
 
 log = logging.getLogger("dts.manager")
@@ -159,6 +160,9 @@ class StoreTaskOperations(Operations):
         decision = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
         if task.status is Status.PENDING and (holders := stage5.SLOT_HOLDERS.target(self._store, task_id)):
             decision["heldBy"] = holders
+        # The leader looks for an agent only when the rate allows a start.
+        if find_phrase(decision.get("because", ""), "rate-wait") and not stage5.HAS_AGENT.target(self._store, task):
+            decision["because"] = phrase("rate-no-agent", "{}; but no agent can run it now", decision["because"])
         if task.late or (task.late_at and not task.status.final):
             decision["lateSince" if task.late else "lateAt"] = task.late_at
         return cast(Explanation, decision)

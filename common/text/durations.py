@@ -3,6 +3,8 @@
 import re
 from decimal import Decimal
 
+from common.text.phrases import phrase
+
 _UNITS = {
     name: Decimal(seconds)
     for names, seconds in {
@@ -45,3 +47,14 @@ def duration_text(seconds: float) -> str:
         count, rest = divmod(rest, size)
         text += f"{count}{unit}" if count else ""
     return text or "0s"
+
+
+def rough_duration(seconds: float) -> str:
+    """Return a duration as a message in one unit, rounded down, like "9 minutes". Internal."""
+    if seconds >= 10 * 86_400:
+        return phrase("days", "{} days", int(seconds / 86_400))
+    if seconds >= 7200:
+        return phrase("found.hours", "{} hours", int(seconds / 3600))
+    if seconds >= 120:
+        return phrase("found.minutes", "{} minutes", int(seconds / 60))
+    return phrase("found.seconds", "{} s", max(0, int(seconds)))

@@ -238,7 +238,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
     watcher = TaskWatcher(place.tasks, place.clock, workflow_id, follows=True)
     follower, approvals = _StepsFollower(place, shown._replace(follows=True)), ApprovalNotes(place)
     since = last_end = EVER
-    awaited_runs = set[str]()
+    awaited = set[str]()
     print_note(f"workflow {workflow_id}")
     with noting_workflow_continues(workflow_id):
         while True:
@@ -250,9 +250,11 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
             # One poll behind, because tasks also end while the server reads the others.
             since, last_end = last_end, max(last_end, *(task["finishedAt"] or "" for task in tasks))
             watcher.request(partial(approvals.of_workflow, workflow))
-            for run in {step["behind"] for step in steps if step.get("behind")} - awaited_runs:
-                awaited_runs.add(run)
-                print_note(f"waits for {run}")
+            runs = {step["behind"] for step in steps if step.get("behind")}
+            rates = {f"the rate {task['waitsForRate']}" for task in tasks if task.get("waitsForRate")}
+            for cause in (runs | rates) - awaited:
+                awaited.add(cause)
+                print_note(f"waits for {cause}")
             rest_if_large(place, workflow)
             active = [
                 task for task in tasks if not (Status(task["status"]).final or task["waitsFor"] or task.get("held"))

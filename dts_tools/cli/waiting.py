@@ -27,13 +27,14 @@ SHOWN = 1000
 
 
 def wait_for_end(watcher: TaskWatcher, clock: Clock) -> AnyTask:
-    """Block until the task has ended. On a terminal, show its status, the elapsed time and its progress."""
+    """Block until the task has ended. On a terminal, show its status, time, progress and why it waits."""
     begun = clock.monotonic()
     with waiting() as show:
         for task in watcher.until_final(brief=sys.stderr.isatty()):
             where = f"on {task.agent}, attempt {task.attempt}," if task.agent else "for"
             bar = [progress_cell(task.progress, clock.time(), short=True)] if task.progress else []
-            show(status_cell(task.status), where, format_duration(clock.monotonic() - begun), *bar)
+            why = [f"– {task.waiting}"] if task.status is Status.PENDING and task.waiting else []
+            show(status_cell(task.status), where, format_duration(clock.monotonic() - begun), *bar, *why)
         return task
 
 

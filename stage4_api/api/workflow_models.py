@@ -107,6 +107,8 @@ class WorkflowTask(ApiModel):
     """Whether the task waits only because of `atOnce`."""
     behind: str | None = None
     """With `oneAtATime`: the run that the task waits for, like release#41."""
+    waits_for_rate: str | None = None
+    """The rate that the task waits for, like "bank (10/m)". The task's own `waiting` says about how long."""
     child: str | None = None
     """The id of the workflow that the task started."""
     value: str | None = None

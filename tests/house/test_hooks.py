@@ -29,7 +29,7 @@ from stage5_ops.history.archive.history_records import open_records
 from stage5_ops.history.bundles.operations import Bundles
 from stage5_ops.system.confinement.access import Rules
 from stage5_ops.system.confinement.audit import page_of_projects, with_projects
-from stage5_ops.system.problems.finding.holders import slot_holders
+from stage5_ops.system.problems.finding.holders import has_fitting_agent, slot_holders
 from stage5_ops.system.problems.project_view import project_overview
 from stage5_ops.system.problems.store import stuck_ids
 from stage5_ops.system.projects.operations import StoreProjects
@@ -52,6 +52,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(schedules._READ_CALENDAR, read_calendar),
         _loaded(stage5.EXPIRING_CALENDARS, expiring_calendars),
         _loaded(stage5.UNREACHABLE_AGENTS, unreachable_agents),
+        _loaded(stage5.HAS_AGENT, has_fitting_agent),
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(schedules.STUCK_IDS, stuck_ids),

@@ -11,6 +11,7 @@ from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task
 from common.features.queries.agents import AgentReader
 from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
+from common.features.stage5.rate_waits import next_start, rate_of_line, rate_reasons
 from common.features.stage5.teams.indexes import ProjectIndexes
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
@@ -20,6 +21,7 @@ from common.store.dependencies import limit_text, needs_text
 from common.store.keys import Keys
 from common.store.reasons import decode_line_reason
 from common.store.scripts import STAGE5_SCRIPTS, Scripts
+from common.text.formatting import json_object
 from common.text.phrases import Phrase, decode_phrases, phrase
 from common.text.timestamps import from_ms, to_seconds_or_none
 from common.transports.redis.client import redis_errors
@@ -81,14 +83,17 @@ class WaitingReader(AgentReader):
     def _ready_for(self, task_id: str) -> float:
         with self._redis.pipeline(transaction=False) as pipe:
             pipe.zscore(self.keys.pending, task_id)
-            pipe.hget(self.keys.task(task_id), "priority")
+            pipe.hmget(self.keys.task(task_id), "priority", "rates")
             pipe.time()
-            turn, priority, (seconds, micros) = pipe.execute()
+            turn, (priority, rates), (seconds, micros) = pipe.execute()
         if turn is None:
             return 0.0
         # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
         # `ready` in lib/queue.lua). A project or a large run adds a multiple of 10**13 (stage5/lanes.lua).
         since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
+        if rates:
+            # The task has kept its turn while it waited for a rate.
+            since = max(since, next_start(self._redis, self.keys, json_object(rates)))
         return max(0.0, float(seconds + micros / 1_000_000 - since))
 
     def lines(self, after: str = "", limit: int = 1000) -> list[Line]:
@@ -107,10 +112,10 @@ class WaitingReader(AgentReader):
             after = lines[-1].name
 
     def parked_with(self, task_id: str, limit: int) -> list[str]:
-        """Return this id, and those of up to `limit` tasks that are parked in the same line. Internal."""
+        """Return this id, and those of up to `limit` tasks that are parked for the same agents. Internal."""
         with redis_errors():
-            line, limited_by = self._redis.hmget(self.keys.task(task_id), ["parkedIn", "limitedBy"])
-            others = self._redis.zrange(self.keys.parked(str(line)), 0, limit - 1) if line and not limited_by else []
+            line = str(self._redis.hget(self.keys.task(task_id), "parkedIn"))
+            others = self._redis.zrange(self.keys.parked(line), 0, limit - 1) if line.startswith("agents:") else []
         return list(dict.fromkeys([task_id, *map(str, others)]))
 
     def unplaceable(self, limit: int = 1000, *, per_project: int = 0, per_line: int = 1000) -> list[Task]:
@@ -177,7 +182,7 @@ class WaitingReader(AgentReader):
             pipe.exists(self.keys.projects)
             (own, ids, started_at, need, workflow, key), due, held, more, turn, projects = pipe.execute()
         phase, project, behind, line = more
-        word = Phrase(str(own), "", *decode_phrases(ids)) if own else self._reason_of(line)
+        word = Phrase(str(own), "", *decode_phrases(ids)) if own else self._reason_of(task_id, line)
         is_ready = turn is not None or (line and not (word or key))
         if held and (hold := self.hold()):
             return _decision({"because": hold.reason, "hold": hold.since})
@@ -201,7 +206,10 @@ class WaitingReader(AgentReader):
         until = from_ms(due)
         return _decision({"because": because, "until": until})
 
-    def _reason_of(self, line: str | None) -> str:
+    def _reason_of(self, task_id: str, line: str | None) -> str:
+        if line and rate_of_line(line):
+            (because,) = rate_reasons(self._redis, self.keys, [task_id])
+            return because and _decision({"because": because})
         with redis_errors():
             reason = decode_line_reason(line and self._redis.hget(self.keys.line_reasons, line))
         return Phrase(reason.get("waiting", ""), "", *decode_phrases(reason.get("waitingIds")))

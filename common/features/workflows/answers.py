@@ -25,6 +25,7 @@ class StepDocument(TypedDict, total=False):
     approval: str
     title: str
     behind: str
+    waitsForRate: str
     child: str
     value: str
     silent: bool

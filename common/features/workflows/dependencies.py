@@ -49,6 +49,8 @@ class WorkflowTaskState:
     """Whether it waits only for a place under the `atOnce` of its step."""
     behind: str = field(default="", kw_only=True)
     """With `oneAtATime`: the run that it waits for, like release#41."""
+    waits_for_rate: str = field(default="", kw_only=True)
+    """Like "bank (10/m)"."""
     child: str = ""
     """The id of the workflow that it started, if it names a job that is one."""
     silent: bool = False

@@ -290,6 +290,7 @@ def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> Ste
         **({"silent": True} if title and task.silent else {}),
         **({"failureAllowed": True} if task.failure_allowed else {}),
         **({"behind": task.behind} if task.behind else {}),
+        **({"waitsForRate": task.waits_for_rate} if task.waits_for_rate else {}),
         **({"held": True} if task.held else {}),
         **({"progress": task.progress.document()} if task.progress else {}),
         **({"child": task.child} if task.child else {}),

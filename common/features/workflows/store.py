@@ -20,6 +20,7 @@ from common.features.stage5.flows.steps import CONDITION_FAILED
 from common.features.stage5.jobs.approval import WAITING, decode_approval
 from common.features.stage5.jobs.approval_reports import decode_decisions, expired_text
 from common.features.stage5.jobs.job_run import JobRun, decode_job, encode_job
+from common.features.stage5.rate_waits import rate_of_line
 from common.features.stage5.run_warnings import Warnings, task_warnings
 from common.features.stage5.teams.indexes import RunScope, with_scope
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields
@@ -54,7 +55,7 @@ from dts_client.status import Submitted
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
-    *("errorIds", "behind", *PROGRESS_FIELDS),
+    *("errorIds", "behind", "parkedIn", *PROGRESS_FIELDS),
 )
 """The fields of its tasks that a workflow shows."""
 ALL_FIELDS = 256 * 1_048_576
@@ -438,6 +439,7 @@ def _task_state(
         progress=stored_progress(known),
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",
         held=status is Status.PENDING and bool(known["held"]) and not known["waitsFor"],
+        waits_for_rate=rate_of_line(known["parkedIn"]) if status is Status.PENDING else "",
         behind=known["behind"] if status is Status.PENDING and not known["waitsFor"] else "",
     )
 

@@ -28,6 +28,7 @@ READING = frozenset(
         "members",
         "watch",
         "at_quota",
+        "rate_waits",
         "lines",
         "audit",
         "note_reader",

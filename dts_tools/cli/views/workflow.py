@@ -179,6 +179,8 @@ def step_progress(task: StepDocument, now: float) -> str:
 def _message(task: StepDocument, machine: str, now: float) -> str:
     waits = f"needs {task['waitsFor']}" if task["waitsFor"] else "waits for its turn" if task.get("held") else ""
     waits = f"waits for {task['behind']}" if task.get("behind") else waits
+    if rate := task.get("waitsForRate"):
+        waits = f"waits for the rate {rate}"
     if task.get("approval") == "waiting":
         waits = f"waits for approval: dts approve {task['taskId']}"
     parts = (

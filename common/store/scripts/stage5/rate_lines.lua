@@ -17,6 +17,11 @@ local function line_of(key, rate)
   return 'rates:' .. tostring(rate) .. ':' .. key
 end
 
+-- Returns the rate and the key of a line.
+local function parts_of(line)
+  return string.match(line, '^rates:([^:]*):(.*)')
+end
+
 local function without_lane(score)
   return string.format('%.17g', score % Lanes.LANE)
 end
@@ -138,7 +143,7 @@ local DOUBLES_AFTER = 50
 
 -- Wakes the tasks of a line that may be assigned now. Returns the ms until its next check, and how many it has read.
 local function check_line(line)
-  local rate, key = string.match(line, '^rates:([^:]*):(.*)')
+  local rate, key = parts_of(line)
   local due, expects_tasks = Rates.next_assignment(key or '', rate)
   if due > Time.now then
     local wait = due - Time.now
@@ -169,4 +174,7 @@ local function reset_times()
   Clock.make_due(checks, Time.now)
 end
 
-return { admit = admit, keep_turn = keep_turn, check_lines = check_lines, reset_times = reset_times }
+return {
+  line_of = line_of, parts_of = parts_of, admit = admit, keep_turn = keep_turn, check_lines = check_lines,
+  reset_times = reset_times,
+}

@@ -107,4 +107,5 @@ end
 return {
   reset_starts = reset_starts, next_assignment = next_assignment, room_since = room_since, expect = expect,
   stop_expecting = stop_expecting, count_start = count_start, forget_old_starts = forget_old_starts,
+  interval_of = interval_of,
 }

@@ -4,8 +4,10 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from common.domain.task import Task
 from common.features.stage5.teams.projects import written_limit
 from common.store.tasks import TaskStore
+from common.text.durations import rough_duration
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.access.secrets.placement import SecretLabels
@@ -39,7 +41,7 @@ def stalled_quota(store: TaskStore, project: str, agents: Iterable[str], now: fl
     if not tasks or now - _began(tasks[-1]) < seconds:
         return None
     text = "The quota maxRunning is used up by {}, the oldest for {}."
-    return Holders(tasks, phrase("found.quota-held", text, _counted(tasks), _duration(now - _began(tasks[0]))))
+    return Holders(tasks, phrase("found.quota-held", text, _counted(tasks), rough_duration(now - _began(tasks[0]))))
 
 
 def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, project: str) -> Holders:
@@ -53,7 +55,7 @@ def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, projec
     for load in full[:NAMED]:
         if own := [held for held in tasks if held.task.agent == load.name]:
             text = "{} is full: {}, the oldest for {}"
-            parts.append(phrase("found.full", text, load.name, _counted(own), _duration(now - _began(own[0]))))
+            parts.append(phrase("found.full", text, load.name, _counted(own), rough_duration(now - _began(own[0]))))
             if foreign[load.name]:
                 parts.append(phrase("team.also-full", "other projects use its other slots"))
         elif foreign[load.name]:
@@ -72,11 +74,19 @@ def slot_holders(store: TaskStore, task_id: str) -> str:
     """Return what holds the agents that fit a task; '' unless the task waits for a slot. Raises Unavailable."""
     if not (ready := store.ready(among=[task_id])):
         return ""
-    task, _ = SecretLabels(store)(ready).get(task_id, (ready[0], ""))
-    now = store.now()
-    fleet = FleetReader(store).read(now).serving(task.project, ownerships_for_placement(store))
-    loads = SurveyStore(store).loads(fleet.ready_for(Waiting.of(task).requirements), fleet.borrowed_by(task.project))
-    return read_holders(store, loads, now, task.project).text if all(load.full for load in loads) else ""
+    loads = _fitting_agents(store, ready[0])
+    return read_holders(store, loads, store.now(), ready[0].project).text if all(load.full for load in loads) else ""
+
+
+def has_fitting_agent(store: TaskStore, task: Task) -> bool:
+    """Return whether an agent that takes tasks fits this one, with or without a free slot. Raises Unavailable."""
+    return bool(_fitting_agents(store, task))
+
+
+def _fitting_agents(store: TaskStore, task: Task) -> Sequence[AgentLoad]:
+    task, _ = SecretLabels(store)([task]).get(task.task_id, (task, ""))
+    fleet = FleetReader(store).read(store.now()).serving(task.project, ownerships_for_placement(store))
+    return SurveyStore(store).loads(fleet.ready_for(Waiting.of(task).requirements), fleet.borrowed_by(task.project))
 
 
 def stalled_limit(store: TaskStore, key: str, now: float, seconds: float) -> Holders | None:
@@ -87,7 +97,8 @@ def stalled_limit(store: TaskStore, key: str, now: float, seconds: float) -> Hol
         return None
     text = "the limit {}, which is held by {}, the oldest for {}"
     return Holders(
-        tasks, phrase("found.limit-held", text, written_limit(key), _counted(tasks), _duration(now - _began(tasks[0])))
+        tasks,
+        phrase("found.limit-held", text, written_limit(key), _counted(tasks), rough_duration(now - _began(tasks[0]))),
     )
 
 
@@ -108,11 +119,3 @@ def _counted(tasks: Sequence[Waiting]) -> str:
     if others := len(tasks) - sum(count for _, count in names):
         parts.append(phrase("found.holder-others", "{} more", others))
     return Phrase(", ".join(parts), "list", *parts)
-
-
-def _duration(seconds: float) -> str:
-    if seconds >= 7200:
-        return phrase("found.hours", "{} hours", int(seconds / 3600))
-    if seconds >= 120:
-        return phrase("found.minutes", "{} minutes", int(seconds / 60))
-    return phrase("found.seconds", "{} s", max(0, int(seconds)))

@@ -7,6 +7,7 @@ from functools import cache
 from common.domain.errors import Rejected
 from common.features.schedules.admission import scheduled_run
 from common.features.schedules.store import StoredSchedule
+from common.features.stage5.rate_waits import rate_of_line
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
@@ -107,6 +108,8 @@ class ScheduleCheck:
         if int(suspect.replaced or 0) >= REPLACED:
             return _always_replaced(suspect, run)
         if suspect.waits_for != "approval" and self._has_skipped_for_a_day(suspect, survey.now):
+            if rate := rate_of_line(suspect.waits_for):
+                return _behind_rate(suspect, run, rate)
             text = "The schedule {} has skipped its times for over a day, because its run of {} has not ended."
             return phrase("found.hangs", text, suspect.id, minute(suspect.created_at)), _give_up(run)
         return None
@@ -189,6 +192,13 @@ def _behind_limit(suspect: Suspect, holders: Holders) -> tuple[str, str]:
     summary, oldest = phrase("found.behind-limit", text, suspect.id, holders.text), holders.tasks[0]
     text = "`dts logs {}` shows what the oldest does. If it hangs, end it with `{}`, and give it a shorter `timeout`."
     return summary, phrase("found.behind-limit-do", text, oldest.task.task_id, oldest.run.cancel_command)
+
+
+def _behind_rate(suspect: Suspect, run: RunRef, rate: str) -> tuple[str, str]:
+    text = "The schedule {} can't keep its times, because its run waits for the rate {}."
+    summary = phrase("found.behind-rate", text, suspect.id, rate)
+    text = "`{}` shows the run. Let the schedule fire less often, raise the rate, or submit fewer tasks with its key."
+    return summary, phrase("found.behind-rate-do", text, run.show_command)
 
 
 def _behind_run(suspect: Suspect) -> tuple[str, str]:

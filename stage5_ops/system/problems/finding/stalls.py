@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cache
 
+from common.features.stage5.rate_waits import next_start
 from common.features.stage5.teams.projects import stored_key
 from common.text.phrases import find_phrase, phrase
 from common.text.timestamps import from_seconds
@@ -77,10 +78,15 @@ class StallCheck:
 
     def _lines(self, survey: Survey) -> dict[tuple[str, ...], list[Waiting]]:
         ready_for, taken = cache(self._agents.fleet.ready_for), cache(SurveyStore(survey.store).places_taken)
+        allowed_at = cache(lambda key, rate: next_start(survey.store.redis, survey.store.keys, {key: rate}))
+        # A shorter wait for a rate must not hide a stall, because other agents may use the key all the time.
+        soon = survey.now + max(survey.settings.problem_after, SHORTEST_IDLE)
         lines = defaultdict(list)
         for waiting in self._agents.placeable:
-            # A task leaves the queue for its limit only when an agent has room for it.
+            # A task leaves the queue for its limit or rate only when an agent has room for it.
             task = waiting.task
+            if any(allowed_at(stored_key(task.project, key), rate) > soon for key, rate in task.spec.rates.items()):
+                continue
             if all(taken(stored_key(task.project, key)) < places for key, places in task.spec.limits.items()):
                 lines[ready_for(waiting.requirements)].append(waiting)
         return lines

@@ -72,8 +72,8 @@ class Suspect(NamedTuple):
     created_at: str = ""
     job: str = ""
     waits_for: str = ""
-    """If no task of the run is with an agent: "approval", "limit:" and the key of a limit without a free place, or
-    "run:" and the name of the run that has the turn (`oneAtATime`)."""
+    """If no task of the run is with an agent: "approval", "limit:" and the key of a limit without a free place,
+    "run:" and the name of the run that has the turn (`oneAtATime`), or the line of a rate."""
     at_limit: str = ""
     """With `overlap: allow`, whether it skips times because of its limit "now", or has done so "lately"."""
     replaced: str = ""

@@ -40,7 +40,7 @@ local function full_limit(id, limits, limited_by)
 end
 
 -- Notes in `state` what the tasks of a run do, also its items and child runs: `open`, `running`, `approval`, `limit`,
--- `behind`. It stops at the first task that an agent has, or after MOST_OPEN tasks that have not ended.
+-- `behind`, `rate_line`. It stops at the first task that an agent has, or after MOST_OPEN tasks that have not ended.
 local MOST_OPEN = 50
 local function inspect(id, state)
   local status, limits, limited_by, unapproved, waits_for, items_made, child, behind =
@@ -55,6 +55,7 @@ local function inspect(id, state)
     state.approval = state.approval or unapproved and not waits_for
     state.behind = state.behind or behind ~= '' and behind
     state.limit = state.limit or full_limit(id, limits, limited_by)
+    state.rate_line = state.rate_line or string.match(hmget(task_prefix .. id, 'parkedIn') or '', '^rates:.*')
     inner = items_made and redis.call('SRANDMEMBER', select(2, Groups.group_keys(id)), MOST_OPEN) or { child or nil }
   end
   for _, other in ipairs(inner) do
@@ -72,7 +73,8 @@ local function open_run(run)
   local kind = inspect(run, state)
   local created, job = hmget((kind == 'task' and task_prefix or workflow_prefix) .. run, 'createdAt', 'job')
   local waits_for = not state.running
-    and (state.limit and 'limit:' .. state.limit or state.behind and 'run:' .. state.behind or state.approval and 'approval')
+    and (state.limit and 'limit:' .. state.limit or state.behind and 'run:' .. state.behind or state.approval and 'approval'
+      or state.rate_line)
   return state.open > 0 and kind, created, job, waits_for
 end
 

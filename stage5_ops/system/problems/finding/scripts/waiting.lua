@@ -67,7 +67,8 @@ if Used.has_project_indexes() then
   for _, project in ipairs(crowded and { 'default', unpack(ProjectIndexes.indexed_projects(), 2) } or {}) do
     for _, id in ipairs(ProjectLists.project_range(project, Status.index.PENDING, '-inf', '+inf', share, true)) do
       add({ redis.call('ZSCORE', unplaceable, id) and id or nil }, 'PENDING', 'waiting')
-      add({ not hmget(task_prefix .. id, 'limitedBy') and id or nil }, 'PENDING', 'parkedIn')
+      local line = hmget(task_prefix .. id, 'parkedIn') or ''
+      add({ string.find(line, '^agents:') and id or nil }, 'PENDING', 'parkedIn')
     end
   end
 end
