@@ -50,11 +50,11 @@ def duration_text(seconds: float) -> str:
 
 
 def rough_duration(seconds: float) -> str:
-    """Return a duration as a message in one unit, rounded down, like "9 minutes". Internal."""
+    """Return a duration as a message in one unit, like "9 minutes". Internal."""
     if seconds >= 10 * 86_400:
-        return phrase("days", "{} days", int(seconds / 86_400))
+        return phrase("days", "{} days", round(seconds / 86_400))
     if seconds >= 7200:
-        return phrase("found.hours", "{} hours", int(seconds / 3600))
+        return phrase("found.hours", "{} hours", round(seconds / 3600))
     if seconds >= 120:
         return phrase("found.minutes", "{} minutes", int(seconds / 60))
     return phrase("found.seconds", "{} s", max(0, int(seconds)))
