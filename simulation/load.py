@@ -224,10 +224,12 @@ class Load:
         if self._waiting and random.random() < WAITING:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
             seconds = self._waiting_seconds(seconds) if code == "0" and not cancelled else seconds
-        if self._waiting and self._number % RATES_EVERY == 0:
-            fields["rates"] = RATES[self._number % len(RATES)]
+        fields["rates"] = self._rates()
         fields["max_lost"] = 1 if self._waiting and self._number % MAX_LOST_EVERY == 0 else None
         return Submission.of(content=f"run {seconds} {code}", late_after=self._late_after(), **fields), cancelled
+
+    def _rates(self) -> dict[str, str]:
+        return RATES[self._number % len(RATES)] if self._waiting and self._number % RATES_EVERY == 0 else {}
 
     def _late_after(self) -> float | None:
         return LATE_AFTER[self._number % len(LATE_AFTER)] if self._waiting and self._number % LATE_EVERY == 0 else None

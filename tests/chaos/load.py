@@ -85,10 +85,7 @@ class Load:
         ]
         self.calls: list[ClientCall] = []
         self.broken: list[BaseException] = []
-        self.waiting = 0.0
-        """The share of `wait` tasks."""
-        self.paced = 0.0
-        """The share of tasks with a rate."""
+        self.is_stage_5 = False
         self._rates = {"bank": f"{round(2 * PACED * rate * 60)}/m"}
         self.printing_tasks: list[str] = []
         """The ids of the load's own tasks. Each attempt runs PRINT."""
@@ -157,10 +154,8 @@ class Load:
             fields["output_limit"] = OUTPUT_LIMIT
         else:
             content = self._journal.task(seconds, PRINT)
-        if self.waiting and rng.random() < self.waiting:
-            fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
-        if self.paced and rng.random() < self.paced:
-            fields["rates"] = self._rates
+        if self.is_stage_5:
+            fields |= self._stage_5_fields(rng)
         if rng.random() < REUSED and not is_loud:
             fields |= {"type": "CALL", "reuse": True, "args": [content], "kwargs": {"shell": True}}
             content = "subprocess:check_call"
@@ -170,6 +165,14 @@ class Load:
         if cancelled:
             self._stop.wait(rng.random())
             self._told("cancel", task_id, [""], lambda: [(self._tasks.cancel([task_id])[0], task_id)])
+
+    def _stage_5_fields(self, rng: random.Random) -> dict[str, Any]:
+        fields: dict[str, Any] = {}
+        if rng.random() < WAITING:
+            fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
+        if rng.random() < PACED:
+            fields["rates"] = self._rates
+        return fields
 
     def _told(
         self, op: str, task_id: str, requests: Sequence[str], ask: Callable[[], list[tuple[Answer, str]]]

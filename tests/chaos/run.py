@@ -34,7 +34,7 @@ from tests.chaos.flows.crashes import CRASHES, Crashes, crash_settings
 from tests.chaos.jobs import JobLoad, make_key_file
 from tests.chaos.joined import JOINED, JoinedFaults, Setting
 from tests.chaos.leaks import Contents, archive_contents, file_contents, find_leaks, store_contents, topic_contents
-from tests.chaos.load import PACED, WAITING, Load, task_client
+from tests.chaos.load import Load, task_client
 from tests.chaos.messages.on_call import OnCall, receiver_settings, save_messages
 from tests.chaos.overload import OVERLOAD, OverloadFaults
 from tests.chaos.proxy import ReverseProxy
@@ -98,8 +98,7 @@ class Run:
             load = Load(
                 task_client(cluster, queue_client.store), journal, folder / "calls.jsonl", self._rate, self._seed
             )
-            load.waiting = WAITING if self._number == "5" else 0.0
-            load.paced = PACED if self._number == "5" else 0.0
+            load.is_stage_5 = self._number == "5"
             admin = cleanup.enter_context(_api_client(cluster)) if self._number == "5" else None
             on_call = OnCall(receiver, admin, queue_client.store, journal) if admin else None
             setting = Setting(

@@ -45,5 +45,5 @@ def test_all_calls_succeed_and_keep_their_rate(own_site: Site, balance: Any) -> 
         until(lambda: bank.outcomes["served"] > CALLS // 2, WITHIN)
         own_site.restart(kill=True)
         assert run.get(timeout=WITHIN) == [2 * account for account in range(CALLS)]
-    report = own_site.server.succeeds("doctor", "--history", "--data", own_site.server.data)
-    print(dict(bank.outcomes), report)
+    own_site.server.succeeds("doctor", "--history", "--data", own_site.server.data)
+    print(dict(bank.outcomes))  # noqa: T201 - the counts of a run at full size
