@@ -6,6 +6,7 @@ import sys
 import time
 from datetime import UTC, datetime, timedelta
 from numbers import Real
+from typing import Never
 
 from dts_client.task_rules import LONGEST_RETRY_AFTER
 
@@ -33,8 +34,12 @@ class RetryAfter(Exception):
     at: float | None = None
     """The date, in seconds since 1970."""
 
-    def __init__(self, wait: float | timedelta | str | None) -> None:
+    def __init__(self, wait: float | timedelta | str | None = "", *others: Never, **named: Never) -> None:
         super().__init__(wait)
+        if others or named or wait == "":
+            # A TypeError would be retried after the usual delay.
+            got = ", ".join(f"{name}=" for name in named) or ", ".join(map(_shown, (wait, *others)))
+            raise InvalidRetryAfter(f"RetryAfter takes one wait, like RetryAfter(30), but got {got}")
         if isinstance(wait, str) and not re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", wait.strip()):
             self.at = _parse_date(wait)
         elif wait is not None:
@@ -62,7 +67,8 @@ def _parse_seconds(wait: object) -> float:
     if isinstance(number, bool) or not isinstance(number, Real):
         raise _unreadable(wait)
     if number < 0:
-        raise InvalidRetryAfter(f"RetryAfter got the negative wait {wait!r:.80}; use max(0, seconds) if you compute it")
+        advice = "use max(0, seconds) if you compute it"
+        raise InvalidRetryAfter(f"RetryAfter got the negative wait {_shown(wait)}; {advice}")
     # In this form, it also refuses NaN.
     if not number <= LONGEST_RETRY_AFTER:
         raise _too_long(wait)
@@ -85,8 +91,14 @@ def _parse_date(text: str) -> float:
 
 def _unreadable(wait: object) -> InvalidRetryAfter:
     header = "a Retry-After header like '30' or 'Wed, 21 Oct 2026 07:28:00 GMT'"
-    return InvalidRetryAfter(f"RetryAfter takes seconds, a timedelta, or {header}, but got {wait!r:.80}")
+    return InvalidRetryAfter(f"RetryAfter takes seconds, a timedelta, or {header}, but got {_shown(wait)}")
 
 
 def _too_long(wait: object) -> InvalidRetryAfter:
-    return InvalidRetryAfter(f"RetryAfter takes a wait of at most 30 days from now, but got {wait!r:.80}")
+    return InvalidRetryAfter(f"RetryAfter takes a wait of at most 30 days from now, but got {_shown(wait)}")
+
+
+def _shown(value: object) -> str:
+    """Return a value whole or not at all, because a secret that is cut would not be masked."""
+    text = repr(value)
+    return text if len(text) <= 80 else f"a long {type(value).__name__}"

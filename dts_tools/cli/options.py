@@ -75,10 +75,13 @@ class PairType(click.ParamType):  # type: ignore[type-arg]  # generic only since
 
     name = "NAME=VALUE"
 
+    def __init__(self, expected: str = "NAME=VALUE") -> None:
+        self._expected = expected
+
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, str]:
         name, sign, text = str(value).partition("=")
         if not sign:
-            self.fail(f"{value!r} is not NAME=VALUE.", param, ctx)
+            self.fail(f"{value!r} is not {self._expected}.", param, ctx)
         if ctx and param and ctx.meta.setdefault(f"dts.{ctx.command_path}.{param.name}.{trimmed(name)}", text) != text:
             self.fail(f"{name!r} is given twice, with different values; remove one.", param, ctx)
         return name, text

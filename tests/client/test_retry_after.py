@@ -63,6 +63,18 @@ def test_an_invalid_time_fails_the_task_without_a_retry(wait: Any) -> None:
     assert repr(wait) in outcome["error"]
 
 
+@pytest.mark.parametrize(("args", "named"), [((), {}), ((5, "busy"), {}), ((), {"countdown": 5})])
+def test_wrong_arguments_also_fail_it_without_a_retry(args: Any, named: Any) -> None:
+    with pytest.raises(ValueError, match=r"like RetryAfter\(30\)") as caught:
+        RetryAfter(*args, **named)
+    assert raised("bank:charge", caught.value, [])["final"]
+
+
+def test_no_part_of_a_long_value_is_shown() -> None:
+    with pytest.raises(ValueError, match=r"but got a long str$"):
+        RetryAfter("secret" * 20)
+
+
 def test_it_is_found_in_groups_and_in_wrappers_of_libraries() -> None:
     inner = ExceptionGroup("", [RetryAfter(9), RetryAfter(DATE), KeyError()])
     group = ExceptionGroup("", [RetryAfter(5), RetryAfter(None), inner])

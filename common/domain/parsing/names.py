@@ -188,11 +188,22 @@ def _number_advice(name: str) -> str:
     return phrase("document.number", "write a whole number like 3")
 
 
+def _rate_advice(detail: ErrorDetails) -> str:
+    if detail["loc"][-2:-1] == ("limits",) and "/" in str(detail["input"]):
+        english = "`limits` counts the tasks that run at once; for a rate, use `rates` (--rate)"
+        return Phrase(english, "field.rate-as-limit")
+    if detail["loc"][-1:] == ("rates",) and detail["type"] == "dict_type":
+        return Phrase("give the rate a key of your choice, like {bank: 10/m}", "field.rate-key")
+    return ""
+
+
 def _advice(detail: ErrorDetails) -> str:
     """Return what to write instead of a value of the wrong type, or ''."""
     kind, given = detail["type"], detail["input"]
     name = str(detail["loc"][-1]) if detail["loc"] else ""
     name = to_camel(name) if "_" in name else name
+    if advice := _rate_advice(detail):
+        return advice
     if kind in ("int_type", "float_type"):
         return _number_advice(name)
     if kind == "string_type" and given is None:
@@ -203,8 +214,6 @@ def _advice(detail: ErrorDetails) -> str:
         return phrase("document.text", "if its brackets or colons are text, put it in quotes")
     if kind == "model_type" and (name == "task" or detail["loc"][-2:-1] == ("tasks",)):
         return Phrase("write its fields, like {content: ./run.sh}", "document.fields")
-    if kind == "dict_type" and name == "rates":
-        return Phrase("give the rate a key of your choice, like {bank: 10/m}", "field.rate-key")
     if kind in ("dict_type", "model_type") and name:
         return Phrase("write names with their values, like {name: value}", "document.pairs")
     return phrase("document.list", "write a list like [a, b]") if kind == "list_type" else ""

@@ -177,11 +177,11 @@ class WaitingReader(AgentReader):
             )
             pipe.zscore(self.keys.delayed, task_id)
             pipe.exists(self.keys.hold)
-            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind", "parkedIn")
+            pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind", "parkedIn", "rates", "itemsMade")
             pipe.zscore(self.keys.pending, task_id)
             pipe.exists(self.keys.projects)
             (own, ids, started_at, need, workflow, key), due, held, more, turn, projects = pipe.execute()
-        phase, project, behind, line = more
+        phase, project, behind, line, rates, items = more
         word = Phrase(str(own), "", *decode_phrases(ids)) if own else self._reason_of(task_id, line)
         is_ready = turn is not None or (line and not (word or key))
         if held and (hold := self.hold()):
@@ -190,21 +190,22 @@ class WaitingReader(AgentReader):
             return _decision({"because": needs_text(str(need), str(workflow or "")), "needs": need})
         if projects and is_ready and (quota := self.running_quota(project or DEFAULT_PROJECT)):
             return _decision({"because": quota})
+        if rates and (need == "" or items) and (because := self._rate_of_items(task_id, items)):
+            return _decision({"because": because})
         if need == "":
             return _decision({"because": needs_text("", "", behind=behind or "")})
         if key:
             return _decision(self._limited_by(str(key)))
         if phase in (VALUES, OPEN) and not word:
             return _decision({"because": step_text(phase)})
-        if word or due is None:
-            return word
-        because = (
-            phrase("next-attempt", "it waits for its next attempt")
-            if started_at
-            else phrase("delayed", "it waits for its time")
-        )
-        until = from_ms(due)
-        return _decision({"because": because, "until": until})
+        return word or _delay(due, has_run=bool(started_at))
+
+    def _rate_of_items(self, task_id: str, items: str | None) -> str:
+        """Return the wait for a rate of a held item, or of a step that has made so many `items`; else ''."""
+        if not items:
+            return rate_reasons(self._redis, self.keys, [task_id])[0]
+        (because,) = rate_reasons(self._redis, self.keys, [f"{task_id}.{int(items) - 1}"])
+        return because and phrase("rate-last-item", "its last item {}", because)
 
     def _reason_of(self, task_id: str, line: str | None) -> str:
         if line and rate_of_line(line):
@@ -226,6 +227,16 @@ class WaitingReader(AgentReader):
             held = sorted(map(str, self._redis.smembers(self.keys.limit(key))))
         others = f" and {len(held) - 10} more" if len(held) > 10 else ""
         return {"because": limit_text(key), "heldBy": ", ".join(held[:10]) + others}
+
+
+def _delay(due: float | None, *, has_run: bool) -> str:
+    if due is None:
+        return ""
+    if has_run:
+        because = phrase("next-attempt", "it waits for its next attempt")
+    else:
+        because = phrase("delayed", "it waits for its time")
+    return _decision({"because": because, "until": from_ms(due)})
 
 
 def _decision(decision: dict[str, Any]) -> str:

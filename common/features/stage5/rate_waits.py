@@ -27,6 +27,7 @@ class RateWait(NamedTuple):
     ahead: int
     faster: int
     """How many tasks wait with a faster rate for the same key."""
+    keys: int
     may_be_longer: bool
     is_overdue: bool
 
@@ -43,6 +44,9 @@ class RateWait(NamedTuple):
             parts.append(phrase("rate-ahead", "tasks ahead: {}", self.ahead))
         if self.faster:
             parts.append(phrase("rate-faster", "tasks with a faster rate for this key go first: {}", self.faster))
+        if self.keys > 1:
+            english = "all its rates must be free at the same time, which other tasks can prevent"
+            parts.append(phrase("rate-several", english))
         return in_sequence(parts)
 
 
@@ -55,7 +59,7 @@ def rate_of_line(line: str) -> str:
 
 
 def rate_reasons(redis: Redis, keys: Keys, task_ids: Sequence[str]) -> list[str]:
-    """Return why each task waits; '' for one that is not in the line of a rate. Raises Unavailable."""
+    """Return why each task waits; '' for one that waits for no rate. Raises Unavailable."""
     reasons = []
     for batch in batches(task_ids, BATCH):
         rows = Scripts(redis, keys, STAGE5_SCRIPTS).call("rate_waits", "", [keys.rate_lines], batch)

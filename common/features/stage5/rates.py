@@ -11,7 +11,7 @@ from common.text.phrases import phrase
 PERIODS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 """The seconds of each unit."""
 MARGIN = 0.041
-"""The seconds that the store adds to each period, so that it can make up for starts that are a little late."""
+"""The share that the store adds to the first second of each interval, so that it can make up for late starts."""
 CEILING = 200
 """The most starts a second that one key is known to reach (docs/performance.md)."""
 _RATE = r"^([1-9][0-9]{0,8})/([smhd])$"
@@ -29,14 +29,15 @@ class Rate:
         """Read a text like 10/m. Raises ValueError."""
         found = re.fullmatch(_RATE, text) if isinstance(text, str) else None
         if not found:
-            english = "must be a whole number of starts per s, m, h or d, like 10/m for ten a minute"
+            english = "must be a whole number of starts per s, m, h or d, like 10/m, or 400/h for 100 in 15 minutes"
             raise ValueError(phrase("field.rate", english))
         return cls(int(found[1]), PERIODS[found[2]])
 
     @property
     def interval(self) -> float:
         """The seconds between two starts while tasks wait."""
-        return (self.period + MARGIN) / self.starts
+        exact = self.period / self.starts
+        return exact + MARGIN * min(exact, 1)
 
 
 def _checked(text: object) -> object:

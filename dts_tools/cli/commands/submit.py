@@ -140,7 +140,7 @@ if TYPE_CHECKING:
 @click.option(
     "--rate",
     "rates",
-    type=PairType(),
+    type=PairType("KEY=RATE, like bank=10/m"),
     metavar="KEY=RATE",
     multiple=True,
     help="Start tasks with this key at most so often, like bank=10/m. Units: s, m, h, d (repeatable; dts server).",

@@ -7,7 +7,7 @@ local last_starts = space .. 'rates:last'
 local PERIODS = { s = 1000, m = 60000, h = 3600000, d = 86400000 }
 
 -- A start that is up to TOLERANCE ms late counts as punctual, or each way to an agent would lower the rate. In exchange,
--- each period is that much longer. A start that is over IDLE ms late is the first of a new series.
+-- each period is at least that much longer. A start that is over IDLE ms late is the first of a new series.
 local TOLERANCE, IDLE = 40, 1000
 
 -- An assigned task is expected at the gate for two intervals, within these bounds (ms). Its agent may be frozen.
@@ -20,7 +20,9 @@ end
 -- Returns the ms between two starts at a rate like 10/m. A damaged rate counts as 1/s.
 local function interval_of(rate)
   local starts, unit = string.match(tostring(rate), '^([1-9]%d*)/([smhd])$')
-  return (PERIODS[unit or 's'] + TOLERANCE + 1) / (starts or 1)
+  local exact = PERIODS[unit or 's'] / (starts or 1)
+  -- The margin does not depend on the unit, or 60/m would be faster than 1/s, and always go first.
+  return exact + (TOLERANCE + 1) * math.min(exact / PERIODS.s, 1)
 end
 
 -- Corrects the times that are in the future because the clock went back. Earlier and later starts then mix in histories,

@@ -94,6 +94,7 @@ FIELDS = [
     Case("document.near", "task:\n  «script: [true, echo b]→§1»", has("task.content", "FIRST && SECOND")),
     Case("effect.no-retries", task("retryDelay: 5, «→§1»"), has("task.retries", 3)),
     Case("effect.rate-ceiling", task("rates: {bank: «999/s→§1»}"), has("task.rates.bank", "200/s")),
+    Case("field.rate-as-limit", task("«limits→§2»: {bank: 9/s}"), has("task.rates.bank", "9/s")),
     Case("effect.job-zone", "«timezone: Asia/Tokyo→»\ntask: {content: echo $TZ, «→§2»}", prints("Asia/Tokyo")),
     Case(
         "effect.notify-missed",

@@ -68,6 +68,7 @@ TASK: list[Warned | Counts] = [
     Counts("processes", "an agent that can't enforce it does not run the task"),
     Refused("cwd", {"cwd": "~/app"}, "absolute path", {"cwd": "/srv/app"}),
     Refused("limits", {"limits": {"db": 0}}, "limits", {"limits": {"db": 1}}),
+    Refused("limits", {"limits": {"db": "1/s"}}, "use `rates`", {"limits": {"db": 1}}),
     Refused("rates", {"rates": {"bank": "10/min"}}, "like 10/m", {"rates": {"bank": "10/m"}}),
     Warned("rates", {"rates": {"bank": "12001/m"}}, "`200/s` or less", {"rates": {"bank": "200/s"}}),
     Refused("rates", {"rates": "10/m"}, "a key of your choice", {"rates": {"bank": "10/m"}}),

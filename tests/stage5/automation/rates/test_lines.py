@@ -54,6 +54,15 @@ def test_only_an_urgent_task_overtakes_the_line(paced: Paced) -> None:
     assert paced.run(1) == urgent + waiting + usual
 
 
+@pytest.mark.parametrize(("usual", "same"), [("60/m", "1/s"), ("1/s", "60/m"), ("7200/h", "2/s")])
+def test_equal_rates_in_other_units_keep_their_order(paced: Paced, usual: str, same: str) -> None:
+    _, *waiting = paced.submit(3, rates={"bank": usual})
+    paced.after(0)
+    last = paced.submit(rates={"bank": same})
+    urgent = paced.submit(rates={"bank": same}, priority=9)
+    assert paced.run(5) == urgent + waiting + last
+
+
 def test_an_urgent_task_of_a_large_run_goes_first(paced: Paced) -> None:
     paced.submit(3, rates=BANK)
     paced.after(0)

@@ -42,7 +42,7 @@ def test_of_two_keys_the_one_with_the_longer_wait_is_named(paced: Paced) -> None
     paced.submit(11, rates={"bank": "1/s"})
     (both,) = paced.submit(rates={"bank": "1/s", "mail": "12/m"})
     paced.after(0)
-    assert reason(paced, both) == "waits for the rate bank (1/s): about 12 s or longer; tasks ahead: 10"
+    assert reason(paced, both).startswith("waits for the rate bank (1/s): about 12 s or longer; tasks ahead: 10; all")
 
 
 def test_a_project_sees_only_its_own_key(paced: Paced) -> None:
