@@ -73,6 +73,7 @@ class Assigner(Service):
             self._assigned()
         failpoint("assignment-stored")
         answers = [answer for answer, _ in stored]
+        self._choices.note_answers(chosen, answers)
         if Answer.FENCED in answers:
             # Either this term or an agent's lease has ended. A command without tasks checks the epoch alone.
             self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])

@@ -7,6 +7,7 @@ from functools import lru_cache
 
 from common.clock import Clock
 from common.contracts import Candidate, Strategy
+from common.domain.status import Answer
 from common.domain.task import Task
 from common.features.queries.overview import AGENT_LABEL
 from common.features.queries.reader import TaskReader
@@ -144,6 +145,12 @@ class Placement:
                 why = self._why_unplaceable(task, note)
                 waiting.append(Deferral(task.task_id, why, ASIDE, digest_of(ready)))
         return given, waiting + ([] if given else self._no_room(full[:MAX_EXPLAINED]))
+
+    def note_answers(self, chosen: Sequence[Assignment], answers: Sequence[Answer]) -> None:
+        """Note which assignments of the last `choose` the store has refused, for example because of a limit."""
+        for assignment, answer in zip(chosen, answers, strict=True):
+            if answer is not Answer.OK and (candidate := self._pool.get(assignment.agent)):
+                self._credits.refused(candidate)
 
     @property
     def room(self) -> int:

@@ -38,6 +38,11 @@ class PrefetchCredits:
         rate, seen, held = self._rates.get(candidate, (0.0, -math.inf, 0))
         self._rates[candidate] = rate, seen, held + 1
 
+    def refused(self, candidate: Candidate) -> None:
+        """Undo `gave`, or the task would seem to have ended at once."""
+        rate, seen, held = self._rates[candidate]
+        self._rates[candidate] = rate, seen, held - 1
+
     def forget(self, candidate: Candidate) -> None:
         """Discard the agent's measured rate, so that the measurement starts again."""
         self._rates.pop(candidate, None)

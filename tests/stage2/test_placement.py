@@ -159,6 +159,17 @@ def test_tasks_that_are_taken_back_from_an_agent_do_not_look_as_if_it_had_ended_
         assert choices.room == 2, "its slots, and nothing ahead"
 
 
+def test_tasks_that_a_limit_refuses_do_not_look_as_if_an_agent_had_ended_them(harness: LeaderHarness) -> None:
+    harness.agent("agent-1", slots=4)
+    harness.look()
+    harness.submit(15, limits={"db": 1})
+    harness.submit(20)
+    for _ in range(12):
+        harness.clock.ahead += 0.02
+        harness.assigner.step()
+    assert harness.store.held(["agent-1"]) == [4], "with more, an urgent task would wait behind them"
+
+
 def test_a_leader_uses_the_number_of_held_tasks_in_the_store(harness: LeaderHarness) -> None:
     harness.agent("agent-1", slots=2)
     harness.look()

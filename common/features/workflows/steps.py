@@ -164,10 +164,12 @@ def _fan_out(own: StepDocument | None, members: Sequence[StepDocument]) -> StepD
     status, failed = first["status"], [task for task in group if state_of(task) == "failed"]
     if left:
         status = Status.PENDING if set(counts) == {"waiting"} else Status.RUNNING
-    copied = ("taskId", "when", "skipped", "waitsFor", "approval", "behind", "waitsForRate")
+    copied = ("taskId", "when", "skipped", "waitsFor", "approval", "behind")
+    rate = next(filter(None, (task.get("waitsForRate") for task in left)), "")
     return {
         **cast(StepDocument, {name: first.get(name) for name in copied if name in first}),
         **({"failureAllowed": True} if failed and all(task.get("failureAllowed") for task in failed) else {}),
+        **({"waitsForRate": rate} if rate else {}),
         "status": status,
         "needs": (own or first)["needs"],
         "attempt": 0,

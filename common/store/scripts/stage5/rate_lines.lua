@@ -54,7 +54,8 @@ end
 -- would be in the way in a rate's line.
 local has_parked_followers = false
 local function park_followers(task, line, from_score)
-  if has_parked_followers or redis.call('ZCARD', Parking.key_of(line)) < BACKLOG then
+  local has_backlog = math.max(redis.call('ZCARD', Parking.key_of(line)), redis.call('ZCARD', checks)) >= BACKLOG
+  if has_parked_followers or not has_backlog then
     return
   end
   has_parked_followers = true
