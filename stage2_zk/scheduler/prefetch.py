@@ -59,7 +59,11 @@ class PrefetchCredits:
             # An agent that had few tasks seems slower than it is. So a higher rate replaces the old one at once, and a
             # lower rate only slowly.
             short = self._short_ends(candidate, before, held, now)
-            rate = max(0.5 ** (passed / FORGET) * rate, short / passed)
+            if short == 1 and now - self._ended.get(candidate, -math.inf) > STALLED:
+                # One short task among long ones shows no rate.
+                rate = 0.0
+            else:
+                rate = max(0.5 ** (passed / FORGET) * rate, short / passed)
             self._rates[candidate] = rate, now, held
             if short:
                 self._ended[candidate] = now

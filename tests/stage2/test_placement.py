@@ -144,6 +144,14 @@ def test_only_an_agent_that_finishes_tasks_quickly_gets_some_in_advance() -> Non
     assert slow[-1] == 0
 
 
+def test_one_short_task_gives_no_window_but_a_second_one_does() -> None:
+    given = PrefetchCredits()
+    agent = Candidate("agent-1", "b", 4)
+    assert given.window(agent, 4, now=100.0) == 0
+    assert given.window(agent, 3, now=100.02) == 0
+    assert given.window(agent, 2, now=100.04) > 0
+
+
 def test_tasks_that_are_taken_back_from_an_agent_do_not_look_as_if_it_had_ended_them(harness: LeaderHarness) -> None:
     choices = Placement(harness.store, harness.live.agents, {}, "", harness.clock)
     harness.agent("agent-1", slots=2)
@@ -161,6 +169,7 @@ def test_tasks_that_are_taken_back_from_an_agent_do_not_look_as_if_it_had_ended_
 
 def test_tasks_that_a_limit_refuses_do_not_look_as_if_an_agent_had_ended_them(harness: LeaderHarness) -> None:
     harness.agent("agent-1", slots=4)
+    harness.store.redis.hset(harness.store.keys.agent("agent-1"), "fields", "limits")
     harness.look()
     harness.submit(15, limits={"db": 1})
     harness.submit(20)

@@ -64,4 +64,6 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
     if stored.phase and not stored.waits_for:
         return "no task-manager has resolved it"
     room = agents.project_rooms.get(stored.project, 0) if stored.project else agents.room
-    return f"{room} slots are free" if room > 0 and not (stored.waiting or stored.waits_for) else ""
+    # A history does not say when a limit or a rate has woken its task. That may have been a moment ago.
+    may_wait = stored.waiting or stored.waits_for or stored.limits or stored.rates
+    return f"{room} slots are free" if room > 0 and not may_wait else ""

@@ -66,19 +66,23 @@ local function stop_waiting(task, id, its_turn)
   Queue.ready_at(space .. 'queue:pending', space .. 'bell:pending', id, its_turn)
 end
 
+-- Takes a task out of a limit's queue, and makes it ready. Returns false if the entry was out of date.
+local function wake(limit, id, its_turn)
+  redis.call('ZREM', limit .. ':waiting', id)
+  local task = space .. 'task:' .. id
+  local status, key = hmget(task, 'status', 'limitedBy')
+  local is_waiting = status == 'PENDING' and key and limit == space .. 'limit:' .. key
+  if is_waiting then
+    stop_waiting(task, id, its_turn)
+  end
+  return is_waiting
+end
+
 -- Makes the task ready that has waited longest for a place under this limit.
 local function next_in_limit(limit)
-  while true do
-    local id, its_turn = unpack(redis.call('ZPOPMIN', limit .. ':waiting'))
-    if not id then
-      return
-    end
-    local task = space .. 'task:' .. id
-    local status, key = hmget(task, 'status', 'limitedBy')
-    if status == 'PENDING' and key and limit == space .. 'limit:' .. key then
-      return stop_waiting(task, id, its_turn)
-    end
-  end
+  repeat
+    local id, its_turn = unpack(redis.call('ZRANGE', limit .. ':waiting', 0, 0, 'WITHSCORES'))
+  until not id or wake(limit, id, its_turn)
 end
 
 -- Checks up to `count` lines that are due. Normally a task that frees a place wakes the next one. But that one may be
@@ -120,4 +124,5 @@ end
 
 return {
   take_places = take_places, next_in_limit = next_in_limit, check_lines = check_lines, look_for_place = look_for_place,
+  wake = wake,
 }

@@ -76,14 +76,28 @@ local function park_followers(task, line, from_score)
   end
 end
 
--- A limit may have woken this task for a free place. Wakes the next one instead, unless it has the same rates.
+-- Wakes the first task with other rates between two ranks of a limit's queue. Returns whether there is one.
+local function wake_other(limit, rates, first, last)
+  local found = redis.call('ZRANGE', limit .. ':waiting', first, last, 'WITHSCORES')
+  for at = 1, #found, 2 do
+    local id = found[at]
+    if hmget(space .. 'task:' .. id, 'rates') ~= rates and Limits.wake(limit, id, found[at + 1]) then
+      return true
+    end
+  end
+end
+
+-- A limit may have woken this task for a free place, so this wakes one with other rates instead. It searches only both
+-- ends of a long queue, and leaves the rest to the limit's regular check.
+local SEARCHED = 100
+local searched_in_vain = {}
 local function pass_places_on(task)
   for key, most in pairs(decoded(task.limits)) do
     local limit = space .. 'limit:' .. key
-    local next_id = redis.call('ZRANGE', limit .. ':waiting', 0, 0)[1]
     local is_free = redis.call('SCARD', limit) < (tonumber(most) or 1)
-    if next_id and is_free and hmget(space .. 'task:' .. next_id, 'rates') ~= task.rates then
-      Limits.next_in_limit(limit)
+    if is_free and searched_in_vain[key] ~= task.rates then
+      local has_woken = wake_other(limit, task.rates, 0, SEARCHED) or wake_other(limit, task.rates, -SEARCHED, -1)
+      searched_in_vain[key] = not has_woken and task.rates
     end
   end
 end

@@ -7,6 +7,7 @@ import pytest
 from common.features.stage5.rates import Rate
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.holds import HoldPeriod
+from dts_tools.doctor.history.liveness import AvailableAgents
 from dts_tools.doctor.history.rates import RateCheck
 from dts_tools.doctor.history.records import TaskRecords
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
@@ -57,6 +58,15 @@ def test_a_start_is_compared_with_an_earlier_part_of_the_archive() -> None:
     assert not list(check.violations(DAWN + 3))
     check.note(started(4, "1/m"))
     assert [violation.task_id for violation in check.violations()] == ["t4"]
+
+
+def test_tasks_that_move_during_the_check_are_no_violation() -> None:
+    woken = task(SUBMIT, rates={"bank": Rate.parse("1/h")})
+    assert not violations_of(woken, now=DAWN + 3600, agents=AvailableAgents({}, 3))
+    read_early = task(SUBMIT, RUN[0], task_id="a", limits={"db": 1})
+    read_late = task(SUBMIT, "6 assign PENDING SCHEDULED 1", task_id="b", limits={"db": 1})
+    assert not violations_of(read_early, read_late, now=DAWN + 5)
+    assert violations_of(read_early, read_late, now=DAWN + 7)
 
 
 def test_deleted_tasks_cause_no_violation(paced: Paced) -> None:

@@ -97,9 +97,10 @@ def test_tasks_that_have_lost_their_agent_do_not_stall_their_line(paced: Paced) 
     assert paced.run(0.6) == [last]
 
 
-def test_a_task_that_waits_for_its_rate_passes_a_free_place_on(paced: Paced) -> None:
+@pytest.mark.parametrize("count", [1, 5, 120])
+def test_tasks_that_wait_for_their_rate_pass_a_free_place_on(paced: Paced, count: int) -> None:
     (holder,) = paced.submit(name="long", limits={"db": 1})
-    paced.submit(rates=HOURLY, limits={"db": 1})
+    paced.submit(count, rates=HOURLY, limits={"db": 1})
     other = paced.submit(limits={"db": 1})
     paced.submit(rates=HOURLY)
     assert len(paced.after(0)) == 2
