@@ -135,7 +135,7 @@ class Jobs:
         return (_run(entry, {**entry, "jobId": job_id}) for entry in entries)
 
     def jobs(self, search: str = "") -> Iterator[Document]:
-        """Yield the jobs with their last runs, sorted by id. `search` is a part of the id or the description."""
+        """Yield the jobs with their last runs, sorted by id. `search` is a part of the id, title or description."""
         return read_all(self._http, PATH, JOBS_PAGE, [("search", search)] if search else [])
 
     def job(self, job_id: str, revision: int | None = None) -> Document | None:

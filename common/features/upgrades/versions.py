@@ -33,6 +33,7 @@ SERVER_FIELDS = {
     "oneAtATime": "one_at_a_time",
     "onDayOff": "on_day_off",
     "anyInput": "any_input",
+    "title": "title",
     "startByNext": "start_by_next",
 }
 """The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""

@@ -31,7 +31,7 @@ class JobListing(BaseModel):
 
     model_config = _QUERY
 
-    search: str = Field("", max_length=200, description="with these words in their id or description, in any case")
+    search: str = Field("", max_length=200, description="with these words in id, title or description, in any case")
     failing: Literal["true", "false"] = Field("false", description="only those whose last run failed or is stuck")
     limit: Annotated[int, IN_DIGITS] = Field(100, ge=1, le=1000, description="the most jobs to return")
     cursor: str = Field("", max_length=100, description="nextCursor of the previous page")
@@ -150,6 +150,7 @@ class JobFields(JobRevision):
     """What all answers show of a job. `next`, `paused` and `trouble` are about its own schedule."""
 
     job_id: JobId
+    title: str = ""
     project: str = "default"
     kind: Literal["task", "workflow"]
     description: str

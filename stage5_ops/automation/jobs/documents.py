@@ -35,6 +35,8 @@ class Origin(RevisionDocument):
 
 class _Job(Origin, Timetable, InProject):
     jobId: str
+    title: NotRequired[str]
+    """Left out if it is empty, because older versions refuse a definition with this field."""
     kind: Kind
     description: str
 

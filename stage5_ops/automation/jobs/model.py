@@ -60,6 +60,8 @@ RESPONSE_FIELDS = frozenset(
     }
 )
 """The fields that answers have beside the definition."""
+_UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u2028-\u202e\u2066-\u2069\ufeff]")
+"""Not `str.isprintable`, which refuses Chinese spaces, and depends on the version of Python for emoji."""
 _NOT_IN_TASKS = {
     "taskId": phrase("job.own-id", "each run gets its own id"),
     "requestId": phrase("job.request-id", "give it when you start a run"),
@@ -110,6 +112,7 @@ class Job(BaseModel):
     model_config = DOCUMENT_CONFIG
 
     job_id: JobId | None = Field(None, description="its name; in the API, the path has it")
+    title: str = Field("", max_length=100, description="its name for people, in any language; shown instead of the id")
     description: str = Field("", max_length=2000, description="what it does, for those who run it")
     params: dict[str, Parameter] = Field(
         default_factory=dict, max_length=MAX_PARAMETERS, description="name -> parameter, in the order of the form"
@@ -131,6 +134,14 @@ class Job(BaseModel):
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
     )
+
+    @field_validator("title")
+    @classmethod
+    def _printable(cls, title: str) -> str:
+        title = title.strip()
+        if _UNPRINTABLE.search(title):
+            raise ValueError(phrase("job.title", "must be one line of text, without control characters"))
+        return title
 
     @field_validator("timezone")
     @classmethod

@@ -74,9 +74,9 @@ class StoreJobs(Operations):
     ) -> documents.JobList:
         """List the jobs, sorted by id, each with its last runs and its next time.
 
-        Returns a page of `jobs` whose id or description has the words in `search`, and the next `cursor` or ''. `total`
-        is how many match, and `failing` how many of those failed last, are stuck, or did not start a scheduled run.
-        With the argument `failing`, only these are listed. With `patterns`, other jobs are treated as missing.
+        Returns a page of `jobs` whose id, title or description has the words in `search`, and the next `cursor` or ''.
+        `total` is how many match, and `failing` how many of those failed last, are stuck, or did not start a scheduled
+        run. With the argument `failing`, only these are listed. With `patterns`, other jobs are treated as missing.
         """
         ids = [one for one in self._jobs.ids(scope()) if patterns is None or matches(patterns, one)]
         if words := search.casefold().split():
@@ -203,7 +203,7 @@ OPERATIONS = [StoreJobs]
 
 
 def _has_words(stored: StoredJob, words: Sequence[str]) -> bool:
-    text = f"{stored.job_id}\n{stored.summary.get('description', '')}".casefold()
+    text = f"{stored.job_id}\n{stored.title}\n{stored.summary.get('description', '')}".casefold()
     return all(word in text for word in words)
 
 
@@ -217,7 +217,7 @@ def _brief(
     names: Names, stored: StoredJob, timetable: documents.Timetable, runs: Sequence[Run]
 ) -> documents.BriefJobDocument:
     summary = stored.summary
-    return {
+    brief: documents.BriefJobDocument = {
         "jobId": stored.job_id,
         **names.field(stored.job_id),
         "kind": summary.get("kind", "task"),
@@ -227,6 +227,9 @@ def _brief(
         **timetable,
         "runs": [run.brief() for run in runs],
     }
+    if title := stored.title:
+        brief["title"] = title
+    return brief
 
 
 def _definition(job: Job) -> Document:

@@ -36,7 +36,9 @@ def get_job_schema(context: Context, request: Request) -> Reply:
     """Get the JSON Schema of the `params` that a run of this job takes."""
     job = _job(context, request)
     parameters = {name: Parameter.model_validate(one) for name, one in job["params"].items()}
-    about = {"title": job["jobId"]} | ({"description": job["description"]} if job["description"] else {})
+    about = {"title": job.get("title") or job["jobId"]}
+    if job["description"]:
+        about["description"] = job["description"]
     return Reply(params_schema(parameters) | about)
 
 

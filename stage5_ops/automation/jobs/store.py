@@ -53,6 +53,11 @@ class StoredJob(JobHash):
             return {}
 
     @property
+    def title(self) -> str:
+        """Its name for people; '' without one."""
+        return self.summary.get("title") or ""
+
+    @property
     def timezone(self) -> str:
         """That of its own schedule; '' without one."""
         return self.summary.get("timezone") or ""
@@ -206,6 +211,7 @@ def summary_of(job: Job) -> Document:
     free = {name: True for name, task in steps.items() if not task.approval}
     return {
         "kind": "workflow" if job.workflow else "task",
+        **({"title": job.title} if job.title else {}),
         "description": job.description,
         "hasParams": bool(job.params),
         "timezone": job.schedule.timezone if job.schedule else None,

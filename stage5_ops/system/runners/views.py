@@ -67,7 +67,7 @@ _WORKFLOW_TASK = (
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
-    "runs", "timezone", "allowedAgents", "project",
+    "runs", "timezone", "allowedAgents", "project", "title",
 })  # fmt: skip
 _OWN_WAITS = (
     "next-attempt",

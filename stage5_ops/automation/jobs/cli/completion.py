@@ -22,7 +22,7 @@ def job_ids(ctx: click.Context, _: click.Parameter, incomplete: str) -> "list[Co
         with open_jobs(ctx) as api:
             jobs, _ = read_page(api.http, PATH, OFFERED, "", [("search", incomplete)] if incomplete else [])
         for job in jobs:
-            yield job["jobId"], job.get("description") or ""
+            yield job["jobId"], job.get("title") or job.get("description") or ""
 
     return offered_in_time(ctx, incomplete, offers)
 

@@ -55,9 +55,10 @@ def job() -> None:
 @api_option
 @click.pass_context
 def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
-    """List all jobs, or those with SEARCH in their id or description.
+    """List all jobs, or those with SEARCH in their id, title or description.
 
     In a pipe the columns are: id, status of the last run, its time, next time, revision, source, description.
+    The description begins with the title, if the job has one.
 
     \b
     Examples:
@@ -122,7 +123,7 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     elif not as_yaml:
         _print_job(found, now, commit)
     elif _fields(found, "task", "workflow"):
-        definition = _fields(found, "jobId", "description", "params") | _definition(found)
+        definition = _fields(found, "jobId", "title", "description", "params") | _definition(found)
         if isinstance(schedule := definition.get("schedule"), dict):
             # UTC is not stored. Without it, applying this file in another zone would warn.
             schedule.setdefault("timezone", "UTC")
@@ -272,10 +273,10 @@ def _fields(found: Mapping[str, object], *names: str) -> dict[str, object]:
 
 
 def _definition(found: "JobDocument") -> dict[str, object]:
-    """Return all that a job's file has besides id, description and parameters, so that no new field is left out."""
+    """Return all that a job's file has besides id, title, description and parameters, including any new field."""
     from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 
-    others = {"jobId", "description", "params", "stuck", *RESPONSE_FIELDS}
+    others = {"jobId", "title", "description", "params", "stuck", *RESPONSE_FIELDS}
     return _fields(found, *(name for name in found if name not in others))
 
 

@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from common.features.stage5.jobs.parameter_values import Value, as_text, list_warning
 from dts_tools.output.console import Cell, one_line, print_note
-from stage5_ops.automation.jobs.cli.views import takes
+from stage5_ops.automation.jobs.cli.views import about_job, takes
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.values import problems_of
@@ -47,7 +47,7 @@ def values_for(job: JobDocument, typed: Mapping[str, str]) -> dict[str, Value]:
     problems = problems_of(parameters, values)
     missing = [name for name, one in parameters.items() if one.required and name not in values]
     if missing and len(problems) == len(missing) and _on_terminal():
-        print_note(Cell(job["jobId"], "bold"), job.get("description") or "")
+        print_note(Cell(job["jobId"], "bold"), about_job(job))
         values |= _ask({name: one for name, one in parameters.items() if name not in values})
         print_note(Cell(f"The same without questions: {command_for(job['jobId'], values)}", "dim"))
     elif problems:

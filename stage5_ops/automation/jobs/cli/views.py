@@ -35,8 +35,13 @@ def job_row(job: BriefJobDocument, now: float) -> Row:
         _next(job, now),
         str(job["revision"]),
         job.get("source") or "",
-        job["description"],
+        about_job(job),
     )
+
+
+def about_job(job: Mapping[str, Any]) -> str:
+    """Return the title and the description of a job as one text."""
+    return ": ".join(filter(None, [job.get("title"), job.get("description")]))
 
 
 def job_details(job: JobDocument, now: float, commit: str = "") -> Iterator[tuple[str, Cell | str]]:
@@ -44,6 +49,7 @@ def job_details(job: JobDocument, now: float, commit: str = "") -> Iterator[tupl
     zone = zone_of(job)
     details: dict[str, Cell | str | None] = {
         "jobId": job["jobId"],
+        "title": job.get("title"),
         "description": job["description"],
         "kind": job["kind"],
         "revision": str(job["revision"]),

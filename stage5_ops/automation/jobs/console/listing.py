@@ -15,6 +15,7 @@ from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import InProject
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
+from common.text.name_patterns import matches
 from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
@@ -112,6 +113,13 @@ class StoreJobListing(Operations):
             "total": jobs["total"] + len(found),
             "failing": jobs["failing"] + len(bad),
         }
+
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=5.0)
+    def job_titles(self, patterns: Sequence[str] | None = None) -> dict[str, str]:
+        """Return the titles of the jobs that have one, by their ids. With `patterns`, only those of matching jobs."""
+        jobs = JobStore(self._store)
+        ids = [job_id for job_id in jobs.ids(scope()) if patterns is None or matches(patterns, job_id)]
+        return {job.job_id: title for job in jobs.summaries(ids) if (title := job.title)}
 
     def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[ScheduleRow]:
         schedules, names = listed_schedules(self._store, records), Names(self._store, scope())

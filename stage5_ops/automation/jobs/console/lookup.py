@@ -3,11 +3,13 @@
 import re
 from contextlib import suppress
 
-from flask import Response
+from flask import Response, g
 
+from common.domain.errors import DtsError
 from common.features.schedules.schedule import ID
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
+from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
@@ -35,6 +37,16 @@ def find_job(visit: PageRequest) -> JobDocument:
     if found is None:
         raise unknown(id_of(visit))
     return found
+
+
+def job_title(visit: PageRequest, job_id: str) -> str:
+    """Return the title of a job, or else its id. A page reads the titles of all jobs in one call."""
+    if "job_titles" not in g:
+        g.job_titles = {}
+        with suppress(DtsError):
+            g.job_titles = StoreJobListing.on(visit.context.service).job_titles()
+    titles: dict[str, str] = g.job_titles
+    return titles.get(job_id, job_id)
 
 
 def open_run(visit: PageRequest) -> Response:

@@ -7,7 +7,7 @@ from stage5_ops.automation.jobs.console import editor
 from stage5_ops.automation.jobs.console.definition import show_definition
 from stage5_ops.automation.jobs.console.job import run_job, show_job
 from stage5_ops.automation.jobs.console.job_list import list_jobs
-from stage5_ops.automation.jobs.console.lookup import child_job, open_run
+from stage5_ops.automation.jobs.console.lookup import child_job, job_title, open_run
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
 from stage5_ops.automation.jobs.console.year import slowness
 from stage5_ops.automation.jobs.documents import zone_of
@@ -17,6 +17,7 @@ from stage5_ops.console.page_request import PageRoute
 
 TEMPLATE_GLOBALS = {
     "child_job": child_job,
+    "job_title": job_title,
     "placements_of": placements_of,
     "slowness": slowness,
     "steps_by_timeout": steps_by_timeout,

@@ -36,6 +36,7 @@ def check_job(fields: Fields) -> list[Mistake]:
 
 JOB: list[Warned | Counts] = [
     Counts("jobId", "it is the job's name"),
+    Counts("title", "it is only shown"),
     Counts("description", "it is only shown"),
     Warned("params", task("echo $PARAM_TAGS"), "did you mean", task("echo $PARAM_TAG")),
     Warned("params", task("for h in $PARAM_HOSTS; do :; done"), "is JSON", task("for h in $PARAM_TAG; do :; done")),
