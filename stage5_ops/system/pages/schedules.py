@@ -1,6 +1,7 @@
-"""The page of a schedule: its last results and next times, with buttons to pause, run and delete it."""
+"""The actions on schedules, and the page of a schedule without a job of its own."""
 
 from contextlib import suppress
+from urllib.parse import urlencode
 
 from flask import Response, request
 
@@ -15,16 +16,17 @@ from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
+from stage5_ops.automation.jobs.console.job import MARKS
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.formats import quote_code
-from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.sources import refuse_if_applied
 from stage5_ops.console.translation import translated
 
 
 def show(visit: PageRequest) -> Response:
-    """Show one schedule."""
+    """Show a schedule, or lead to the job that it is part of."""
     schedule_id = id_of(visit)
     found = visit.context.service.schedule(schedule_id)
     if found is None:
@@ -33,8 +35,13 @@ def show(visit: PageRequest) -> Response:
     # The schedule of a job that can't be read must still open, so that it can be paused.
     with suppress(Rejected):
         job = StoreJobs.on(visit.context.service).job(found["job"]) if found.get("job") else None
-    job_runs = {run.ref: run for run in map(Run.of, job["runs"] if job else ())}
-    return visit.page("schedule.html", live=True, schedule=found, job_runs=job_runs)
+    # A page that updates itself can't follow a redirect.
+    if job and found.get("ownedByJob") and LIVE not in request.headers:
+        query = urlencode(list(request.args.items(multi=True)))
+        return redirect_to(f"/jobs/{schedule_id}?{query}".rstrip("?"))
+    job_runs = list(map(Run.of, job["runs"] if job else ()))
+    recent = [Run.of(run | {"createdAt": run["time"]}) for run in found["runs"] if run.get("status")]
+    return visit.page("schedule.html", live=True, schedule=found, job_runs=job_runs, recent=recent[:MARKS])
 
 
 def pause(visit: PageRequest) -> Response:

@@ -80,6 +80,12 @@ class Browser:
         assert response.status == 303, response
         return self.get(response.headers["Location"])
 
+    def followed_to_end(self, response: PageResponse) -> PageResponse:
+        """Follow any number of redirects."""
+        while response.status == 303:
+            response = self.followed(response)
+        return response
+
 
 def _shown(response: Any) -> PageResponse:
     return PageResponse(response.status_code, dict(response.headers), response.get_data(as_text=True))

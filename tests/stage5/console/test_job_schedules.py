@@ -30,7 +30,7 @@ def test_the_pages_show_the_job_and_editing_keeps_it(browser: Browser, backend: 
 
 
 def test_a_jobs_own_schedule_is_not_deleted(browser: Browser, backend: ConsoleBackend) -> None:
-    assert "/schedules/report/delete" not in browser.get("/schedules/report").text
+    assert "/schedules/report/delete" not in browser.followed(browser.get("/schedules/report")).text
     refused = browser.post("/schedules/report/delete")
     assert (refused.status, "belongs to the job" in refused.text) == (422, True)
     assert backend.service.schedule("report")

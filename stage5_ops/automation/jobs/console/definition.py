@@ -38,6 +38,8 @@ def show_definition(visit: PageRequest) -> Response:
         live=False,
         job=job,
         editable=is_editable(visit, job),
+        restorable=is_editable(visit, shown),
+        restore_changes=list(changes(as_yaml(visit, job), text)),
         revisions=revisions,
         shown=number,
         text=text,

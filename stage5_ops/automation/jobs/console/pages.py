@@ -9,6 +9,7 @@ from stage5_ops.automation.jobs.console.job import run_job, show_job
 from stage5_ops.automation.jobs.console.job_list import list_jobs
 from stage5_ops.automation.jobs.console.lookup import child_job, job_title, open_run
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
+from stage5_ops.automation.jobs.console.schedule import is_paused
 from stage5_ops.automation.jobs.console.year import slowness
 from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.operations import StoreJobs
@@ -17,6 +18,7 @@ from stage5_ops.console.page_request import PageRoute
 
 TEMPLATE_GLOBALS = {
     "child_job": child_job,
+    "is_paused": is_paused,
     "job_title": job_title,
     "placements_of": placements_of,
     "slowness": slowness,

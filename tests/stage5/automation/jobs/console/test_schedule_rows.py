@@ -48,7 +48,7 @@ def test_a_run_by_hand_is_the_last_result_everywhere(browser: Browser, backend: 
     put(backend, "tidy", PLAIN | {"schedule": {"cron": "@daily"}})
     play(backend, "tidy", "+")
     for path in ("/jobs", "/schedules", "/jobs/tidy", "/schedules/tidy"):
-        assert ">Success<" in browser.get(path).text
+        assert ">Success<" in browser.followed_to_end(browser.get(path)).text
 
 
 def test_a_missed_time_is_shown_until_the_job_runs(browser: Browser, backend: ConsoleBackend) -> None:

@@ -1,0 +1,23 @@
+"""The schedule on the page of its job. Internal."""
+
+from contextlib import suppress
+
+from common.domain.errors import Unavailable
+from common.features.operations.declarations import Document
+from common.features.schedules.timing import parse_time
+from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.console.page_request import PageRequest
+
+
+def schedule_of(visit: PageRequest, job: JobDocument) -> Document | None:
+    """Return the job's own schedule. It is None for a runner, and if it can't be read now."""
+    if job["schedule"] and visit.may("viewer"):
+        # The job can be run and paused without it.
+        with suppress(Unavailable):
+            return visit.context.service.schedule(job["jobId"])
+    return None
+
+
+def is_paused(paused: bool | str | None, now: float) -> bool:
+    """Return whether a schedule is paused now. Its field `paused` keeps the end of a pause after that has passed."""
+    return parse_time(paused) > now if isinstance(paused, str) else bool(paused)
