@@ -33,6 +33,7 @@ from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
+from dts_client.run_names import RunName
 from dts_client.status import warning_documents
 from stage5_ops.automation.descendants.family_store import ancestors_of
 from stage5_ops.automation.jobs.errors import InvalidJob
@@ -188,6 +189,7 @@ class NotificationRules:
             warnings = end.warnings if self._output else without_output(end.warnings)
             data["warnings"] = warning_documents(warnings) or None
             data |= {"run": self._runs.name_of(end.ref), **ancestors}
+            data["jobTitle"] = self._title_of(_job_of_run(data["run"]), end.project)
             data |= cause if self._output else {}
             body = webhook_body(end.kind, event, at, data)
             job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
@@ -276,7 +278,8 @@ class NotificationRules:
             return Plan(self._notifications)
         for reminder in reminders:
             first = reminder.jobs[0].failing.series
-            body = webhook_body(REMINDER, "", payload["at"], {"scheduleId": first.id, **reminder.document()})
+            titles = self._titles([job.failing.series.job_id for job in reminder.jobs], project)
+            body = webhook_body(REMINDER, "", payload["at"], {"scheduleId": first.id, **reminder.document(titles)})
             plan.notifications.extend(self._notification(reminder.receiver, first.id, body, first.job_id, project))
         return plan
 
@@ -330,7 +333,7 @@ class NotificationRules:
         noted = {"at": payload["at"], "outcome": "missed"}
         history = self._store.schedule_history(schedule_id, LAST)
         last: Mapping[str, Any] = next((one for one in reversed(history) if noted.items() <= one.items()), {})
-        data = {"scheduleId": schedule_id, "count": payload["count"]}
+        data = {"scheduleId": schedule_id, "count": payload["count"], "jobTitle": self._title_of(schedule.job, project)}
         data |= {name: last.get(name) for name in ("time", "until", "reason")}
         body = webhook_body("schedule", "missed", payload["at"], data)
         each = (self._notification(receiver, schedule_id, body, schedule.job or "", project) for receiver in receivers)
@@ -347,10 +350,20 @@ class NotificationRules:
         subject, event = find_subject(self._store, payload), payload["event"]
         data = {**subject.data, **(payload.get("data") or {})}
         ref = RunRef("workflow", data.get("workflow", "")) if data.get("scope") == "workflow" else RunRef.find(payload)
-        body = webhook_body(subject.kind, event, payload["at"], data | {"run": ref and self._runs.name_of(ref)})
+        data["run"] = ref and self._runs.name_of(ref)
+        data["jobTitle"] = self._title_of(_job_of_run(data["run"]) or data.get("job"), subject.project)
+        body = webhook_body(subject.kind, event, payload["at"], data)
         receivers = subject.receivers(event, self._defaults.of(subject.project))
         each = (self._notification(one, subject.id, body, subject.job_of(one), subject.project) for one in receivers)
         return Plan(self._notifications, [fields for one in each for fields in one])
+
+    def _title_of(self, job_id: str | None, project: str) -> str | None:
+        return self._titles([job_id], project).get(job_id) if job_id else None
+
+    def _titles(self, job_ids: Sequence[str], project: str) -> dict[str, str]:
+        """Return the titles of jobs by their ids, without the jobs that another project has adopted."""
+        own = [job_id for job_id in job_ids if job_id and self._project_of(job_id) == project]
+        return {job.job_id: job.title for job in JobStore(self._store).summaries(own)}
 
     def _project_of(self, name: str) -> str:
         return project_of_name(name, self._defaults.projects)
@@ -435,6 +448,11 @@ class NotificationRules:
         yield EndEvent(
             "workflow", workflow_id, status, receivers, data, marks, warnings, job, outer, stored.project, whole=stored
         )
+
+
+def _job_of_run(run_name: str | None) -> str:
+    name = RunName.parse(run_name or "")
+    return name.job_id if name else ""
 
 
 def _error_of_workflow(failed: Sequence[str], warnings: Warnings) -> str | None:

@@ -128,16 +128,16 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
         rows.append(words.command(RunRef.of(data).show_command))
         event = "recovered-warning" if event == "recovered" else "warning"
     count = {"failed": data.get("failures", 1), "missed": data.get("count", 1)}.get(event, 1)
-    return [words.title(event, kind, _plain(about), count), *rows, *cause]
+    return [words.title(event, kind, _titled(about, data), count), *rows, *cause]
 
 
 def _reminder_lines(words: _Words, data: Mapping[str, Any]) -> list[str]:
     first = data["failing"][0]
-    title = words.title("failing", first["kind"], _plain(first["name"]), data["count"])
+    title = words.title("failing", first["kind"], _titled(first["name"], first), data["count"])
     if data["count"] == 1:
         ended = words.row("finishedAt", _time(first["finishedAt"]))
         return [title, ended, *_cause_lines(words, {}, first["run"])]
-    names = _listed([job["name"] for job in data["failing"]], data["count"])
+    names = _listed([job.get("jobTitle") or job["name"] for job in data["failing"]], data["count"])
     return [title, words.command("dts status"), words.row("jobs", names, LONGEST_OWN)]
 
 
@@ -152,14 +152,20 @@ def _request_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]
     """Return a message that asks people to act. Its last line is the command to begin with."""
     about = data.get(f"{kind}Id", "")
     if kind == "schedule":
-        title = words.title("not-started", kind, _plain(about), data.get("count", 1))
+        title = words.title("not-started", kind, _titled(about, data), data.get("count", 1))
     else:
         what, run = "ended-late" if event == "late" and data.get("finishedAt") else event, _run_title(data)
-        title = words.title(what, "run" if run else kind, _plain(run or about))
+        title = words.title(what, "run" if run else kind, _titled(run or about, data))
     show = f"dts get {about} --explain" if kind == "task" else f"dts {kind} show {about}"
     command = {"approval": f"dts approve {about}", "rejected": f"dts get {about}"}.get(event, show)
     shown = [name for name in _DETAILS[event] if data.get(name) and data[name] not in (about, "task")]
     return [title, *(words.row(name, data[name]) for name in shown), words.command(command)]
+
+
+def _titled(name: str, data: Mapping[str, Any]) -> str:
+    """Return the name of a run or schedule, after the title of its job. Commands need the name."""
+    title = data.get("jobTitle")
+    return _plain(f"{title} ({name})" if title else name)
 
 
 def _run_title(data: Mapping[str, Any]) -> str:

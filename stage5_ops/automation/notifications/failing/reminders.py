@@ -3,7 +3,7 @@
 ReminderTimer only leaves a note. So the planner decides on reminders in order with the ends of runs, and exactly once.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -91,9 +91,15 @@ class Reminder:
     receiver: Notify
     jobs: list[Subscription] = field(default_factory=list)
 
-    def document(self) -> dict[str, object]:
+    def document(self, titles: Mapping[str, str]) -> dict[str, object]:
+        """Return the data of its message, given the titles of jobs by their ids."""
         by_name = {job.failing.series.id: job for job in self.jobs}
-        named = [{**job.failing.document(), "failures": job.record.failures} for job in by_name.values()]
+        named = []
+        for job in by_name.values():
+            fields = {**job.failing.document(), "failures": job.record.failures}
+            if title := titles.get(job.failing.series.job_id):
+                fields["jobTitle"] = title
+            named.append(fields)
         return {"count": len(named), "failing": named[:MOST_NAMED]}
 
 

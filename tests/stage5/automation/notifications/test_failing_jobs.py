@@ -124,6 +124,18 @@ def test_a_job_without_a_schedule_reports_each_failed_run_and_sends_no_reminder(
     assert (site.by_hand(success()), site.by_hand(success())) == (RECOVERED, [])
 
 
+@both_kinds
+def test_messages_begin_with_the_title_of_the_job_as_plain_text(site: Site, kind: str) -> None:
+    site.job(kind=kind, title="每日对账 @all")
+    site.scheduled(broken())
+    assert site.body["data"]["jobTitle"] == "每日对账 @all"
+    assert message_lines(site.body)[0] == "dts: schedule 每日对账 @\u200ball (backup) failed"
+    site.reminded()
+    assert "每日对账 @\u200ball (backup) is still failing" in message_lines(site.body)[0]
+    site.by_hand(success())
+    assert message_lines(site.body)[0] == "dts: run 每日对账 @\u200ball (backup #2) works again"
+
+
 def test_a_receiver_is_known_by_its_address(site: Site) -> None:
     site.job()
     site.scheduled(broken())
