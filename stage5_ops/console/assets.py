@@ -13,6 +13,7 @@ KINDS: Mapping[str, str] = {
     "console.js": "text/javascript; charset=utf-8",
     "editor.js": "text/javascript; charset=utf-8",
     "icon.svg": "image/svg+xml",
+    "job-list.js": "text/javascript; charset=utf-8",
     "log-blocks.js": "text/javascript; charset=utf-8",
     "log-panel.js": "text/javascript; charset=utf-8",
     "log-reader.js": "text/javascript; charset=utf-8",

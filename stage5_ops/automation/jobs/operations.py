@@ -80,13 +80,11 @@ class StoreJobs(Operations):
         """
         ids = [one for one in self._jobs.ids(scope()) if patterns is None or matches(patterns, one)]
         if words := search.casefold().split():
-            ids = [one.job_id for one in self._jobs.summaries(ids) if _has_words(one, words)]
+            ids = [one.job_id for one in self._jobs.summaries(ids) if has_words(one, words)]
         bad = RunReader(self._store, scope()).failing(ids, stage5.STUCK_IDS.target(self._store, "jobs"))
         rest = [one for one in (bad if failing else ids) if one > cursor]
-        page = self._jobs.summaries(rest[:limit])
-        runs = RunReader(self._store, scope()).newest([one.job_id for one in page], whole=False)
         return {
-            "jobs": list(map(partial(_brief, Names(self._store)), page, self._jobs.timetables(page), runs)),
+            "jobs": brief_documents(self._store, self._jobs.summaries(rest[:limit])),
             "cursor": rest[limit - 1] if len(rest) > limit else "",
             "total": len(ids),
             "failing": len(bad),
@@ -202,7 +200,14 @@ class StoreJobs(Operations):
 OPERATIONS = [StoreJobs]
 
 
-def _has_words(stored: StoredJob, words: Sequence[str]) -> bool:
+def brief_documents(store: TaskStore, jobs: Sequence[StoredJob]) -> list[documents.BriefJobDocument]:
+    """Return jobs as lists show them, with their next times and last runs. Internal."""
+    runs = RunReader(store, scope()).newest([job.job_id for job in jobs], whole=False)
+    return list(map(partial(_brief, Names(store)), jobs, JobStore(store).timetables(jobs), runs))
+
+
+def has_words(stored: StoredJob, words: Sequence[str]) -> bool:
+    """Return whether each of these casefolded words is in the job's id, title or description. Internal."""
     text = f"{stored.job_id}\n{stored.title}\n{stored.summary.get('description', '')}".casefold()
     return all(word in text for word in words)
 

@@ -2,7 +2,9 @@
 
 from collections.abc import Iterable
 
+from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
+from common.store.reasons import decode_entry
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import Field
@@ -13,6 +15,14 @@ def schedule_ids(store: TaskStore) -> list[str]:
     """Return the ids of all schedules, sorted. Raises Unavailable."""
     with redis_errors():
         return sorted(map(str, store.redis.zrange(store.keys.schedules, 0, -1)))
+
+
+def read_histories(store: TaskStore, schedule_ids: Iterable[str], limit: int) -> list[list[Document]]:
+    """Return the newest entries of each schedule's history, oldest first, in one round trip. Raises Unavailable."""
+    with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
+        for schedule_id in schedule_ids:
+            pipe.lrange(store.keys.schedule_history(schedule_id), -limit, -1)
+        return [list(map(decode_entry, entries)) for entries in pipe.execute()]
 
 
 def read_schedules(

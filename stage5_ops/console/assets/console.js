@@ -199,7 +199,7 @@ const tickAll = () => {
   all.hidden = false;
   const box = all.querySelector("input");
   box.onchange = () => {
-    for (const one of box.form.querySelectorAll(".tick input")) one.checked = box.checked;
+    for (const one of box.form.elements) if (one.matches(".tick input")) one.checked = box.checked;
   };
 };
 

@@ -25,6 +25,7 @@ from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.answers import WorkflowDocument
 from common.service.tasks import ServiceProxy, TaskService
 from stage5_ops.automation.approvals.operations import StoreApprovals
+from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
 from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
@@ -68,6 +69,10 @@ class RunnerService(ServiceProxy):
 
     def jobs(self, *given: Any) -> JobList:
         page = self._jobs.jobs(*given)
+        return page | {"jobs": [views.job_view(job) for job in page["jobs"]]}
+
+    def job_list(self, *given: Any) -> Listing:
+        page = StoreJobListing.on(self._service).job_list(*given)
         return page | {"jobs": [views.job_view(job) for job in page["jobs"]]}
 
     def job(self, job_id: str, revision: int) -> JobDocument | None:

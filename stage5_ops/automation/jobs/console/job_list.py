@@ -1,6 +1,7 @@
 """The list of jobs and schedules, with their times, machines and last runs. Internal."""
 
 from contextlib import suppress
+from typing import NamedTuple
 from urllib.parse import urlencode
 
 from flask import Response, request
@@ -9,27 +10,40 @@ from common.domain.errors import Rejected
 from common.text.decoding import trimmed
 from stage5_ops.automation.jobs.console.editor import EXAMPLE
 from stage5_ops.automation.jobs.console.job import MARKS, show_job
+from stage5_ops.automation.jobs.console.list_order import BY_NEXT_RUN
 from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 
-LISTED = 50
+LISTED = 250
 FEW = 5
 """Up to so many jobs need no search."""
 
 
+class _Query(NamedTuple):
+    """The arguments of the operation `job_list`."""
+
+    limit: int
+    cursor: str
+    search: str
+    only: str
+    sort: str = ""
+
+
 def list_jobs(visit: PageRequest) -> Response:
-    """Show a page of the jobs that match the search, sorted by id. Without jobs, show how to make the first."""
+    """Show a page of the jobs that match the search and the filter. Without jobs, show how to make the first."""
     # This address is older than jobs.
     if "name" in request.args:
         return show_job(visit)
-    search, cursor = (trimmed(request.args.get(name, ""))[:200] for name in ("search", "cursor"))
-    failing = bool(request.args.get("failing"))
-    found, too_old = find_jobs(visit, cursor, search, failing, LISTED)
+    search = trimmed(request.args.get("search", ""))[:200]
+    cursor = trimmed(request.args.get("cursor", ""))[:400]
+    only = next((name for name in ("failing", "paused") if request.args.get(name)), "")
+    sort = BY_NEXT_RUN if request.args.get("sort") == BY_NEXT_RUN else ""
+    found, too_old = _find(visit, _Query(LISTED, cursor, search, only, sort))
 
-    def link(**changed: object) -> str:
-        asked = {"search": search, "failing": int(failing)} | changed
+    def link(only: str = only, **changed: object) -> str:
+        asked = {"search": search, only: only and 1, "sort": sort} | changed
         return f"/jobs?{urlencode({name: value for name, value in asked.items() if value})}".rstrip("?")
 
     return visit.page(
@@ -39,7 +53,8 @@ def list_jobs(visit: PageRequest) -> Response:
         too_old=too_old,
         rows=[(row, list(map(Run.of, row["runs"]))) for row in found["jobs"]],
         search=search,
-        failing=failing,
+        only=only,
+        sort=sort,
         cursor=cursor,
         link=link,
         few=FEW,
@@ -51,13 +66,13 @@ def list_jobs(visit: PageRequest) -> Response:
 
 def find_jobs(visit: PageRequest, cursor: str, search: str, failing: bool, limit: int) -> tuple[Listing, bool]:
     """Return a page, and whether it is incomplete because the task-managers have an earlier version."""
-    sees_schedules = visit.may("viewer")
-    if sees_schedules:
-        with suppress(Rejected):
-            return StoreJobListing.on(visit.context.service).jobs_and_schedules(limit, cursor, search, failing), False
+    return _find(visit, _Query(limit, cursor, search, "failing" if failing else ""))
+
+
+def _find(visit: PageRequest, query: _Query) -> tuple[Listing, bool]:
     with suppress(Rejected):
-        page = jobs_of(visit).jobs(limit, cursor, search, failing)
-        return Listing(
-            jobs=page["jobs"], cursor=page["cursor"], total=page["total"], failing=page["failing"]
-        ), sees_schedules
-    return Listing(jobs=[], cursor="", total=0, failing=0), True
+        return StoreJobListing.on(visit.context.service).job_list(*query), False
+    with suppress(Rejected):
+        page = jobs_of(visit).jobs(query.limit, query.cursor, query.search, query.only == "failing")
+        return {**page, "paused": 0}, True
+    return Listing(jobs=[], cursor="", total=0, failing=0, paused=0), True

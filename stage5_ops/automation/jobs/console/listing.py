@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Literal, TypedDict
 
 from common.features.operations.declarations import Document, From, Operations, reads
+from common.features.schedules import stage5
 from common.features.schedules.answers import ScheduleDocument
 from common.features.schedules.documents import command_of, run_document
 from common.features.schedules.operations import listed_schedules, matching_schedules, visible_schedules
@@ -16,18 +17,18 @@ from common.features.stage5.teams.projects import InProject
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.text.name_patterns import matches
+from stage5_ops.automation.jobs.console.list_order import Entry
 from stage5_ops.automation.jobs.documents import BriefJobDocument
-from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.operations import brief_documents, has_words
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.base.machines import Placement, machines_of, placements_of
 from stage5_ops.base.runs import BriefRunDocument, Kind, Run
+from stage5_ops.base.store.schedules import read_histories, read_schedules
 from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader
 from stage5_ops.history.runs.store import read_json
 
 WORKFLOWS_SHOWN = 3
 """How many workflows of a schedule are listed. Each takes a read of all its tasks."""
-_AFTER_JOB = "!"
-"""A job and a schedule can have the same id. This sorts before all characters of ids."""
 
 
 class TimingFields(TypedDict):
@@ -85,41 +86,97 @@ class Listing(TypedDict):
     cursor: str
     total: int
     failing: int
+    paused: int
 
 
 class StoreJobListing(Operations):
     """Jobs and schedules in one list."""
 
     @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
-    def jobs_and_schedules(self, limit: int, cursor: str, search: str, failing: bool) -> Listing:
-        """Like `jobs`, with the schedules that are not part of a job between them, for the console."""
-        jobs = StoreJobs(self._store).jobs(limit + 1, cursor, search, failing)
-        among = [] if scope() is None else [json.dumps(visible_schedules(self._store))]
-        found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules", *among)), search)
-        briefs = {job["jobId"]: job for job in jobs["jobs"]}
-        records = {record.schedule_id + _AFTER_JOB: record for record in (bad if failing else found)}
-        rest = sorted(place for place in (*briefs, *records) if place > cursor)
-        page = rest[:limit]
-        stored = JobStore(self._store).read([place for place in page if place in briefs])
-        job_rows: dict[str, JobRow] = {job.job_id: {**briefs[job.job_id], **_plan_of(job)} for job in stored if job}
-        for job_id, time in RunReader(self._store, scope()).missed(list(job_rows)).items():
-            job_rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
-        rows: dict[str, JobRow | ScheduleRow] = dict(job_rows)
-        for row in self._schedule_rows([records[place] for place in page if place in records]):
-            rows[row["scheduleId"] + _AFTER_JOB] = row
-        return {
-            "jobs": [rows[place] for place in page if place in rows],
-            "cursor": page[-1] if len(rest) > limit else "",
-            "total": jobs["total"] + len(found),
-            "failing": jobs["failing"] + len(bad),
+    def job_list(  # noqa: PLR0917 - the arguments of a call
+        self,
+        limit: int,
+        cursor: str = "",
+        search: str = "",
+        only: str = "",
+        sort: str = "",
+        patterns: Sequence[str] | None = None,
+    ) -> Listing:
+        """Like `jobs`, with the schedules that are not part of a job between them, for the console.
+
+        `only` can be "failing" or "paused". Rows are sorted by title or id; if `sort` is "next", by their next run.
+        With `patterns`, it lists only the matching jobs, and no schedules.
+        """
+        entries = self._job_entries(search, patterns)
+        if patterns is None:
+            entries += self._schedule_entries(search)
+        now = self._store.now()
+        groups = {
+            "failing": [entry for entry in entries if entry.is_failing],
+            "paused": [entry for entry in entries if entry.is_paused(now)],
         }
+        by_position = {entry.position(sort): entry for entry in groups.get(only, entries)}
+        rest = sorted(position for position in by_position if position > cursor)
+        return {
+            "jobs": self._rows([by_position[position] for position in rest[:limit]], now),
+            "cursor": rest[limit - 1] if len(rest) > limit else "",
+            "total": len(entries),
+            "failing": len(groups["failing"]),
+            "paused": len(groups["paused"]),
+        }
+
+    @reads(Role.VIEWER, project=From.SCOPE)
+    def jobs_and_schedules(self, limit: int, cursor: str, search: str, failing: bool) -> Listing:
+        """Like `job_list`, for task-apis before 0.19.0."""
+        return self.job_list(limit, cursor, search, "failing" if failing else "")
 
     @reads(Role.VIEWER, project=From.SCOPE, fresh=5.0)
     def job_titles(self, patterns: Sequence[str] | None = None) -> dict[str, str]:
         """Return the titles of the jobs that have one, by their ids. With `patterns`, only those of matching jobs."""
+        return {job.job_id: title for job in self._summaries(patterns) if (title := job.title)}
+
+    def _summaries(self, patterns: Sequence[str] | None) -> list[StoredJob]:
         jobs = JobStore(self._store)
-        ids = [job_id for job_id in jobs.ids(scope()) if patterns is None or matches(patterns, job_id)]
-        return {job.job_id: title for job in jobs.summaries(ids) if (title := job.title)}
+        return jobs.summaries([job_id for job_id in jobs.ids(scope()) if patterns is None or matches(patterns, job_id)])
+
+    def _job_entries(self, search: str, patterns: Sequence[str] | None) -> list[Entry]:
+        words = search.casefold().split()
+        jobs = {job.job_id: job for job in self._summaries(patterns) if has_words(job, words)}
+        failing = set(RunReader(self._store, scope()).failing(list(jobs), stage5.STUCK_IDS.target(self._store, "jobs")))
+        scheduled = [job_id for job_id, job in jobs.items() if job.timezone]
+        times = read_schedules(self._store, scheduled, StoredSchedule.next, StoredSchedule.paused, strict=False)
+        own = dict(zip(scheduled, times, strict=True))
+        unscheduled = StoredSchedule({})
+        return [Entry(job_id, job, own.get(job_id, unscheduled), job_id in failing) for job_id, job in jobs.items()]
+
+    def _schedule_entries(self, search: str) -> list[Entry]:
+        among = [] if scope() is None else [json.dumps(visible_schedules(self._store))]
+        found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules", *among)), search)
+        failing = {record.schedule_id for record in bad}
+        return [Entry(record.schedule_id, None, record, record.schedule_id in failing) for record in found]
+
+    def _rows(self, entries: Sequence[Entry], now: float) -> list[JobRow | ScheduleRow]:
+        jobs = self._job_rows([entry.id for entry in entries if entry.job])
+        separate = self._schedule_rows([entry.schedule for entry in entries if not entry.job])
+        schedules = {row["scheduleId"]: row for row in separate}
+        rows = []
+        for entry in entries:
+            row: JobRow | ScheduleRow | None = jobs.get(entry.id) if entry.job else schedules.get(entry.id)
+            if row is None:
+                # It was deleted meanwhile.
+                continue
+            if not entry.is_paused(now):
+                row["paused"] = False
+            rows.append(row)
+        return rows
+
+    def _job_rows(self, job_ids: Sequence[str]) -> dict[str, JobRow]:
+        jobs = [job for job in JobStore(self._store).read(job_ids) if job]
+        briefs = zip(jobs, brief_documents(self._store, jobs), strict=True)
+        rows: dict[str, JobRow] = {job.job_id: {**brief, **_plan_of(job)} for job, brief in briefs}
+        for job_id, time in RunReader(self._store, scope()).missed(list(rows)).items():
+            rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
+        return rows
 
     def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[ScheduleRow]:
         schedules, names = listed_schedules(self._store, records), Names(self._store, scope())
@@ -130,7 +187,9 @@ class StoreJobListing(Operations):
 
     def _runs(self, records: Sequence[StoredSchedule], names: Names) -> list[list[BriefRunDocument]]:
         """Return the newest runs of each schedule."""
-        fired = [self._fired(record.schedule_id, names) for record in records]
+        ids = [record.schedule_id for record in records]
+        histories = zip(ids, read_histories(self._store, ids, 3 * RUNS_SHOWN), strict=True)
+        fired = [_fired(schedule_id, history, names) for schedule_id, history in histories]
         states = self._store.run_states(run_id_of(entry) for entries in fired for entry in entries)
 
         def run_of(entry: Document, record: StoredSchedule) -> Run | None:
@@ -144,11 +203,11 @@ class StoreJobListing(Operations):
             for record, entries in zip(records, fired, strict=True)
         ]
 
-    def _fired(self, schedule_id: str, names: Names) -> list[Document]:
-        history = self._store.schedule_history(schedule_id, 3 * RUNS_SHOWN)
-        history = [entry for entry in history if names.saw(schedule_id, entry.get("at", ""))]
-        fired = [entry for entry in reversed(history) if entry.get("outcome") == "fired"]
-        return fired[: WORKFLOWS_SHOWN if any("workflowId" in entry for entry in fired) else RUNS_SHOWN]
+
+def _fired(schedule_id: str, history: Sequence[Document], names: Names) -> list[Document]:
+    visible = [entry for entry in history if names.saw(schedule_id, entry.get("at", ""))]
+    fired = [entry for entry in reversed(visible) if entry.get("outcome") == "fired"]
+    return fired[: WORKFLOWS_SHOWN if any("workflowId" in entry for entry in fired) else RUNS_SHOWN]
 
 
 def _schedule_row(schedule: ScheduleDocument, runs: list[BriefRunDocument]) -> ScheduleRow:

@@ -50,7 +50,7 @@ def ids(rows: Any) -> list[str]:
 )
 def test_lists_and_totals_have_only_the_own_names(service: TaskService, projects: str, own: list[str]) -> None:
     team, separate = member(service, **dict.fromkeys(projects.split(), "viewer")), [f"{name}.s" for name in own]
-    jobs, both = StoreJobs.on(team).jobs(50), StoreJobListing.on(team).jobs_and_schedules(50, "", "", False)
+    jobs, both = StoreJobs.on(team).jobs(50), StoreJobListing.on(team).job_list(50)
     assert (ids(jobs["jobs"]), jobs["total"]) == (own, len(own))
     assert ids(both["jobs"]) == ids(team.schedules(50)[0]) == sorted(own + separate)
     assert both["total"] == team.find_schedules("", False, 50)["total"] == 2 * len(own)
@@ -74,7 +74,7 @@ def test_cursors_patterns_and_failures_stay_in_the_chosen_project(service: TaskS
 def test_documents_name_their_project_and_can_be_sent_back(service: TaskService, name: str, project: str) -> None:
     job, schedule = StoreJobs.on(service).job(name) or {}, service.schedule(f"{name}.s") or {}
     calendar = StoreCalendars.on(service).calendar(name) or {}
-    rows = StoreJobListing.on(service).jobs_and_schedules(50, "", name, False)["jobs"]
+    rows = StoreJobListing.on(service).job_list(50, search=name)["jobs"]
     assert [document.get("project") for document in (job, schedule, calendar, *rows)] == [project] * 5
     assert Job.parse_document(json.dumps(job)).task
     assert schedule_from_document(schedule).task
@@ -86,7 +86,7 @@ def test_runs_before_the_adoption_of_a_schedule_stay_in_default(service: TaskSer
     backend.store.cancel([run], "root")
     add_projects(backend.store, "billing2", since=from_seconds(backend.store.now() + 1))
     for caller, sees in ((service, True), (member(service, billing2="viewer"), False)):
-        listing = StoreJobListing.on(caller).jobs_and_schedules(50, "", "", False)
+        listing = StoreJobListing.on(caller).job_list(50)
         assert [run in str(shown) for shown in (caller.schedule("billing2-a.s"), caller.schedules(50), listing)] == [
             sees
         ] * 3

@@ -44,6 +44,14 @@ def test_the_patterns_of_a_runner_hold_only_in_their_own_project(teams: Teams) -
         assert runner.get("zebra-steps-run.a").spec.content == ""
 
 
+def test_the_list_of_jobs_pauses_only_the_own_schedules(teams: Teams) -> None:
+    ann = teams.visitor("ann")
+    for name, is_own in (("billing-nightly", True), ("zebra-nightly", False)):
+        assert (f'name="one" value="{name}"' in ann.page("/jobs").text) is is_own
+        assert ann.page("/jobs/pause", "POST", {"one": name}).status == 303
+        assert bool((teams.service.schedule(name) or {})["paused"]) is is_own
+
+
 def test_only_people_with_several_projects_choose_one_and_it_stays_in_the_address(teams: Teams) -> None:
     root, came_from = teams.visitor("root"), {"Referer": "http://localhost/runs?project=billing"}
     assert "All projects" not in teams.visitor("ann").page("/jobs").text

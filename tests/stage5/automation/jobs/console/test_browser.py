@@ -40,6 +40,21 @@ def test_a_report_is_started_from_a_phone_while_the_page_changes(page: Page, bac
     assert page.complaints() == []
 
 
+def test_a_switch_keeps_the_ticks_and_the_focus(page: Page, backend: ConsoleBackend) -> None:
+    for job_id in "abc":
+        put(backend, job_id, {"task": {"content": "true"}, "schedule": {"cron": "@daily"}})
+    page.open("/jobs")
+    page.click("[data-all] input")
+    page.type(".tick [value=c]", Keys.SPACE, Keys.ENTER)
+    page.type(".switch[value=c]", Keys.SPACE)
+    page.shows("#switched", "The schedule of c is paused.")
+    page.shows("#paused", "1")
+    assert page.run("return document.activeElement.matches('.switch[value=c]')")
+    page.click("#pause")
+    page.shows(".messages", "2 schedules are paused.")
+    assert page.complaints() == []
+
+
 def test_new_runs_appear_in_the_list_and_arrow_keys_reach_them(page: Page, backend: ConsoleBackend) -> None:
     page.open("/jobs")
     page.shows("#pulse", "live")

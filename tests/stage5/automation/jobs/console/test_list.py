@@ -89,7 +89,7 @@ def test_with_older_task_managers_it_says_that_it_is_incomplete(
         raise Rejected("unknown method; the caller has another version of dts")
 
     put(backend, "tidy", PLAIN)
-    for method, left in (("jobs_and_schedules", ["tidy"]), ("jobs", [])):
+    for method, left in (("job_list", ["tidy"]), ("jobs", [])):
         monkeypatch.setattr(backend.service, method, unknown, raising=False)
         page = browser.get(f"/jobs?cursor={method}").text
         assert (listed(page), "list is incomplete" in page) == (left, True)

@@ -1,0 +1,39 @@
+"""The order of the list of jobs, and which of its rows are paused. Internal."""
+
+from contextlib import suppress
+from dataclasses import dataclass
+
+from common.domain.errors import InvalidSchedule
+from common.features.schedules.store import StoredSchedule
+from common.features.schedules.timing import parse_time
+from stage5_ops.automation.jobs.store import StoredJob
+
+BY_NEXT_RUN = "next"
+_NEVER = "~"
+"""It sorts after all timestamps."""
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A job with the times of its own schedule, or a schedule without a job."""
+
+    id: str
+    job: StoredJob | None
+    schedule: StoredSchedule
+    is_failing: bool
+
+    def is_paused(self, now: float) -> bool:
+        """Return whether it is paused now. The end of a pause stays stored after it has passed."""
+        with suppress(ValueError, InvalidSchedule):
+            paused = self.schedule.paused
+            return parse_time(paused) > now if isinstance(paused, str) else paused
+        return False
+
+    def position(self, sort: str) -> str:
+        """Return a unique text by which the list is sorted. It is also the cursor for the rows after this one."""
+        name = (self.job and self.job.title) or self.id
+        # A job and a schedule can have the same id. A tab sorts before all characters of names.
+        parts = [name.casefold(), self.id, "job" if self.job else "schedule"]
+        if sort == BY_NEXT_RUN:
+            parts.insert(0, self.schedule.next or _NEVER)
+        return "\t".join(parts)

@@ -1,0 +1,23 @@
+"use strict";
+// Sends a switch of the list of jobs without leaving the page, so that the scroll position, focus and ticks stay.
+
+const sendSwitch = async (button) => {
+  const body = new URLSearchParams(new FormData(button.form));
+  body.set(button.name, button.value);
+  const answer = await fetch(button.formAction, { method: "POST", body });
+  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  if (!answer.ok || new URL(answer.url).pathname !== "/jobs") throw new Error(answer.status);
+  show(page);
+  document.querySelector("body > .messages")?.remove();
+  document.getElementById("switched").replaceChildren(...page.querySelectorAll("body > .messages p"));
+};
+
+document.addEventListener("click", (event) => {
+  const button = event.target.closest(".switch");
+  if (!event.target.closest("#switched")) document.getElementById("switched")?.replaceChildren();
+  if (!button) return;
+  event.preventDefault();
+  const action = button.formAction;
+  // The ordinary form shows the error or the login. If an update has turned the switch meanwhile, it would undo that.
+  sendSwitch(button).catch(() => button.formAction === action && button.form?.requestSubmit(button));
+});
