@@ -10,7 +10,7 @@ from common.transports.redis.errors import STORE_ERROR, is_disk_full
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.overview import FullOverview, LateDocument
 from stage5_ops.base.problems import ProblemDocument, ProblemKind
-from stage5_ops.console.caching_service import Stale
+from stage5_ops.console.caching_service import SLOW, Stale
 
 LOST_FOR = 3600.0
 """For how many seconds the pages of agents mark an agent as lost."""
@@ -44,6 +44,8 @@ def banner_alarms(seen: FullOverview, stale: Stale | None) -> Sequence[Alarm]:
 
 def outage(why: str) -> Alarm:
     """Return the alarm for a call to the task-managers that failed with this message."""
+    if why == SLOW:
+        return Alarm("slow", "")
     if is_disk_full(why):
         return Alarm("disk-full", "surveystale", kind=ProblemKind.STORE_DOWN)
     if id_of(why) == STORE_ERROR:

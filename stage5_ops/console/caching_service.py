@@ -17,11 +17,16 @@ from common.domain.tracing import caller
 from common.features.operations.declarations import Operation
 from common.service.store_service import all_operations
 from common.service.tasks import ServiceProxy, TaskService
+from common.text.phrases import phrase
 
 WITHIN = 1.5
 """How many seconds one page may wait for all its calls."""
 IN_TROUBLE = 0.3
 """The same while the task-managers don't answer."""
+FORM_WITHIN = 10.0
+"""The same for a form that was sent. Waiting is better than not knowing whether it was carried out."""
+SLOW = phrase("page.slow", "the server has not answered yet")
+"""Why a call has no answer, if nothing is known to have failed."""
 THREADS, KEPT = 32, 200
 """The most calls at the same time, and how many answers to keep."""
 FRESH: Mapping[str, float] = {name: operation.fresh for name, operation in all_operations().items()}
@@ -52,8 +57,8 @@ class CachingService(ServiceProxy):
     """A TaskService for pages. Thread-safe.
 
     All calls of a request share one time limit. A read without an answer returns the previous one, and `stale` says so.
-    Raises Unavailable if there is none, and Unanswered if a change may have been made. Outside a request, as in an open
-    stream, it calls the service directly.
+    Raises Unavailable if there is none, and Unanswered if any call of the request may have made a change. Outside a
+    request, as in an open stream, it calls the service directly.
     """
 
     def __init__(self, service: TaskService, clock: Clock) -> None:
@@ -79,16 +84,21 @@ class CachingService(ServiceProxy):
         with self._lock:
             call = question.call
             if call is None or not self._usable(name, question, call):
+                if call and call.done() and not call.exception():
+                    # An answer that came too late for its own page can still serve this one.
+                    question.value, question.at = call.result(0)
                 call = question.call = self._begin(partial(method, *given, **named))
                 question.asked = self._clock.monotonic()
         try:
             question.value, question.at = call.result(self._time_left())
             return question.value
         except TimeoutError:
-            self._trouble = self._trouble or f"no answer within {WITHIN:g} s"
+            self._trouble = self._trouble or SLOW
         except Unavailable as error:
             self._trouble = str(error)
         if question.at is None:
+            if g.get("changed"):
+                raise Unanswered(self._trouble)
             raise Unavailable(self._trouble)
         old = Stale(question.at, self._trouble)
         g.stale = min(g.get("stale") or old, old, key=lambda one: one.since)
@@ -98,19 +108,38 @@ class CachingService(ServiceProxy):
         method = getattr(self._service, name)
         if not has_request_context():
             return method(*given, **named)
+        if g.get("overdue"):
+            # An earlier change is still on its way. Its repetition could be refused because the first one succeeded.
+            raise Unanswered(SLOW)
+        call = self._begin(partial(self._call_and_expire, partial(method, *given, **named)))
         try:
-            value, _ = self._begin(partial(method, *given, **named)).result(self._time_left())
+            value, _ = call.result(self._time_left())
         except TimeoutError:
-            raise Unanswered(f"{name} was not answered in time") from None
-        self._changed = self._clock.monotonic()
+            g.changed = g.overdue = True
+            raise Unanswered(SLOW) from None
+        except Unavailable as error:
+            if g.get("changed"):
+                raise Unanswered(str(error)) from error
+            g.changed = error.may_have_happened
+            raise
+        g.changed = True
         return value
+
+    def _call_and_expire(self, change: Callable[[], Any]) -> Any:
+        """Make a change, and stop reusing earlier answers, also if its request has stopped waiting."""
+        try:
+            return change()
+        finally:
+            self._changed = self._clock.monotonic()
 
     def _usable(self, name: str, question: _CachedCall, call: Future[tuple[Any, float]]) -> bool:
         """Return whether to wait for an earlier call: one that hangs, or whose answer is new enough."""
+        if question.asked <= self._changed:
+            return False
         age = self._clock.monotonic() - question.asked
         if not call.done():
             return age > IN_TROUBLE
-        return not call.exception() and age < FRESH.get(name, 0.0) and question.asked > self._changed
+        return not call.exception() and age < FRESH.get(name, 0.0)
 
     def _begin(self, call: Callable[[], Any]) -> Future[tuple[Any, float]]:
         # The context contains the id of the request, for logs.
@@ -131,9 +160,14 @@ class CachingService(ServiceProxy):
 
     def _time_left(self) -> float:
         now = self._clock.monotonic()
-        until: float = g.setdefault("until", now + (IN_TROUBLE if self._trouble else WITHIN))
+        until: float = g.setdefault("until", now + self._time_limit())
         # Answers to later calls get a chance even if an earlier one used up the time.
         return max(0.05, until - now)
+
+    def _time_limit(self) -> float:
+        if g.get("is_form"):
+            return FORM_WITHIN
+        return IN_TROUBLE if self._trouble else WITHIN
 
     def _cached_call(self, key: str) -> _CachedCall:
         with self._lock:
@@ -142,6 +176,11 @@ class CachingService(ServiceProxy):
             if len(self._known) > KEPT:
                 self._known.popitem(last=False)
             return question
+
+
+def use_form_limit() -> None:
+    """Let the calls of this request wait for FORM_WITHIN seconds. Internal."""
+    g.is_form = True
 
 
 def reset_deadline() -> None:

@@ -21,7 +21,7 @@ from stage4_api.api.task_watcher import TaskWatcher
 from stage4_api.manager.poller import Poller
 from stage5_ops.base.overview import FullOverview, full_overview
 from stage5_ops.console.alarms import Alarm, banner_alarms, outage
-from stage5_ops.console.caching_service import stale
+from stage5_ops.console.caching_service import SLOW, stale
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_versions import PageVersions
@@ -174,9 +174,14 @@ class PageRequest:
             return [outage(self.unchecked)]
         if not self.may(Role.VIEWER):
             # Alarms tell of agents and of other tasks. A runner learns only of old data and its own late runs.
-            own = self.console.runner_alarms(self.context.service) if self.role and not stale() else []
-            return [replace(one, runbook="", kind="") for one in ([outage("")] if self.role and stale() else own)]
+            return [replace(alarm, runbook="", kind="") for alarm in self._runner_alarms()] if self.role else ()
         return banner_alarms(seen, stale()) if seen else ()
+
+    def _runner_alarms(self) -> Sequence[Alarm]:
+        own = () if stale() else self.console.runner_alarms(self.context.service)
+        if old := stale():
+            return [outage(SLOW if old.why == SLOW else "")]
+        return own
 
     def warnings(self, texts: Sequence[str]) -> list[FlashMessage]:
         """Return the first warnings as messages for `then`. They are shortened to fit into a cookie."""

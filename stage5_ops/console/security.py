@@ -15,7 +15,7 @@ from common.process.tokens import Role, Token
 from common.text.phrases import phrase
 from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
 from stage4_api.api.requests import chosen_project
-from stage5_ops.console.caching_service import stale
+from stage5_ops.console.caching_service import stale, use_form_limit
 from stage5_ops.console.catalogue import Catalogue, language_of, load_catalogue
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.sessions import Session, new_session, parse_session
@@ -60,6 +60,8 @@ def authorize_request(console: Console, page: PageRoute) -> PageRequest:
     visit = PageRequest(console, session, request_catalogue(request), None, console.settings.api)
     visit.messages = _messages(console)
     g.visit, g.new_session = visit, kept is None
+    if request.method == "POST" and LIVE not in request.headers:
+        use_form_limit()
     _check_session(visit, page)
     visit.project = _chosen_project(visit) if page.role and not page.server else ""
     caller.set(replace(caller.get(), admin=visit.role is Role.ADMIN))
@@ -201,6 +203,8 @@ def _has_logged_out(session: Session, console: Console) -> bool:
         if request.method == "POST" and not ended and (old := stale()):
             raise Unavailable(old.why)
     except Unavailable as error:
+        if request.method == "GET":
+            raise Problem(UNAVAILABLE, str(error)) from error
         why = phrase("access.unchecked", "the token can't be checked now: {}. Nothing was done", str(error))
         raise Problem(UNAVAILABLE, why) from error
     return ended

@@ -5,6 +5,7 @@ SETTINGS = {"DTS_LEASE": "120", "DTS_SESSION": "120", "DTS_JOINED_LEASE": "120",
 LIMITS = (
     "stage5_ops.console.caching_service.WITHIN",
     "stage5_ops.console.caching_service.IN_TROUBLE",
+    "stage5_ops.console.caching_service.FORM_WITHIN",
     "stage5_ops.access.tokens.access.TIMEOUT",
     "stage5_ops.access.login.oidc.http.TIMEOUT",
     "stage5_ops.access.login.session_check.TIMEOUT",

@@ -13,7 +13,7 @@ from flask import Blueprint, Response, g, request
 from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoader, PackageLoader, select_autoescape
 from werkzeug.exceptions import HTTPException
 
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Unavailable
 from common.features.schedules.documents import command_of
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
@@ -41,7 +41,7 @@ from stage5_ops.automation.late_runs.overview import NAMED
 from stage5_ops.base.runs import Run, RunRef, shown_state
 from stage5_ops.console import assets
 from stage5_ops.console.alarms import Alarm, is_lost, late
-from stage5_ops.console.caching_service import CachingService, reset_deadline
+from stage5_ops.console.caching_service import CachingService, reset_deadline, stale
 from stage5_ops.console.catalogue import LANGUAGES
 from stage5_ops.console.cron_words import cron_words
 from stage5_ops.console.formats import (
@@ -259,8 +259,8 @@ def _handle_errors(blueprint: Blueprint, console: Console) -> None:
             return visit.then(login_path(), FlashMessage(ended.why, "note"))
         return redirect_to(login_path())
 
-    _add_handler(blueprint.errorhandler(Problem), console, lambda problem: problem)
-    _add_handler(blueprint.errorhandler(DtsError), console, problem_from_error)
+    _add_handler(blueprint.errorhandler(Problem), console, _unless_outdated)
+    _add_handler(blueprint.errorhandler(DtsError), console, _problem_of)
 
     @blueprint.errorhandler(HTTPException)
     def library(error: HTTPException) -> Response:
@@ -273,6 +273,19 @@ def _handle_errors(blueprint: Blueprint, console: Console) -> None:
         return error_page(
             console, Problem(INTERNAL, phrase("page.bug", "see the log of this process for request {}", g.request_id))
         )
+
+
+def _unless_outdated(problem: Problem) -> Problem:
+    """Return the problem, unless only old data says that something is missing. It may just have been created."""
+    old = stale()
+    return Problem(UNAVAILABLE, old.why) if old and problem.kind is NOT_FOUND else problem
+
+
+def _problem_of(error: DtsError) -> Problem:
+    if request.method == "GET" and isinstance(error, Unavailable):
+        # "Nothing was done" would seem to be about the form that led to this page.
+        return Problem(UNAVAILABLE, str(error))
+    return problem_from_error(error)
 
 
 def _add_handler(handler: Callable[..., object], console: Console, problem_for: Callable[..., Problem]) -> None:
@@ -299,6 +312,8 @@ def error_page(console: Console, problem: Problem, text_id: str = "") -> Respons
     # While servers are away, the page asks again, and then shows what was wanted.
     again = request.method == "GET"
     live = "again" if again and problem.kind in (UNAVAILABLE, UNANSWERED) else ""
+    if live:
+        text_id = "unloaded"
     response = visit.page("problem.html", problem.kind.status, problem=problem, code=text_id, live=live, again=again)
     if problem.retry_after is not None:
         response.headers["Retry-After"] = str(max(1, ceil(problem.retry_after)))

@@ -103,6 +103,7 @@ def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(
         cleanup.callback(frozen.thawed.set)
         usual.setattr("stage5_ops.console.caching_service.WITHIN", WITHIN)
         usual.setattr("stage5_ops.console.caching_service.IN_TROUBLE", IN_TROUBLE)
+        usual.setattr("stage5_ops.console.caching_service.FORM_WITHIN", IN_TROUBLE)
         usual.setattr("stage5_ops.console.caching_service.FRESH", {})
         waits: list[float] = []
         result = Future[Any].result
@@ -120,7 +121,7 @@ def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(
             response = browser.get(path)
             assert 0 < sum(waits) < 2, f"the time limits that {path} used up"
             assert response.status == 200
-            assert re.search(r"do not answer. Showing data from \d\d:\d\d:\d\d UTC", banner(response.text)), path
+            assert re.search(r"slow to answer. Showing data from \d\d:\d\d:\d\d UTC", banner(response.text)), path
             assert 'class="stale"' in response.text
         unknown = browser.get("/tasks?name=never-asked")
         assert unknown.status == 503

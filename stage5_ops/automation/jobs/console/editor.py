@@ -6,7 +6,7 @@ from typing import Any
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable
 from common.domain.status import Answer
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.text.decoding import with_unix_lines
@@ -83,6 +83,8 @@ def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
         if draft.job_id:
             refuse_if_applied(visit, jobs.job(job_id))
         saved = retry_once(lambda: jobs.put_job(job_id, job, visit.by, draft.revision, None, visit.may("admin")))
+    except Unanswered:
+        return _page(visit, sent, (), 503, unanswered=True)
     except (Rejected, Unavailable) as error:
         status = 403 if isinstance(error, NeedsAdmin) else 422 if isinstance(error, Rejected) else 503
         return _page(visit, sent, [*draft.errors(str(error))], status)

@@ -149,7 +149,7 @@ def test_a_session_survives_an_outage_of_the_store(team: Team, monkeypatch: pyte
     browser, leaving, secret = team.browser("ada"), team.browser("vera"), team.session("ada")
     key, team.managers.away = leaving.form_key(), "no task-manager answers"
     assert (browser.get("/me").status, team.ask(secret).status_code, team.attempt("ada")[1].status) == (503, 503, 503)
-    assert "could not end the session" in leaving.followed(leaving.post("/logout", key)).text
+    assert "did not confirm the end" in leaving.followed(leaving.post("/logout", key)).text
     team.managers.away = ""
     assert (browser.get("/me").status, team.ask(secret).status_code, leaving.get("/me").status) == (200, 200, 303)
 

@@ -167,7 +167,7 @@ def test_a_logout_that_the_store_has_missed_says_so(make_api: MakeApi, managers:
     browser = make_api(managers, api_tokens=tokens.path).browser()  # type: ignore[arg-type]
     browser.log_in(tokens.admin)
     key, managers.away = browser.form_key(), "no task-manager answers"
-    assert "could not end the session" in browser.followed(browser.post("/logout", key)).text
+    assert "did not confirm the end" in browser.followed(browser.post("/logout", key)).text
 
 
 @pytest.mark.long
