@@ -1140,6 +1140,7 @@ RENAMED = {
     },
     "stage5_ops.system.pages.pairs": {"pairs_in": "parse_pairs"},
     "stage5_ops.system.pages.schedules": {
+        "backfill": "stage5_ops.system.pages.backfill:backfill",
         "list_schedules": "stage5_ops.automation.jobs.console.job_list:list_jobs",
         "LISTED": "stage5_ops.automation.jobs.console.job_list:LISTED",
     },

@@ -21,6 +21,7 @@ KINDS: Mapping[str, str] = {
     "log-terminal.js": "text/javascript; charset=utf-8",
     "log-view.js": "text/javascript; charset=utf-8",
     "login-link.js": "text/javascript; charset=utf-8",
+    "zones.js": "text/javascript; charset=utf-8",
 }
 
 

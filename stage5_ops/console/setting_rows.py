@@ -6,9 +6,10 @@ from typing import Any
 from markupsafe import Markup
 
 from stage5_ops.console.catalogue import Catalogue
-from stage5_ops.console.formats import format_bytes, format_duration, format_json, show_invisible
+from stage5_ops.console.formats import format_bytes, format_date_time, format_duration, format_json, show_invisible
 
 DURATIONS = ("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter")
+TIMES = ("startAt", "startBy")
 _PAIRS = ("tags", "labels", "limits", "rates", "env", "secrets", "secretFiles", "params", "longParams")
 _CHOICES = ("backoff", "onAgentLost", "when", "dependencies", "returns")
 _SWITCHES = {
@@ -45,6 +46,8 @@ def _shown(name: str, value: Any, words: Catalogue) -> str:
 def _by_type(name: str, value: object, words: Catalogue) -> str:
     if isinstance(value, bool):
         return words(_SWITCHES.get(name, "setting.yes") if value else "setting.no")
+    if name in TIMES:
+        return format_date_time(str(value))
     if isinstance(value, list):
         return _as_code(_value(one, words) for one in value) or "–"
     return _value(value, words)

@@ -1,8 +1,8 @@
 """Schedules as JSON documents, the same from the command line, the REST API and RPC."""
 
 import json
-from collections.abc import Sequence
-from datetime import datetime
+from collections.abc import Iterable, Sequence
+from datetime import datetime, tzinfo
 from functools import lru_cache
 from itertools import islice
 from typing import Any, cast
@@ -36,11 +36,12 @@ def next_times(timetable: Timetable, after: int, count: int = SHOWN) -> list[dic
 
 
 def _next_times(timing: Timing, after: int, count: int = SHOWN) -> list[dict[str, str]]:
-    zone = timing.zone.info
-    return [
-        {"utc": format_time(time), "local": datetime.fromtimestamp(time, zone).isoformat()}
-        for time in islice(timing.times(after), count)
-    ]
+    return time_documents(islice(timing.times(after), count), timing.zone.info)
+
+
+def time_documents(times: Iterable[int], zone: tzinfo) -> list[dict[str, str]]:
+    """Return each time in UTC and in a time zone. Internal."""
+    return [{"utc": format_time(time), "local": datetime.fromtimestamp(time, zone).isoformat()} for time in times]
 
 
 def schedule_document(

@@ -22,12 +22,19 @@ from common.features.schedules.admission import admit_schedule, scheduled_run
 from common.features.schedules.answers import ScheduleDocument
 from common.features.schedules.assumptions import schedule_assumptions
 from common.features.schedules.decision import backfill_runs, initial_decision, manual_run
-from common.features.schedules.documents import command_of, outcomes, run_document, schedule_document, written_document
+from common.features.schedules.documents import (
+    command_of,
+    outcomes,
+    run_document,
+    schedule_document,
+    time_documents,
+    written_document,
+)
 from common.features.schedules.merging import merged
 from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.results import LastResult, last_known_state, run_id_of
 from common.features.schedules.runs import PendingRun
-from common.features.schedules.schedule import Schedule
+from common.features.schedules.schedule import Schedule, load_zone
 from common.features.schedules.store import ScheduleChange, ScheduleChangeResult, ScheduleWrite, StoredSchedule
 from common.features.schedules.timing import format_time, parse_time
 from common.features.stage5.teams.advice import name_warnings
@@ -283,6 +290,28 @@ class StoreSchedules(Operations):
         (record,) = self._store.schedules([schedule_id])
         if record is None:
             return ChangeResult(Answer.NOT_FOUND)
+        missing = self._missing_runs(record, first, last)
+        end = min(parse_time(last), self._store.now())
+        what = "workflowIds" if self._runs_workflows(record, manual_run(end)) else "taskIds"
+        done = self._request_runs(record, missing, by, how="late") if missing else ScheduleChangeResult(Answer.OK)
+        if not done.answer.done:
+            return ChangeResult(Answer.CONFLICT)
+        return ChangeResult(Answer.OK, {what: [turn.run_of(schedule_id) for turn in done.taken]})
+
+    @reads(Role.OPERATOR, project=From.NAME)
+    def missing_times(self, schedule_id: str, first: str, last: str) -> list[dict[str, str]] | None:
+        """Return the times for which `backfill_schedule` would add runs, or None if the schedule does not exist."""
+        (record,) = self._store.schedules([schedule_id])
+        if record is None:
+            return None
+        times = {turn.run_of(schedule_id): turn.time for turn in self._missing_runs(record, first, last)}
+        # The script `fire` also leaves out the runs that exist or wait.
+        states = self._store.run_states(times)
+        waiting = {turn.run_of(schedule_id) for turn in record.due.state.waiting}
+        new = [time for run_id, time in times.items() if states[run_id].status is None and run_id not in waiting]
+        return time_documents(new, load_zone(record.schedule.timezone).info)
+
+    def _missing_runs(self, record: StoredSchedule, first: str, last: str) -> list[PendingRun]:
         # Times in the future are not missing.
         following = record.due.state.next
         end = min(parse_time(last), int(self._store.now()) if following is None else following - 1)
@@ -295,15 +324,10 @@ class StoreSchedules(Operations):
                     f"{MOST_FILLED:,}",
                 )
             )
-        history = self._store.schedule_history(schedule_id)
+        history = self._store.schedule_history(record.schedule_id)
         # The history, not the tasks: those are deleted after their retention.
         ran = {entry["time"] for entry in history if entry.get("outcome") == "fired" and not entry.get("manual")}
-        missing = [turn for turn in turns if format_time(turn.time) not in ran]
-        what = "workflowIds" if self._runs_workflows(record, manual_run(end)) else "taskIds"
-        done = self._request_runs(record, missing, by, how="late") if missing else ScheduleChangeResult(Answer.OK)
-        if not done.answer.done:
-            return ChangeResult(Answer.CONFLICT)
-        return ChangeResult(Answer.OK, {what: [turn.run_of(schedule_id) for turn in done.taken]})
+        return [turn for turn in turns if format_time(turn.time) not in ran]
 
     def _runs_workflows(self, record: StoredSchedule, turn: PendingRun) -> bool:
         schedule = record.schedule

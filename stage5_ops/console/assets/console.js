@@ -57,20 +57,20 @@ const arrived = Date.now() - performance.now() + (performance.getEntriesByType("
 const ahead = arrived - 1000 * (document.getElementById("main").dataset.at || arrived / 1000);
 const passed = (time) => (Date.now() - ahead - Date.parse(time.dateTime)) / 1000;
 const formats = {
-  clock: (time) => new Date(time.dateTime).toLocaleTimeString(),
-  hour: (time) => new Date(time.dateTime).toTimeString().slice(0, 5),
+  clock: (time) => wallClock(time.dateTime).slice(11),
+  dated: (time) => wallClock(time.dateTime).replace(/:00$/, ""),
+  hour: (time) => wallClock(time.dateTime).slice(11, 16),
   lasts: (time) => span(Math.max(0, passed(time))),
   moment: (time) => {
     const seconds = passed(time);
     if (seconds < 1) return seconds > -1 ? units.now : put(units.in, span(-seconds));
-    const then = new Date(time.dateTime);
-    const date = new Date(then - 60000 * then.getTimezoneOffset()).toISOString().slice(0, 10);
-    if (seconds >= 86400) return `${date} ${formats.hour(time)}`;
+    if (seconds >= 86400) return wallClock(time.dateTime).slice(0, 16);
     const unit = [3600, 60, 1].find((size) => seconds >= size);
     return put(units.ago.replace("{clock}", formats.hour(time)), span(seconds - (seconds % unit)));
   },
 };
 const localize = (page) => {
+  applyZone(page);
   for (const time of page.querySelectorAll("time[class]")) {
     const text = formats[time.className](time);
     // Text that stays the same can stay selected.
@@ -111,7 +111,7 @@ const away = document.getElementById("away");
 const setAway = (isAway) => {
   if (isAway === !away.hidden) return;
   away.hidden = !isAway;
-  away.querySelector("time").textContent = answered.toLocaleTimeString();
+  away.querySelector("time").textContent = wallClock(answered).slice(11);
   if (isAway) document.getElementById("main").classList.add("stale");
 };
 
@@ -241,6 +241,7 @@ const preview = (form) => {
     const answer = await fetch(`${form.dataset.preview}?${query}`, { headers: { "X-Live": "1" }, cache: "no-store" });
     if (!answer.ok || number !== asked) return;
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    localize(page);
     shown.replaceChildren(...page.body.childNodes);
   };
   let waits;
@@ -288,7 +289,7 @@ tickAll();
 localize(document);
 openOutput();
 document.addEventListener("fresh", openOutput);
-for (const field of document.querySelectorAll("[data-local-zone]")) field.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
+for (const field of document.querySelectorAll("[data-local-zone]")) field.value ||= browserZone;
 const previewed = document.querySelector("form[data-preview]");
 if (previewed) preview(previewed);
 if (document.querySelector("main[data-fresh]")) {

@@ -80,6 +80,7 @@
   };
 
   const renewParts = (page) => {
+    localize(page);
     for (const fresh of page.querySelectorAll("[data-part]")) {
       const part = document.getElementById(fresh.id);
       // While there is an error, the last preview stays, in grey.

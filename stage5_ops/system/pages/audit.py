@@ -5,12 +5,14 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import InvalidTask
+from common.domain.errors import InvalidSchedule, InvalidTask
 from common.features.audit.entry import REFUSED, AuditQuery
 from common.features.operations.declarations import role_of
+from common.features.schedules.schedule import to_utc
 from common.service.store_service import StoreService, all_operations
 from stage4_api.api.problems import BAD_QUERY, Problem
 from stage5_ops.console.page_request import PageRequest, PageRoute
+from stage5_ops.console.zones import named_zone, with_zone
 
 SHOWN = 100
 FIELDS = ("since", "until", "user", "verb", "id")
@@ -21,25 +23,34 @@ VERBS = (*dict.fromkeys(one.verb for one in all_operations().values() if one.ver
 def show_audit(visit: PageRequest) -> Response:
     """Show a page of entries, newest first."""
     asked = {name: request.args.get(name, "").strip()[:128] for name in FIELDS}
-    since, until = _start_of(asked["since"]), _start_of(asked["until"], later=1)
+    zone = named_zone(request.args) if asked["since"] or asked["until"] else ""
+    since = _start_of(asked["since"], zone)
+    until = _start_of(asked["until"], zone, later=1)
     query = AuditQuery(since, until, asked["user"], asked["verb"], asked["id"])
     try:
         found, cursor = visit.context.service.audit_page(query, SHOWN, request.args.get("cursor", ""))
     except InvalidTask as error:
         raise Problem(BAD_QUERY, str(error)) from error
-    given = {name: value for name, value in asked.items() if value}
+    given = {name: value for name, value in (asked | {"zone": zone}).items() if value}
     following = f"/audit?{urlencode({**given, 'cursor': cursor})}" if cursor else ""
     verbs = [verb for verb in VERBS if visit.several or visit.rights.limited or not verb.startswith("project.")]
     return visit.page(
-        "audit.html", live=False, entries=found, asked=asked, filtered=bool(given), verbs=verbs, following=following
+        "audit.html",
+        live=False,
+        entries=found,
+        asked=asked,
+        filtered=bool(given),
+        verbs=verbs,
+        following=following,
+        page_zone=zone,
     )
 
 
-def _start_of(day: str, later: int = 0) -> str:
-    """Return when a day begins in UTC, or so many days later; '' if it is not a date."""
+def _start_of(day: str, zone: str, later: int = 0) -> str:
+    """Return when a day begins in a time zone, or so many days later; '' if it is not a date."""
     try:
-        return f"{date.fromisoformat(day) + timedelta(days=later)}T00:00:00Z"
-    except (ValueError, OverflowError):
+        return to_utc(with_zone(str(date.fromisoformat(day) + timedelta(days=later)), zone))
+    except (InvalidSchedule, ValueError, OverflowError):
         return ""
 
 

@@ -48,6 +48,7 @@ from stage5_ops.console.formats import (
     escape_form_value,
     format_bytes,
     format_code,
+    format_date_time,
     format_duration,
     format_elapsed,
     format_json,
@@ -80,6 +81,7 @@ from stage5_ops.system.confinement import console as projects
 from stage5_ops.system.pages import (
     agents,
     audit,
+    backfill,
     dead_letters,
     login,
     overview,
@@ -103,6 +105,7 @@ PAGES = [
     *task.PAGES,
     *schedule_form.PAGES,
     *schedules.PAGES,
+    *backfill.PAGES,
     *workflows.PAGES,
     *(
         page if module.__name__.startswith("stage5_ops.") else replace(page, server=True)
@@ -208,6 +211,7 @@ def _templates() -> Environment:
     pages.filters |= {
         "clock": format_time_of_day,
         "cron_words": cron_words,
+        "date_time": format_date_time,
         "exact": escape_form_value,
         "moment": format_relative_time,
         "number": format_number,

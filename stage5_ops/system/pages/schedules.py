@@ -5,11 +5,10 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import InvalidSchedule, Rejected
+from common.domain.errors import Rejected
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
-from common.features.schedules.schedule import to_utc
 from common.features.schedules.unfinished import schedule_stop_warnings
 from common.service.store_service import StoreService
 from common.text.phrases import phrase
@@ -19,10 +18,8 @@ from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.job import MARKS
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.runs import Run, RunRef
-from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.sources import refuse_if_applied
-from stage5_ops.console.translation import translated
 
 
 def show(visit: PageRequest) -> Response:
@@ -68,25 +65,6 @@ def run(visit: PageRequest) -> Response:
     return _done(visit, "run", ChangeResult(Answer.SAME) if changed.answer.done else changed)
 
 
-def backfill(visit: PageRequest) -> Response:
-    """Create the missing runs of a past period."""
-    schedule_id = id_of(visit)
-    try:
-        # The browser sends no time zone. The page says that the times are in UTC.
-        first, last = (to_utc(f"{request.form.get(name, '')}Z") for name in ("from", "until"))
-        changed = retry_once(lambda: visit.context.service.backfill_schedule(schedule_id, first, last, visit.by))
-    except InvalidSchedule as error:
-        why = quote_code(translated(str(error), visit.words))
-        return visit.then(f"/schedules/{schedule_id}", FlashMessage("backfill.wrong", "note", {"why": why}))
-    if changed.answer is Answer.NOT_FOUND:
-        raise unknown(schedule_id)
-    filled = changed.document or {}
-    count = len(filled.get("taskIds") or filled.get("workflowIds") or ())
-    return visit.then(
-        f"/schedules/{schedule_id}", FlashMessage("backfill.OK", "good" if count else "note", {"n": count})
-    )
-
-
 def delete(visit: PageRequest) -> Response:
     """Delete a schedule. Its tasks stay."""
     schedule_id = id_of(visit)
@@ -121,6 +99,5 @@ PAGES = [
     PageRoute("POST", "/schedules/<schedule_id>/pause", role_of(StoreService.pause_schedule), pause),
     PageRoute("POST", "/schedules/<schedule_id>/resume", role_of(StoreService.resume_schedule), resume),
     PageRoute("POST", "/schedules/<schedule_id>/run", role_of(StoreService.run_schedule), run),
-    PageRoute("POST", "/schedules/<schedule_id>/backfill", role_of(StoreService.backfill_schedule), backfill),
     PageRoute("POST", "/schedules/<schedule_id>/delete", role_of(StoreService.delete_schedule), delete),
 ]

@@ -16,7 +16,9 @@ from stage4_api.api.requests import chosen_project, parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.setting_rows import TIMES
 from stage5_ops.console.translation import translated
+from stage5_ops.console.zones import named_zone, with_zone
 from stage5_ops.system.pages.fields import FIELDS, GROUPS, form_values, label_of, submission_of
 
 
@@ -40,7 +42,8 @@ def submit(visit: PageRequest) -> Response:
     given = {one.name: request.form[one.name] for one in FIELDS if request.form.get(one.name)}
     visit.project = chosen_project(request.form) or visit.project
     request_id = request.form.get("requestId", "")
-    submission, wrong = submission_of(given, request_id)
+    times = {name: with_zone(given[name], named_zone(request.form)) for name in TIMES if name in given}
+    submission, wrong = submission_of(given | times, request_id)
     if submission is None:
         return _form(visit, given, request_id, wrong, 422)
     try:

@@ -27,6 +27,7 @@ from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
 from stage5_ops.console.task_summary import reason, task_error_line
+from stage5_ops.console.zones import named_zone, with_zone
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
 from stage5_ops.system.pages.pairs import parse_pairs
@@ -38,7 +39,7 @@ RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 STATUSES = (Status.FAILED, Status.RUNNING, Status.PENDING, Status.SUCCESS, Status.CANCELLED)
 """The statuses to choose from. The others last a moment, and are offered with the steps."""
 FILTERS = ("status", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
-FIELDS = (*FILTERS, "steps", "quick", "order", "limit", "cursor", "trail")
+FIELDS = (*FILTERS, "zone", "steps", "quick", "order", "limit", "cursor", "trail")
 WAY_BACK = 10
 """How many previous pages can be opened again."""
 WORKS_FOR = 1.0
@@ -92,6 +93,7 @@ def list_tasks(visit: PageRequest) -> Response:
         quick=quick and bool(text),
         whole=f"{path}?{_query(others, grep=text)}",
         asked=asked,
+        page_zone=named_zone(asked) if "from" in asked or "to" in asked else "",
         wrong=wrong,
         rows=rows,
         path=path,
@@ -123,13 +125,13 @@ def _page(visit: PageRequest, query: Query, limit: int, cursor: str, *, steps: b
 def _listing(asked: MultiDict[str, str], now: float) -> requests.Listing:
     """Read the filter. Raises Problem."""
     given = MultiDict(
-        (name, text) for name, text in asked.items(multi=True) if name not in ("trail", "within", "steps")
+        (name, text) for name, text in asked.items(multi=True) if name not in ("trail", "within", "steps", "zone")
     )
     if "cursor" in given:
         given["cursor"] = given["cursor"].partition("!")[0]
     for name, end in (("from", "since"), ("to", "until")):
         if text := given.pop(name, ""):
-            given[end] = text if text.endswith("Z") else f"{text}Z"
+            given[end] = with_zone(text, named_zone(asked), end=name == "to")
     within = asked.get("within", "")
     if within.isdecimal() and len(within) < 10 and "since" not in given:
         # Full minutes, so that the same question has the same answer for a while.

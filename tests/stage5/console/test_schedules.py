@@ -66,16 +66,12 @@ def test_editing_keeps_fields_that_the_form_does_not_have_and_changes_of_others(
 
 
 @pytest.mark.usefixtures("nightly")
-def test_a_schedule_can_be_paused_resumed_run_backfilled_and_deleted(browser: Browser) -> None:
+def test_a_schedule_can_be_paused_resumed_run_and_deleted(browser: Browser) -> None:
     browser.post("/schedules/nightly/pause")
     assert "Schedule paused" in browser.get("/schedules/nightly").text
     browser.post("/schedules/nightly/resume")
     assert "Schedule resumed" in browser.get("/schedules/nightly").text
     assert browser.post("/schedules/nightly/run").headers["Location"].startswith("/tasks/nightly.")
-    browser.post("/schedules/nightly/backfill", **{"from": "2026-11-01T00:00", "until": "2026-11-02T12:00"})
-    assert "Runs created: 2" in browser.get("/schedules/nightly").text
-    browser.post("/schedules/nightly/backfill", **{"from": "soon", "until": ""})
-    assert "No runs were created" in browser.get("/schedules/nightly").text
     browser.post("/schedules/nightly/delete")
     assert "nightly deleted" in browser.get("/schedules").text
     assert browser.get("/schedules/nightly").status == 404

@@ -5,7 +5,7 @@ import json
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, timedelta
 from typing import Any
 from urllib.parse import urlencode
 
@@ -140,6 +140,7 @@ def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, sta
         cursor=cursor,
         older=older,
         day=day and day.isoformat(),
+        page_zone=day and _zone_of(job),
         failed_tasks=day and year and visit.may("viewer") and _failed_tasks_path(job_id, year, day),
         year=year,
         year_unknown=year_unknown,
@@ -165,9 +166,13 @@ def _runs(visit: PageRequest, limit: int, cursor: str = "") -> tuple[list[Run], 
     return (list(map(Run.of, page["runs"])), page["cursor"]) if page else ([], "")
 
 
+def _zone_of(job: JobDocument | None) -> str:
+    return (job and (job.get("timezone") or (job["schedule"] or {}).get("timezone"))) or "UTC"
+
+
 def _runs_of_day(visit: PageRequest, job: JobDocument | None, day: date, cursor: str) -> tuple[list[Run], str]:
     """Return a page of the runs that were created on a day of the job's time zone."""
-    zone = load_zone((job and (job.get("timezone") or (job["schedule"] or {}).get("timezone"))) or "UTC").info
+    zone = load_zone(_zone_of(job)).info
     begins, cursor = start_of(day, zone), cursor or cursor_before(start_of(day + timedelta(1), zone))
     page, older = _runs(visit, LISTED, cursor)
     runs = [run for run in page if to_seconds_or_zero(run.created_at) >= begins]
@@ -178,9 +183,8 @@ def _failed_tasks_path(job_id: str, year: JobYear, day: date) -> str:
     """Return the list of the job's tasks that failed on a day; '' if none of its runs did."""
     if not any(one["day"] == day.isoformat() and one["failed"] for one in year["days"] or ()):
         return ""
-    zone = load_zone(year["timezone"]).info
-    first, end = (f"{datetime.fromtimestamp(start_of(one, zone), UTC):%FT%H:%M}" for one in (day, day + timedelta(1)))
-    return "/tasks?" + urlencode({"job": job_id, "status": "FAILED", "from": first, "to": end})
+    period = {"from": f"{day}T00:00", "to": f"{day + timedelta(1)}T00:00", "zone": year["timezone"]}
+    return "/tasks?" + urlencode({"job": job_id, "status": "FAILED", **period})
 
 
 def _show_tasks(visit: PageRequest, name: str) -> Response:

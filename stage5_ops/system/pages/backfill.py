@@ -1,0 +1,94 @@
+"""The page for a backfill: it takes a period in the schedule's time zone, and lists the runs before they start."""
+
+import hashlib
+import re
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from urllib.parse import urlencode
+
+from flask import Response, request
+
+from common.domain.errors import Rejected, Unanswered
+from common.features.operations.declarations import role_of
+from common.features.schedules.schedule import load_zone, to_utc
+from common.service.store_service import StoreService
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.zones import with_zone
+from stage5_ops.system.pages.schedules import id_of, unknown
+
+ENDS = ("from", "until")
+Times = Sequence[Mapping[str, str]]
+
+
+def show_backfill(visit: PageRequest) -> Response:
+    """Show the form, and the missing runs of the period in the address."""
+    schedule = visit.context.service.schedule(id_of(visit))
+    if schedule is None:
+        raise unknown(id_of(visit))
+    zone = schedule.get("timezone", "UTC")
+    shown = {"live": False, "schedule": schedule, "zone": zone}
+    period = _period(request.args)
+    if not any(period.values()):
+        return visit.page("backfill.html", period=_yesterday(visit, zone), **shown)
+    try:
+        first = to_utc(with_zone(period["from"], zone))
+        last = to_utc(with_zone(_end_of(period["until"]), zone, end=True))
+        if last < first:
+            raise Rejected(visit.words("backfill.reversed"))
+        times = _missing(visit, first, last)
+    except Rejected as error:
+        return visit.page("backfill.html", 400, period=period, wrong=str(error), **shown)
+    return visit.page("backfill.html", period=period, times=times, listed=_digest(times), **shown)
+
+
+def backfill(visit: PageRequest) -> Response:
+    """Create the runs that the page has listed. If others are missing by now, list those instead."""
+    schedule_id = id_of(visit)
+    form = request.form
+    listing = f"/schedules/{schedule_id}/backfill?{urlencode(_period(form))}"
+    if "listed" not in form:
+        return visit.then(listing)
+    first = to_utc(form.get("first", ""))
+    last = to_utc(form.get("last", ""))
+    if _digest(_missing(visit, first, last)) != form["listed"]:
+        return visit.then(listing, FlashMessage("backfill.changed", "note"))
+    try:
+        filled = visit.context.service.backfill_schedule(schedule_id, first, last, visit.by).document
+    except Unanswered:
+        return visit.then(listing, FlashMessage("backfill.unanswered", "note"))
+    if filled is None:
+        return visit.then(listing, FlashMessage("backfill.changed", "note"))
+    count = len(filled.get("taskIds") or filled.get("workflowIds") or ())
+    done = FlashMessage("backfill.OK", "good" if count else "note", {"n": count})
+    return visit.then(f"/schedules/{schedule_id}", done)
+
+
+def _period(fields: Mapping[str, str]) -> dict[str, str]:
+    return {name: fields.get(name, "")[:64] for name in ENDS}
+
+
+def _yesterday(visit: PageRequest, zone: str) -> dict[str, str]:
+    day = datetime.fromtimestamp(visit.context.clock.time(), load_zone(zone).info).date() - timedelta(days=1)
+    return {"from": f"{day}T00:00", "until": f"{day}T23:59"}
+
+
+def _end_of(minute: str) -> str:
+    """Return the last second of a minute, so that a period until 23:59 has all runs of its day."""
+    return f"{minute}:59" if re.fullmatch(r".*T\d\d:\d\d", minute) else minute
+
+
+def _missing(visit: PageRequest, first: str, last: str) -> Times:
+    times = visit.context.service.missing_times(id_of(visit), first, last)
+    if times is None:
+        raise unknown(id_of(visit))
+    return times
+
+
+def _digest(times: Times) -> str:
+    return hashlib.blake2b(" ".join(time["local"] for time in times).encode(), digest_size=8).hexdigest()
+
+
+PAGES = [
+    PageRoute("GET", "/schedules/<schedule_id>/backfill", role_of(StoreService.backfill_schedule), show_backfill),
+    PageRoute("POST", "/schedules/<schedule_id>/backfill", role_of(StoreService.backfill_schedule), backfill),
+]
