@@ -40,6 +40,13 @@ def _problem(url: str) -> str:
     return "plain" if parts.scheme == "http" else ""
 
 
+def ssh_host(urls: str) -> str:
+    """Return the host of the first address as `scp` takes it; a placeholder if the address is invalid."""
+    if url_problem(urls) == "invalid":
+        return "SERVER"
+    return re.sub(r":\d*$", "", urlsplit(urls.partition(",")[0]).netloc)
+
+
 def join_command(url: str, token: str, reuse: str | None) -> str:
     """Return the command, quoted for a shell."""
     return shlex.join(["dts", "agent", "join", url, token, *(["--id", reuse] if reuse else [])])

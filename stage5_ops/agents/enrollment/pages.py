@@ -7,12 +7,15 @@ from flask import Response, request
 from pydantic import ValidationError
 
 from common.domain.errors import Rejected
+from common.domain.rights import EVERYWHERE
 from common.domain.status import Answer
 from common.features.operations.declarations import retry_once, role_of
+from common.process.release import release
 from common.text.phrases import phrase
 from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_path
-from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem
+from stage5_ops.agents.enrollment.install_source import UNKNOWN, install_source, recorded_origin
+from stage5_ops.agents.enrollment.join_command import choose_url, join_command, ssh_host, url_problem
 from stage5_ops.agents.enrollment.models import MAX_USES, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, loans_of, relabel
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -44,7 +47,10 @@ def create_token(visit: PageRequest) -> Response:
         return _page(visit, 422, form | {"refusal": str(error)}, "")
     url = choose_url(origin(), created["url"] or "")
     command = join_command(url, created["token"], created["reuse"])
-    return visit.page("join-command.html", 201, live=False, created=created, command=command, problem=url_problem(url))
+    # The admin of a project learns nothing about the server's files.
+    source = install_source(recorded_origin(), ssh_host(url)) if visit.may("admin", EVERYWHERE) else UNKNOWN
+    values = {"created": created, "command": command, "source": source, "version": release()}
+    return visit.page("join-command.html", 201, live=False, problem=url_problem(url), **values)
 
 
 def revoke_token(visit: PageRequest) -> Response:

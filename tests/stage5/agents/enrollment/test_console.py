@@ -54,6 +54,12 @@ def test_only_admins_add_and_revoke_a_machine(make_api: MakeApi, tokens: Tokens)
     assert 'value="role=db, zone=a"' in admin.get("/join?reuse=db1").text
 
 
+def test_the_page_says_how_to_install_join_and_start_at_boot(make_api: MakeApi) -> None:
+    page = make_api().browser().post("/join", **FORM).text
+    steps = ["pipx install", "dts agent join", "dts service install agent --now"]
+    assert re.findall("|".join(steps), page) == steps
+
+
 @pytest.mark.parametrize(
     ("form", "message"),
     [
@@ -82,7 +88,7 @@ def test_an_admin_copies_the_command_and_revokes_the_agent(
     page.type("input[name=labels]", "role=db", Keys.ENTER)
     page.shows("#command", "dts agent join https://dts.example.com:8443 dts_join_")
     command = page.text("#command")
-    page.click("[data-copy]")
+    page.click("[data-copy=command]")
     assert (page.run("return String(getSelection())").strip(), page.run(FAULTS)) == (command, [])
     join(api, command.split()[-1])
     backend.leases.take("db1", "b", 600, {"joined": 1, "slots": 4, "host": "db1.example.com"})

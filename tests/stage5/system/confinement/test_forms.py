@@ -29,7 +29,9 @@ def test_the_form_for_a_machine_asks_for_its_project(teams: Teams) -> None:
     page = bob.page("/join", "POST", form).text
     assert all(text in page for text in ('value="a=b"', "several projects", '<select name="project" required'))
     assert bob.page("/join", "POST", form | {"project": "zebra"}).status == 422
-    assert bob.page("/join?project=billing", "POST", form | {"project": "lender"}).status == 201
+    created = bob.page("/join?project=billing", "POST", form | {"project": "lender"})
+    assert created.status == 201
+    assert "First copy a clone" in created.text
     assert "a=b" in bob.page("/join?project=lender").text
     assert 'name="project"' not in teams.visitor("ann").page("/join").text
 
