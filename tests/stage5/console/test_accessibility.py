@@ -25,6 +25,7 @@ PAGES = (
     "/schedules/nightly/backfill?from=2026-01-01T00:00&until=2026-01-03T00:00",
     *("/tokens", "/calendars", "/calendars/office?year=2150"),
     *("/jobs", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),
+    *("/jobs/import-prices", "/jobs/report/definition?revision=1"),
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
     *("/problems", "/troubleshooting/store-down"),
 )
