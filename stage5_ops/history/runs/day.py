@@ -1,4 +1,4 @@
-"""Reads what failed in the last 24 hours, and a timeline of them and the next 24. Internal."""
+"""Reads what is running, what failed in the last 24 hours, and a timeline of them and the next 24. Internal."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -22,6 +22,7 @@ from stage5_ops.base.store.jobs import JobHash, read_jobs
 from stage5_ops.base.store.schedules import read_schedules
 from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.runs.planned import DAY, Planned, read_planned
 from stage5_ops.history.runs.reader import decode_found
 from stage5_ops.history.runs.recent import (
     Failure,
@@ -32,11 +33,15 @@ from stage5_ops.history.runs.recent import (
     recent_tasks,
     recovered_owners,
 )
+from stage5_ops.history.runs.running import Running, read_running
 from stage5_ops.history.runs.store import projects_argument, read_json
 
-DAY, PERIOD = 86_400, 1800
+PERIOD = 1800
 """In seconds. A row shows the newest run of each period, and one that has failed and one that runs."""
-ROWS, FAILURES_SHOWN, SCHEDULES_OF_A_JOB = 20, 12, 10
+ROWS = 20
+SCHEDULES_OF_A_JOB = 10
+FAILURES_READ = 250
+"""Of so many jobs, the newest failure is read. The page groups them by their causes."""
 
 
 class Bar(TypedDict):
@@ -64,8 +69,9 @@ class Row(TypedDict):
 
 
 class Day(TypedDict):
-    """A page of the timeline, and the newest failures."""
+    """A page of the timeline, the newest failures, and what is running."""
 
+    running: Running
     failures: list[Failure]
     failedRuns: int | None
     """None if some are in the archive, and it is away."""
@@ -98,7 +104,9 @@ class DayReader:
             )
         except ArchiveUnavailable:
             tasks, complete = recent_tasks(store, Status.FAILED, self._since, patterns, projects), False
-        failed, running = by_owner(tasks), by_owner(recent_tasks(store, Status.RUNNING, 0, patterns, projects))
+        running_tasks = recent_tasks(store, Status.RUNNING, 0, patterns, projects)
+        failed = by_owner(tasks)
+        running = by_owner(running_tasks)
         schedules = self._schedules()
         owners = {owner for owner in (*schedules, *failed, *running) if owner.kind != "name"}
         ordered = sorted(owners, key=lambda owner: (owner not in failed, owner not in running, owner))
@@ -109,7 +117,8 @@ class DayReader:
         recovered = recovered_owners(store, listed)
         groups = sorted(listed.values(), key=lambda group: group[0].owner in recovered)
         return Day(
-            failures=list(failures(store, groups[:FAILURES_SHOWN], recovered)),
+            running=read_running(store, running_tasks),
+            failures=list(failures(store, groups[:FAILURES_READ], recovered, with_errors=patterns is None)),
             failedRuns=len({task.run for task in outermost}) if complete else None,
             rows=[
                 self._row(owner, schedules.get(owner, ()), failed.get(owner, ()), running.get(owner, ()))
@@ -118,6 +127,10 @@ class DayReader:
             totalRows=len(ordered),
             archived=archived,
         )
+
+    def planned(self) -> Planned:
+        """Return the runs of the next 24 hours."""
+        return read_planned(self._store, self._schedules(), self._now, only_next=self._patterns is not None)
 
     def _schedules(self) -> dict[Owner, list[str]]:
         """Return all that has run or will run, with the ids of its schedules."""

@@ -21,6 +21,7 @@ from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.children import ChildSteps, read_child_steps
 from stage5_ops.history.runs.day import Day, DayReader
 from stage5_ops.history.runs.finder import find_in_runs
+from stage5_ops.history.runs.planned import Planned
 from stage5_ops.history.runs.reader import RunReader
 
 
@@ -31,6 +32,11 @@ class StoreRuns(Operations):
     def runs_of_day(self, page: int, patterns: Sequence[str] | None = None) -> Day:
         """Return the failures of the last 24 hours and a page of the timeline, for the console. Pages count from 1."""
         return DayReader(self._store, patterns, scope()).read(page)
+
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=2.0)
+    def planned_runs(self, patterns: Sequence[str] | None = None) -> Planned:
+        """Return the runs that schedules will start in the next 24 hours, for the console."""
+        return DayReader(self._store, patterns, scope()).planned()
 
     @reads(Role.VIEWER, project=From.SCOPE)
     def jobs_of_run(self, kind: Kind, run_id: str) -> list[str]:

@@ -8,6 +8,7 @@ from typing import NamedTuple, TypedDict
 from common.domain.errors import CorruptTask
 from common.domain.ids import name_of, task_id_of
 from common.domain.query import Query
+from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task import Task
 from common.features.schedules.results import FAILURES, RunState
@@ -63,8 +64,11 @@ class Failure(TypedDict):
     reason: str | None
     exitCode: int | None
     result: str
+    error: str
+    """Why its command could not be started."""
     at: str
     owner: str
+    kind: str
     recovered: bool
 
 
@@ -178,19 +182,25 @@ def recovered_owners(store: TaskStore, failed: Mapping[Owner, Sequence[RecentTas
 
 
 def failures(
-    store: TaskStore, groups: Sequence[Sequence[RecentTask]], recovered: Collection[Owner] = ()
+    store: TaskStore, groups: Sequence[Sequence[RecentTask]], recovered: Collection[Owner], *, with_errors: bool
 ) -> Iterator[Failure]:
-    """Describe each group of failed tasks, which has the newest first."""
+    """Describe each group of failed tasks, which has the newest first. Errors can name what runners must not see."""
     newest = [_of_newest_run(group) for group in groups]
     tasks = store.each([failed[-1].cause or failed[-1].task_id for failed in newest])
     runs = read_runs(store, [group[0].run for group in groups], StoredTask.job_number_text, strict=False)
+    unnumbered = [group[0].run for group, stored in zip(groups, runs, strict=True) if not stored.job_number_text]
+    workflows = _workflows(store, unnumbered)
     for group, failed, task, stored in zip(groups, newest, tasks, runs, strict=True):
         if not isinstance(task, Task):
             continue
         owner, run, result = group[0].owner, group[0].run, task.result
-        number = stored.job_number_text or (owner.kind == "job" and _archived_number(store, run, task))
         in_workflow = run.kind == "workflow"
-        name = _workflow_name(store, run.id) if in_workflow and owner.kind == "name" else owner.id
+        workflow = workflows.get(run)
+        # A step can be a run of another job, with its own number.
+        number = stored.job_number_text or (owner.kind == "job" and _number(workflow if in_workflow else task))
+        name = owner.id
+        if in_workflow and owner.kind == "name":
+            name = (workflow and workflow.name) or run.id
         first = failed[-1]
         steps = [name_of(first.task_id, run.id), *([name_of(task.task_id, task.workflow)] if first.cause else [])]
         yield Failure(
@@ -203,22 +213,21 @@ def failures(
             reason=result.reason if result else None,
             exitCode=result.exit_code if result else None,
             result=error_line(result.output) if result else "",
+            error=result.error if result and with_errors and result.reason is Reason.SPAWN_ERROR else "",
             at=task.updated_at,
             owner=owner.id,
+            kind=owner.kind,
             recovered=owner in recovered,
         )
 
 
-def _workflow_name(store: TaskStore, workflow_id: str) -> str:
+def _workflows(store: TaskStore, runs: Sequence[RunRef]) -> dict[RunRef, StoredWorkflow]:
+    """Return the workflows among these runs, also archived ones."""
     with suppress(ArchiveUnavailable):
-        if stored := store.workflows([workflow_id])[0]:
-            return stored.name or workflow_id
-    return workflow_id
+        found = store.workflows([run.id for run in runs if run.kind == "workflow"])
+        return {RunRef("workflow", stored.workflow_id): stored for stored in found if stored}
+    return {}
 
 
-def _archived_number(store: TaskStore, run: RunRef, task: Task) -> int:
-    """Return the number of a task's run. A step can be a run of another job, with its own number."""
-    with suppress(ArchiveUnavailable):
-        whole = store.workflows([run.id])[0] if run.kind == "workflow" else task
-        return whole.job.number if whole and whole.job else 0
-    return 0
+def _number(run: Task | StoredWorkflow | None) -> int:
+    return run.job.number if run and run.job else 0

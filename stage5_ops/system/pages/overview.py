@@ -9,20 +9,25 @@ from flask import Response, request
 from common.domain.errors import DtsError, Rejected
 from common.features.operations.declarations import Document, role_of
 from common.features.schedules.timing import format_time
+from common.text.timestamps import to_seconds
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.approvals.pages import SHOWN
 from stage5_ops.automation.jobs.console.job_list import find_jobs, list_jobs
+from stage5_ops.automation.jobs.console.operations import StoreJobYear
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
 from stage5_ops.console.task_summary import task_error_line
-from stage5_ops.history.runs.day import FAILURES_SHOWN, ROWS, Day
+from stage5_ops.history.runs.day import ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
+from stage5_ops.system.pages.agenda import Agenda, agenda_of
+from stage5_ops.system.pages.causes import by_cause
 
 _OF_THE_LIST = {"name", "search", "failing", "cursor"}
 """The list of jobs was at this address, and its links still work."""
 HOUR, HOURS = 3600, 49
 """The timeline spans the present hour, and 24 on each side. console.css has as many columns."""
+CAUSES_SHOWN = 12
 NARROWEST = 0.6
 """The least width of a bar, in percent."""
 
@@ -70,12 +75,17 @@ def overview(visit: PageRequest) -> Response:
         raise Problem(BAD_REQUEST, "page must be a number from 1")
     seen = visit.overview() if visit.may("viewer") else None
     approvals = _approvals(visit)
+    day = _day(visit, int(page))
     response = visit.page(
         "overview.html",
         live=True,
         seen=seen,
-        day=_day(visit, int(page)),
-        failing=find_jobs(visit, "", "", failing=True, limit=2 * FAILURES_SHOWN)[0],
+        day=day,
+        causes=by_cause(day["failures"])[:CAUSES_SHOWN] if day else [],
+        failing=find_jobs(visit, "", "", failing=True, limit=2 * CAUSES_SHOWN)[0],
+        agenda=_agenda(visit),
+        usual_seconds=_usual_seconds(visit, day),
+        to_seconds=to_seconds,
         approvals=approvals,
         page=int(page),
         page_size=ROWS,
@@ -93,6 +103,26 @@ def _day(visit: PageRequest, page: int) -> Day | None:
     with suppress(Rejected):
         return StoreRuns.on(visit.context.service).runs_of_day(page)
     return None
+
+
+def _agenda(visit: PageRequest) -> Agenda | None:
+    # The rest of the page is useful without it.
+    with suppress(DtsError):
+        return agenda_of(StoreRuns.on(visit.context.service).planned_runs(), visit.context.clock.time())
+    return None
+
+
+def _usual_seconds(visit: PageRequest, day: Day | None) -> dict[str, float | None]:
+    """Return the usual duration of the few running runs that are shown, by their pages. The answers are cached."""
+    years = StoreJobYear.on(visit.context.service)
+    usual = {}
+    with suppress(DtsError):
+        for row in day["running"]["rows"] if day and "running" in day else ():
+            if row["kind"] == "job":
+                usual[row["page"]] = years.usual_seconds(row["owner"], row["createdAt"])
+            elif row["kind"] == "schedule":
+                usual[row["page"]] = years.usual_seconds_of_schedule(row["owner"])
+    return usual
 
 
 def _approvals(visit: PageRequest) -> Document:

@@ -43,6 +43,7 @@ _UNCHANGED = frozenset({
     "cancel", "cancel_workflow",
     "job_titles",
     "artifacts", "artifacts_of", "artifact", "artifact_data",
+    "planned_runs",
 })  # fmt: skip
 """The operations whose answers a runner gets as they are."""
 

@@ -35,6 +35,13 @@ def failed(code: int, output: str) -> Result:
     return replace(failure(Reason.EXIT_CODE, f"exit code {code}", exit_code=code), output=output)
 
 
+def run_for(backend: ConsoleBackend, schedule_id: str, day: str) -> str:
+    """Start the run of a daily schedule for a past day, and return its id."""
+    filled = backend.service.backfill_schedule(schedule_id, f"{day}T00:00:00Z", f"{day}T23:59:59Z", "api-1/mia")
+    (run_id,) = (filled.document or {})["taskIds"]
+    return str(run_id)
+
+
 def add_sample_schedules(backend: ConsoleBackend) -> None:
     """Create the schedules, and run each that is not paused."""
     for name, (times, content) in SCHEDULES.items():

@@ -25,7 +25,7 @@ HOURLY = PLAIN | {"schedule": {"every": "1h"}}
 
 def card(page: str, name: str) -> str:
     """Return the text of a section, or '' if it is missing."""
-    found = re.search(rf'<section class="card" aria-labelledby="{name}">(.*?)</section>', page, re.DOTALL)
+    found = re.search(rf'<section class="card" aria-labelledby="{name}"[^>]*>(.*?)</section>', page, re.DOTALL)
     return " ".join(re.sub("<[^>]*>", " ", found[1]).split()) if found else ""
 
 

@@ -16,6 +16,7 @@ from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
+from stage5_ops.automation.jobs.console.schedule_runs import runs_in_history
 from stage5_ops.automation.jobs.console.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import Run, RunDocument
@@ -97,6 +98,13 @@ class StoreJobYear(Operations):
         with suppress(Unavailable):
             cursor = cursor_before(to_seconds(before))
             return usual_duration(RunReader(self._store, scope()).page(job_id, COMPARED, cursor).runs)
+        return None
+
+    @reads(Role.VIEWER, project=From.NAME, fresh=30.0)
+    def usual_seconds_of_schedule(self, schedule_id: str) -> float | None:
+        """Like `usual_seconds`, for the last runs of a schedule without a job."""
+        with suppress(Unavailable):
+            return usual_duration(runs_in_history(self._store, schedule_id, COMPARED, scope()))
         return None
 
     @reads(Role.VIEWER, project=From.NAME, fresh=5.0)

@@ -1,0 +1,30 @@
+"""Groups the failures on the start page by their cause. Internal."""
+
+import re
+from collections.abc import Hashable, Sequence
+
+from common.domain.result import Reason
+from stage5_ops.history.runs.recent import Failure
+
+_LOG_PREFIX = re.compile(r"\d{4}[-/]\d\d[-/]\d\d|\d\d:\d\d:\d\d(?:[.,]\d+)?|\[\d+\]")
+"""Dates, times and process ids. Other numbers tell causes apart, like 404 and 503, or db1 and db2."""
+_OF_THE_MACHINE = (Reason.AGENT_ERROR, Reason.AGENT_STOPPED, Reason.AGENT_LOST, Reason.FENCED)
+
+
+def by_cause(failures: Sequence[Failure]) -> list[list[Failure]]:
+    """Group failures, keeping their order. Jobs that have recovered don't share a group with those that still fail."""
+    groups: dict[Hashable, list[Failure]] = {}
+    for failure in failures:
+        groups.setdefault((failure.get("recovered"), _cause(failure)), []).append(failure)
+    return list(groups.values())
+
+
+def _cause(failure: Failure) -> Hashable:
+    if failure["reason"] in _OF_THE_MACHINE:
+        return failure["reason"], failure["agent"]
+    if failure["reason"] == Reason.EXPIRED:
+        return Reason.EXPIRED
+    if line := failure["result"] or failure.get("error"):
+        return failure["reason"], failure["exitCode"], _LOG_PREFIX.sub("", line)
+    # An exit code alone says nothing about the cause.
+    return failure["taskId"]
