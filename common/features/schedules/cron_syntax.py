@@ -55,7 +55,7 @@ def dialect_warning(text: str) -> str:
     """Return a warning if a valid expression looks like one of Quartz or AWS, where it means other days; else ''."""
     words = text.upper().split()
     if len(words) == len(FIELDS) and _NUMBERED_DAY.search(words[4]) and re.search("[?L#]", words[2] + words[4]):
-        return f"check the day of the week in {text!r}, or write its name: {_NUMBERING}"
+        return phrase("cron.dialect", "check the day of the week in {}, or write its name: " + _NUMBERING, repr(text))
     return ""
 
 

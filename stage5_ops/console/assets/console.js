@@ -237,7 +237,7 @@ const preview = (form) => {
   const ask = async () => {
     const number = ++asked;
     const names = form.dataset.fields.split(" ");
-    const query = new URLSearchParams(names.map((name) => [name, form.elements[name].value]));
+    const query = new URLSearchParams([...new FormData(form)].filter(([name]) => names.includes(name)));
     const answer = await fetch(`${form.dataset.preview}?${query}`, { headers: { "X-Live": "1" }, cache: "no-store" });
     if (!answer.ok || number !== asked) return;
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");

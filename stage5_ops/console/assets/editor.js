@@ -87,6 +87,8 @@
       const outdated = part.toggleAttribute("data-outdated", "outdated" in fresh.dataset);
       if (!outdated && part.innerHTML !== fresh.innerHTML) part.replaceChildren(...fresh.childNodes);
     }
+    // An empty id means the one that the server proposes.
+    if (!area) form.elements.name.placeholder = page.querySelector(".new-job [name=name]").placeholder;
     markLines();
   };
 
@@ -121,5 +123,9 @@
     // After Back, the browser restores what was typed, without an input event.
     addEventListener("pageshow", () => setTimeout(() => area.value === area.defaultValue || area.dispatchEvent(new Event("input", { bubbles: true }))));
   } else if (refused) form.querySelector(`[aria-describedby="${firstError()?.parentElement.id}"]`)?.focus();
-  else form.elements.timezone.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
+  else if (!form.elements.timezone.value) {
+    form.elements.timezone.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
+    // A link has filled in the times, and their preview is still in UTC.
+    if (form.elements.repeat.value) check();
+  }
 })();

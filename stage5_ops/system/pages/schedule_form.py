@@ -1,13 +1,12 @@
-"""The form to create and edit schedules, and its preview of the next times."""
+"""The form to edit a schedule without a job, and its preview of the next times."""
 
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
-from zoneinfo import available_timezones
+from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, InvalidSchedule, NeedsAdmin, Rejected
+from common.domain.errors import InvalidSchedule, NeedsAdmin, Rejected
 from common.features.admission.checks import as_warnings
 from common.features.operations.declarations import role_of
 from common.features.queries.documents import with_warnings
@@ -18,22 +17,32 @@ from common.features.schedules.schedule import Schedule, Timetable, check_id
 from common.process.tokens import Role
 from common.service.store_service import StoreService
 from common.text.decoding import trimmed, with_unix_lines
+from common.text.durations import duration_text
 from common.text.phrases import phrase
 from stage4_api.api.routes import retry_once
-from stage5_ops.automation.calendars.operations import StoreCalendars
-from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.automation.jobs.console.editing.times import (
+    DEFAULTS,
+    FIELDS,
+    TimesForm,
+    choices_of_times,
+    texts_of_times,
+    with_repeat,
+)
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.sources import refuse_if_applied
 from stage5_ops.system.pages.fields import BY_NAME
 from stage5_ops.system.pages.schedules import id_of, unknown
 
-TIMES = ("cron", "every", "timezone", "except", "calendar", "workday", "onDayOff", "from", "until")
-CHOICES = ("overlap", "catchUp", "jitter", "lateAfter")
+_PREVIEWED = [name for name in FIELDS if name != "lateAfter"]
 OF_TASK = ("content", "timeout", "retries", "startWithin")
 
 
-def new(visit: PageRequest) -> Response:
-    """Show the form for a new schedule."""
-    return _form(visit, {name: request.args.get(name, "") for name in (*TIMES, *CHOICES, *OF_TASK, "scheduleId")})
+def new(visit: PageRequest) -> Response:  # noqa: ARG001
+    """Lead to the form for a new job, with the fields in the query."""
+    query = request.args.to_dict()
+    if "from" in query:
+        query["begin"] = query.pop("from")
+    return redirect_to(f"/new-job?{urlencode(query)}".rstrip("?"))
 
 
 def edit(visit: PageRequest) -> Response:
@@ -43,12 +52,13 @@ def edit(visit: PageRequest) -> Response:
     if found is None:
         raise unknown(schedule_id)
     refuse_if_applied(visit, found)
-    spec = schedule_from_document(found).as_request()
-    cron, task = spec.get("cron", ""), spec.get("task", {})
-    given = {name: str(spec.get(name, "")) for name in (*TIMES, *CHOICES)}
-    given |= {name: str(task.get(name, "")) for name in OF_TASK}
-    given["cron"] = cron if isinstance(cron, str) else "\n".join(cron)
-    given["except"] = " ".join(spec.get("except", ()))
+    if found.get("ownedByJob"):
+        return redirect_to(f"/jobs/{schedule_id}/edit")
+    spec = schedule_from_document(found).document()
+    task = spec.get("task", {})
+    given = DEFAULTS | texts_of_times(spec)
+    given |= {name: str(task.get(name, "")) for name in ("content", "retries")}
+    given |= {name: duration_text(task[name]) for name in ("timeout", "startWithin") if name in task}
     if not isinstance(task.get("content"), str):
         given["content"] = ""
     return _form(visit, given | {"scheduleId": schedule_id, "revision": found["revision"]}, stored=found)
@@ -56,8 +66,8 @@ def edit(visit: PageRequest) -> Response:
 
 def save(visit: PageRequest) -> Response:
     """Create or change the schedule, or show the form again with the error."""
-    names = (*TIMES, *CHOICES, *OF_TASK, "scheduleId", "revision")
-    given = {name: with_unix_lines(request.form.get(name, "")) for name in names}
+    names = (*FIELDS, *OF_TASK, "scheduleId", "revision")
+    given = with_repeat({name: with_unix_lines(request.form.get(name, "")) for name in names})
     found = None
     try:
         schedule_id = check_id(trimmed(given["scheduleId"]))
@@ -65,7 +75,7 @@ def save(visit: PageRequest) -> Response:
         if found and not given["revision"]:
             raise InvalidSchedule(phrase("document.exists", "a schedule {} already exists", repr(schedule_id)))
         refuse_if_applied(visit, found)
-        schedule = _schedule(given, schedule_from_document(found).document() if found else {})
+        schedule = _schedule(visit, given, schedule_from_document(found).document() if found else {})
         put = visit.context.service.put_schedule
         changed = retry_once(lambda: put(schedule_id, schedule, visit.by, given["revision"]))
     except Rejected as error:
@@ -77,17 +87,17 @@ def save(visit: PageRequest) -> Response:
 
 def preview(visit: PageRequest) -> Response:
     """Return a part of a page with the next times for the current form, or with the error."""
-    given = {name: request.args.get(name, "") for name in TIMES}
-    if not (given["cron"].strip() or given["every"].strip()):
+    given = with_repeat({name: request.args.get(name, "") for name in _PREVIEWED})
+    form = TimesForm(given, visit.words)
+    if not given["repeat"]:
         return visit.page("preview.html", wrong="", found=None)
     try:
-        timetable = Timetable.of(_times(given))
+        timetable = Timetable.of(form.schedule())
         found = preview_of(visit.context.service, timetable, int(visit.context.clock.time()))
     except InvalidSchedule as error:
         return visit.page("preview.html", wrong=str(error), found=None)
-    return visit.page(
-        "preview.html", wrong="", found=with_warnings(found, as_warnings(mistakes_of_schedule(timetable)))
-    )
+    notes = [*form.conversions(), *as_warnings(mistakes_of_schedule(timetable))]
+    return visit.page("preview.html", wrong="", found=with_warnings(found, notes))
 
 
 def _form(
@@ -101,37 +111,17 @@ def _form(
     # The form can't edit these; they are kept.
     listed = "listed" if isinstance(task.get("content"), list) else ""
     kept = next((name for name in ("workflow", "job") if (stored or {}).get(name)), listed)
-    choices = {"zones": sorted(available_timezones()), "calendars": _calendars(visit, given["calendar"])}
-    return visit.page("schedule-form.html", status, live=False, given=given, wrong=wrong, kept=kept, **choices)
+    # The preview shows the conversions, and the error is above the form.
+    values = choices_of_times(visit, given) | {"conversions": (), "findings": {}, "previewed": _PREVIEWED}
+    return visit.page("schedule-form.html", status, live=False, sent=given, wrong=wrong, kept=kept, **values)
 
 
-def _calendars(visit: PageRequest, chosen: str) -> list[str]:
-    """Return the names to choose from. The chosen one is always among them, so that saving never drops it."""
-    names = {chosen}
-    # Task-managers before 0.5.0 have no calendars.
-    with suppress(DtsError):
-        names.update(one["calendarId"] for one in StoreCalendars.on(visit.context.service).calendars())
-    return sorted(names - {""})
-
-
-def _times(given: Mapping[str, str]) -> dict[str, Any]:
-    """Return the fields about times that are not empty."""
-    spec: dict[str, Any] = {name: trimmed(given[name]) for name in TIMES if trimmed(given[name])}
-    lines = [trimmed(line) for line in given["cron"].splitlines() if trimmed(line)]
-    if lines:
-        spec["cron"] = lines if len(lines) > 1 else lines[0]
-    if "except" in spec:
-        spec["except"] = spec["except"].replace(",", " ").split()
-    return spec
-
-
-def _schedule(given: Mapping[str, str], before: Mapping[str, Any]) -> Schedule:
+def _schedule(visit: PageRequest, given: Mapping[str, str], before: Mapping[str, Any]) -> Schedule:
     """Return the schedule in the form. What it runs is kept, as far as the form has no field for it."""
     task = before.get("task", {})
-    spec = _times(given) | {name: given[name] for name in ("overlap", "catchUp") if given[name]}
+    spec = TimesForm(given, visit.words).schedule()
     asked = {name: BY_NAME[name].read(given[name]) for name in OF_TASK if trimmed(given[name])}
     kept = {name: value for name, value in task.items() if name not in OF_TASK or name == "content"}
-    spec |= {name: trimmed(given[name]) for name in ("jitter", "lateAfter") if trimmed(given[name])}
     spec |= {name: before[name] for name in ("notify", "startByNext", "files") if name in before}
     runs = {name: before[name] for name in ("workflow", "job", "params") if name in before}
     return Schedule.of(spec | (runs or {"task": kept | asked}))

@@ -26,6 +26,7 @@ PAGES = (
     *("/tokens", "/calendars", "/calendars/office?year=2150"),
     *("/jobs", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),
     *("/jobs/import-prices", "/jobs/report/definition?revision=1"),
+    "/new-job?start=url&every=5m&jitter=5",
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
     *("/problems", "/troubleshooting/store-down"),
 )

@@ -11,12 +11,15 @@ from common.domain.status import Answer
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.text.decoding import with_unix_lines
 from stage4_api.api.routes import retry_once
+from stage5_ops.automation.jobs.console.copies import copy_of_job, copy_of_schedule
 from stage5_ops.automation.jobs.console.definition import as_yaml
 from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding, about_id
+from stage5_ops.automation.jobs.console.editing.proposed_id import proposed_id
+from stage5_ops.automation.jobs.console.editing.starting_points import STEPS, first_texts
 from stage5_ops.automation.jobs.console.filled_form import filled_form
 from stage5_ops.automation.jobs.console.lookup import find_job, id_of, jobs_of, unknown
-from stage5_ops.automation.jobs.console.new_job import DEFAULTS, JobForm, choices_of
-from stage5_ops.automation.jobs.console.preview import preview_job
+from stage5_ops.automation.jobs.console.new_job import JobForm, choices_of
+from stage5_ops.automation.jobs.console.preview import preview_job, warnings_of
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import NeedsAdmin
 from stage5_ops.automation.jobs.unfinished import job_stop_warnings
@@ -35,17 +38,31 @@ params:
 task:
   content: |
     echo "Hello, $PARAM_NAME. It is $PARAM_DAY."
-# schedule: {cron: "30 2 * * *", timezone: UTC}
 """
 WARNINGS = 3
 """How many are shown. They must fit into a cookie."""
-_STAND_INS = {"name": "job-without-a-name-yet", "command": "true"}
+_STAND_INS = {"command": "true", "url": "https://example.com"}
 """They fill the required fields for a preview, so that a form shows no error before people get to these."""
 
 
 def new(visit: PageRequest) -> Response:
-    """Show the form for a new job."""
-    return _previewed(visit, JobForm(DEFAULTS, visit.words))
+    """Show a new job: empty, at a starting point, or as a copy."""
+    if "from" in request.args:
+        return _copied(visit, copy_of_job(visit, request.args["from"]))
+    if "schedule" in request.args:
+        return _copied(visit, copy_of_schedule(visit, request.args["schedule"]))
+    if request.args.get("start") == "steps":
+        text = STEPS.format(prefix=visit.prefix, title=visit.words("editor.start.steps"))
+        return _previewed(visit, Draft(text), start="steps")
+    texts = first_texts(request.args)
+    return _previewed(visit, JobForm(texts, visit.words), start=texts.get("start", "command"))
+
+
+def _copied(visit: PageRequest, copy: JobDocument) -> Response:
+    form = filled_form(copy, visit.words)
+    if isinstance(form, JobForm):
+        return _previewed(visit, JobForm(form.sent, visit.words))
+    return _previewed(visit, Draft(as_yaml(visit, copy)), why_yaml=form)
 
 
 def edit(visit: PageRequest) -> Response:
@@ -71,8 +88,10 @@ def save(visit: PageRequest) -> Response:
     if sent.errors:
         return _page(visit, sent, (), 422)
     if "yaml" in request.form:
-        untouched = sent.draft == JobForm(DEFAULTS, visit.words).draft
+        untouched = sent.draft == JobForm({}, visit.words).draft
         return _previewed(visit, Draft(EXAMPLE) if untouched else sent.draft)
+    if not sent.document["jobId"]:
+        return _page(visit, sent, [*sent.draft.errors(about_id(visit.words("editor.no-name")))], 422)
     return _store(visit, sent, sent.draft)
 
 
@@ -94,12 +113,12 @@ def _store(visit: PageRequest, sent: Draft | JobForm, draft: Draft) -> Response:
         return _page(visit, sent, [*draft.errors(about_id(visit.words("jobs.exists", id=job_id)))], 409)
     line = draft.text.partition("notify")[0].count("\n") + 1
     refused = [Finding(text, line, is_warning=True) for text in visit.context.receiver_warnings(job.document())]
-    lines = {found.message: found.line for found in draft.warnings(job)}
+    lines = {found.message: found.line for found in warnings_of(visit, draft, job)}
     texts = dict.fromkeys([*(saved.document or {}).get("warnings", ()), *lines])
     mistakes = [Finding(text, lines.get(text, 1), is_warning=True) for text in texts]
     warnings = [
         FlashMessage(
-            "jobs.mistake",
+            "jobs.mistake" if isinstance(sent, Draft) else "submit.mistake",
             "note",
             {"line": found.line, "why": quote_code(translated(found.message, visit.words))[:300]},
         )
@@ -141,7 +160,9 @@ def _sent(visit: PageRequest) -> Draft | JobForm:
     job_id, revision = (id_of(visit), _sent_revision()) if "job_id" in visit.path else ("", NEW)
     if "text" in request.form:
         return Draft(with_unix_lines(request.form["text"]), job_id, revision, request.form.get("zone", "")[:64])
-    return JobForm(request.form.to_dict(), visit.words, job_id, revision)
+    texts = request.form.to_dict()
+    texts["proposed"] = proposed_id(texts.get("title", "").strip(), visit.prefix)
+    return JobForm(texts, visit.words, job_id, revision)
 
 
 def _conflict(visit: PageRequest, sent: Draft | JobForm, draft: Draft, current: JobDocument | None) -> Response:
@@ -160,28 +181,32 @@ def _conflict(visit: PageRequest, sent: Draft | JobForm, draft: Draft, current: 
     )
 
 
-def _previewed(visit: PageRequest, sent: Draft | JobForm, why_yaml: str = "") -> Response:
+def _previewed(visit: PageRequest, sent: Draft | JobForm, **values: str) -> Response:
     if isinstance(sent, Draft):
         draft = sent
-    elif sent.errors:
-        return _page(visit, sent, ())
     else:
-        filled = _STAND_INS | {name: text for name, text in sent.sent.items() if text}
-        draft = JobForm(filled, visit.words, sent.draft.job_id).draft
+        filled = _STAND_INS | {"proposed": f"{visit.prefix}job-without-a-name-yet"}
+        filled |= {name: text for name, text in sent.sent.items() if text}
+        complete = JobForm(filled, visit.words, sent.draft.job_id)
+        sent.errors = complete.errors
+        if sent.errors:
+            return _page(visit, sent, (), 200, **values)
+        draft = complete.draft
     try:
         found = preview_job(visit, draft)
     except Rejected as error:
-        return _page(visit, sent, [*draft.errors(str(error))], why_yaml=why_yaml)
+        return _page(visit, sent, [*draft.errors(str(error))], 200, **values)
     except DtsError:
         # The task-managers are away, or too old to check a draft.
-        return _page(visit, sent, [Finding(visit.words("editor.unchecked"), is_warning=True)], why_yaml=why_yaml)
-    return _page(visit, sent, found.warnings, preview=found, why_yaml=why_yaml)
+        return _page(visit, sent, [Finding(visit.words("editor.unchecked"), is_warning=True)], 200, **values)
+    return _page(visit, sent, found.warnings, 200, preview=found, **values)
 
 
 def _page(
     visit: PageRequest, sent: Draft | JobForm, findings: Sequence[Finding], status: int = 200, **values: Any
 ) -> Response:
     values |= {"live": False, "refused": status != 200, "days": RELATIVE_DAYS}
+    values["unsaved"] = request.method == "POST"
     if isinstance(sent, Draft):
         return visit.page("job-editor.html", status, draft=sent, findings=findings, **values)
     values |= choices_of(visit, sent)

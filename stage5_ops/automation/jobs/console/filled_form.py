@@ -7,14 +7,17 @@ from typing import Any
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.durations import duration_text
-from stage5_ops.automation.jobs.console.new_job import DEFAULTS, TICKED, TYPES, JobForm
+from stage5_ops.automation.jobs.console.draft import NEW
+from stage5_ops.automation.jobs.console.editing.times import DEFAULTS, texts_of_times
+from stage5_ops.automation.jobs.console.editing.url_call import texts_of_call
+from stage5_ops.automation.jobs.console.new_job import TICKED, TYPES, JobForm
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.catalogue import Catalogue
 
-_TEXT_AREAS = ("command", "secrets")
-_CONVERTED = (".timeout", ".notify")
+_TEXT_AREAS = ("command", "secrets", "cron", "header_lines", "body")
+_CONVERTED = (".timeout", ".startWithin", ".notify", ".lateAfter", ".from", ".until", ".jitter", ".workday")
 """The form writes these fields differently than they are stored."""
 
 
@@ -29,7 +32,7 @@ def filled_form(stored: JobDocument, words: Catalogue) -> JobForm | str:
     document = job.document()
     # A browser changes these characters.
     texts = {name: re.sub("\0" if name in _TEXT_AREAS else "[\0\r\n]", "", text) for name, text in _texts(document)}
-    form = JobForm(DEFAULTS | texts, words, stored["jobId"], str(stored["revision"]))
+    form = JobForm(DEFAULTS | texts, words, stored["jobId"], str(stored.get("revision", NEW)))
     try:
         _, again = form.draft.parse(words)
     except InvalidJob:
@@ -55,13 +58,15 @@ def _texts(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     runs = job.get("task") or job["workflow"]
     ((step, task),) = runs.get("tasks", {"": runs}).items()
     yield "step", step
+    yield "title", job.get("title", "")
     yield "description", job.get("description", "")
-    yield "command", as_text(task.get("content"))
-    yield "timeout", duration_text(task["timeout"]) if "timeout" in task else ""
+    yield from _work(task).items()
+    for name in ("timeout", "startWithin"):
+        yield name, duration_text(task[name]) if name in task else ""
     yield "retries", as_text(task.get("retries"))
     yield "secrets", "\n".join(map("=".join, task.get("secrets", {}).items()))
     yield from _placement(task).items()
-    yield from _times(job["schedule"]).items() if "schedule" in job else ()
+    yield from texts_of_times(job["schedule"]).items() if "schedule" in job else ()
     for row, (name, parameter) in enumerate(job.get("params", {}).items()):
         yield f"name-{row}", name
         yield f"type-{row}", parameter["type"] if parameter["type"] in TYPES else "text"
@@ -84,17 +89,10 @@ def _placement(task: Mapping[str, Any]) -> dict[str, str]:
     return {"where": f"each{label}" if each else label and f"one{label}"}
 
 
-def _times(schedule: Mapping[str, Any]) -> dict[str, str]:
-    if "every" in schedule:
-        return {"repeat": "every", "every": as_text(schedule["every"])}
-    cron = as_text(schedule.get("cron"))
-    texts = {"repeat": "cron", "cron": cron, "timezone": schedule.get("timezone", "UTC")}
-    for repeat, days in {
-        "daily": r"\* \* \*",
-        "weekdays": r"\* \* 1-5",
-        "weekly": r"\* \* (?P<weekday>[0-6])",
-        "monthly": r"(?P<monthday>[0-9]+) \* \*",
-    }.items():
-        if found := re.fullmatch(f"([1-5]?[0-9]) ([12]?[0-9]) {days}", cron):
-            return texts | found.groupdict() | {"repeat": repeat, "time": f"{found[2]:0>2}:{found[1]:0>2}"}
-    return texts
+def _work(task: Mapping[str, Any]) -> dict[str, str]:
+    content = as_text(task.get("content"))
+    if task.get("type") != "PYTHON":
+        return {"command": content}
+    if call := texts_of_call(content):
+        return call | {"start": "url"}
+    return {"command": content, "start": "python"}

@@ -2,27 +2,24 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
-from functools import cache
 from typing import Any, get_args
-from zoneinfo import available_timezones
 
-from common.domain.errors import DtsError
+from common.domain.errors import InvalidSchedule
 from common.features.notifications.receivers import Event
-from common.features.queries.overview import AGENT_LABEL, Agent
+from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.parameter_values import typed_value
 from common.text.decoding import with_unix_lines
 from common.text.phrases import id_of, values_of
 from common.text.yaml_files import yaml_text
-from stage5_ops.agents.enrollment.documents import EnrolledAgent
-from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding
+from stage5_ops.automation.jobs.console.editing.machines import known_machines
+from stage5_ops.automation.jobs.console.editing.times import RULES, TimesForm, choices_of_times
+from stage5_ops.automation.jobs.console.editing.url_call import METHODS, error_of_call, script_of_call
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
 
 PARAMETER_ROWS = 10
 TYPES = ("text", "integer", "number", "boolean", "choice", "date", "agent")
-DEFAULTS = {"time": "02:30", "every": "15m", "monthday": "1"}
 _STEP = "run"
 TICKED = "machine-"
 """Each box has its own name, because a form that is kept over a login has one value for each."""
@@ -35,7 +32,8 @@ class JobForm:
         self.sent, self._words = {**sent, "name": job_id} if job_id else sent, words
         self.errors: dict[str, str] = {}
         self.machines = [name.removeprefix(TICKED) for name in sent if name.startswith(TICKED)]
-        self._sections = {"jobId": "name", "description": "description", "params": "params", "schedule": "times"}
+        self._sections = {"jobId": "name", "schedule": "times"}
+        self._sections |= {name: name for name in ("title", "description", "params")}
         self.document = self._document()
         self.draft = Draft(yaml_text([self.document]), job_id, revision)
 
@@ -46,7 +44,10 @@ class JobForm:
         for finding in findings:
             section, message = starts[max(line for line in starts if line <= finding.line)], finding.message
             if id_of(message) == "in-field" and section not in ("", "params"):
-                message = values_of(message)[1]
+                path, why = values_of(message)
+                # These fields share one section, so their errors keep the name.
+                if path.removeprefix("schedule.").partition(".")[0] not in ("offset", *RULES):
+                    message = why
             found.setdefault(section, []).append(Finding(message, is_warning=finding.is_warning))
         return found
 
@@ -54,15 +55,18 @@ class JobForm:
         return self.sent.get(name, "").strip()
 
     def _document(self) -> dict[str, Any]:
-        task = {"content": with_unix_lines(self.sent.get("command", "")), **self._placement()}
+        placement = self._placement()
+        task = self._work() | placement
         step = self._text("step") or _STEP
         kind, path = ("workflow", f"workflow.tasks.{step}") if "onEach" in task else ("task", "task")
-        self._sections |= {kind: "command"} | {f"{path}.{name}": "machines" for name in task if name != "content"}
+        self._sections |= {kind: "command"} | {f"{path}.{name}": "machines" for name in placement}
         retries = self._text("retries") and typed_value({"type": "integer"}, self._text("retries"))
-        for name, value in (("timeout", self._text("timeout")), ("retries", retries), ("secrets", self._secrets())):
+        limits = {"timeout": self._text("timeout"), "retries": retries, "startWithin": self._text("startWithin")}
+        for name, value in {**limits, "secrets": self._secrets()}.items():
             if value:
                 task[name], self._sections[f"{path}.{name}"] = value, name
         job: dict[str, Any] = {
+            "title": self._text("title"),
             "description": self._text("description"),
             "params": self._parameters(),
             kind: task if kind == "task" else {"tasks": {step: task}},
@@ -75,7 +79,18 @@ class JobForm:
             self._sections[f"{owner}.notify"] = "messages"
         elif self._text("successes"):
             self.errors["messages"] = self._words("editor.no-receiver")
-        return {"jobId": self._text("name")} | {name: value for name, value in job.items() if value}
+        job_id = self._text("name") or self._text("proposed")
+        return {"jobId": job_id} | {name: value for name, value in job.items() if value}
+
+    def _work(self) -> dict[str, Any]:
+        if self._text("start") == "url":
+            if error := error_of_call(self.sent, self._words):
+                self.errors["command"] = error
+            return {"type": "PYTHON", "content": script_of_call(self.sent)}
+        content = with_unix_lines(self.sent.get("command", ""))
+        if self._text("start") == "python":
+            return {"type": "PYTHON", "content": content}
+        return {"content": content}
 
     def _secrets(self) -> dict[str, str]:
         secrets: dict[str, str] = {}
@@ -97,27 +112,14 @@ class JobForm:
         return labels | ({"onEach": True} if how == "each" else {})
 
     def _schedule(self) -> dict[str, Any]:
-        if not (repeat := self._text("repeat")):
+        try:
+            schedule = TimesForm(self.sent, self._words).schedule()
+        except InvalidSchedule as error:
+            self.errors["times"] = str(error)
             return {}
-        if repeat == "every":
-            return {"every": self._text("every")}
-        return {"cron": self._cron(repeat), "timezone": self._text("timezone") or "UTC"}
-
-    def _cron(self, repeat: str) -> str:
-        if repeat == "cron":
-            return self._text("cron")
-        days = {
-            "daily": ("*", "*"),
-            "weekdays": ("*", "1-5"),
-            "weekly": ("*", self._text("weekday")),
-            "monthly": (self._text("monthday"), "*"),
-        }
-        monthday, weekday = days.get(repeat, ("", ""))
-        time = re.fullmatch("([0-9]{1,2}):([0-9]{2})", self._text("time"))
-        if not (time and len(monthday.split()) == len(weekday.split()) == 1):
-            self.errors["times"] = self._words("editor.no-time")
-            return ""
-        return f"{int(time[2])} {int(time[1])} {monthday} * {weekday}"
+        if schedule:
+            schedule.setdefault("timezone", "UTC")
+        return schedule
 
     def _parameters(self) -> dict[str, Any]:
         parameters: dict[str, Any] = {}
@@ -139,26 +141,17 @@ class JobForm:
         return parameters
 
 
-def choices_of(visit: PageRequest, form: JobForm) -> dict[str, Iterable[object]]:
+def choices_of(visit: PageRequest, form: JobForm) -> dict[str, object]:
     """Return what the form offers. A machine or label that was chosen stays, even if it is unknown by now."""
-    machines, labels = set(form.machines), {form.sent.get("where", "").partition(":")[2]}
-    agents: list[Agent | EnrolledAgent] = []
-    with suppress(DtsError):
-        agents += visit.overview()["agents"]
-        # The overview has no labels for a machine that is off.
-        agents += Enrollment.on(visit.context.service).list_joined_agents()
-    for agent in agents:
-        machines.add(agent["agent"])
-        labels.update(f"{name}={value}" for name, value in (agent["labels"] or {}).items() if name != AGENT_LABEL)
-    fixed = {"zones": _zones(), "types": TYPES, "rows": range(PARAMETER_ROWS)}
+    machines = known_machines(visit).labels
+    labels = {form.sent.get("where", "").partition(":")[2]}
+    for of_machine in machines.values():
+        labels.update(f"{name}={value}" for name, value in of_machine.items() if name != AGENT_LABEL)
+    fixed = {"methods": METHODS, "types": TYPES, "rows": range(PARAMETER_ROWS)}
     # A browser sends the ticked machines in the order of the page, which is the order of a rollout.
     return {
-        "machines": [*form.machines, *sorted(machines - set(form.machines))],
+        "machines": [*form.machines, *sorted(machines.keys() - set(form.machines))],
         "labels": sorted(labels - {""}),
+        **choices_of_times(visit, form.sent),
         **fixed,
     }
-
-
-@cache
-def _zones() -> list[str]:
-    return sorted(available_timezones())

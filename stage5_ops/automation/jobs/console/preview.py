@@ -2,11 +2,15 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import islice
 
 from common.domain.errors import InvalidSchedule
+from common.features.admission.checks import MOST
 from common.features.schedules.documents import preview_of
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.draft import Draft, Finding, about_id
+from stage5_ops.automation.jobs.console.editing.comments import first_comment_line
+from stage5_ops.automation.jobs.console.editing.machines import unplaceable_steps
 from stage5_ops.automation.jobs.console.form import RunForm, filled_fields
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.automation.jobs.documents import JobParameters
@@ -36,7 +40,19 @@ def preview_job(visit: PageRequest, draft: Draft) -> Preview:
     form = RunForm(filled_fields(JobParameters(params=document.get("params", {}), allowedAgents=agents), {}))
     tasks = job.workflow.tasks if job.workflow else {}
     steps = [{"name": name, "needs": task.needs} for name, task in tasks.items()]
-    return Preview(document, form, steps, _times(visit, job), draft.warnings(job))
+    return Preview(document, form, steps, _times(visit, job), warnings_of(visit, draft, job))
+
+
+def warnings_of(visit: PageRequest, draft: Draft, job: Job) -> list[Finding]:
+    """Return the draft's own warnings, after those about runs that can't start, and before one about comments."""
+    warnings = [
+        Finding(mistake.message, draft.line(".".join(mistake.path)), is_warning=True)
+        for mistake in islice(unplaceable_steps(visit, job), MOST)
+    ]
+    warnings += draft.warnings(job)
+    if line := first_comment_line(draft.text):
+        warnings.append(Finding(visit.words("editor.comments"), line, is_warning=True))
+    return warnings
 
 
 def _times(visit: PageRequest, job: Job) -> Mapping[str, object] | None:

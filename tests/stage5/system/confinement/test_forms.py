@@ -23,6 +23,17 @@ def test_a_refused_name_comes_back_in_its_form(teams: Teams) -> None:
         assert 'value="FRI" checked' in page
 
 
+def test_a_new_job_and_a_copy_stay_in_the_project(teams: Teams, monkeypatch: pytest.MonkeyPatch) -> None:
+    ann = teams.visitor("ann")
+    assert 'class="finding"' not in ann.page("/new-job").text
+    ann.page("/new-job", "POST", {"title": "每日对账", "command": "date"})
+    assert 'value="billing-mrdz-copy"' in ann.page("/new-job?from=billing-mrdz").text
+    foreign = ["/new-job?from=zebra-thing", "/new-job?schedule=zebra-thing"]
+    assert [ann.page(path).status for path in foreign] == [404, 404]
+    monkeypatch.setattr(Token, "rights", Rights((Grant(Role.OPERATOR, "billing"), Grant(Role.VIEWER, "zebra"))))
+    assert [ann.page(path).status for path in foreign] == [403, 403]
+
+
 def test_the_form_for_a_machine_asks_for_its_project(teams: Teams) -> None:
     teams.token("bob", "admin", "billing", "lender")
     bob, form = teams.visitor("bob"), {"labels": "a=b", "lifetime": "hour", "uses": "1"}

@@ -4,6 +4,7 @@ import pytest
 from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
+from common.features.schedules.schedule import Schedule
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import REPORT, play, put
@@ -68,13 +69,29 @@ def test_new_runs_appear_in_the_list_and_arrow_keys_reach_them(page: Page, backe
 
 def test_a_job_is_made_with_the_keyboard(page: Page) -> None:
     page.open("/new-job")
-    page.type("[name=name]", "backup", Keys.TAB, Keys.TAB, "echo $PARAM_DB", Keys.TAB, Keys.TAB, "Mon")
+    page.type("[name=title]", "DB backup", Keys.TAB, Keys.TAB, Keys.TAB, "echo $PARAM_DB", Keys.TAB, Keys.TAB, "Mon")
     page.shows("#preview", "02:30")
     page.shows("#findings-command", "does not set PARAM_DB")
     page.type("[name=name-0]", "db", Keys.TAB, Keys.TAB, "shop", Keys.TAB, "level", Keys.TAB, Keys.TAB, "9")
     page.shows("#preview", "level")
+    assert page.run("return document.querySelector('[name=name]').placeholder") == "db-backup"
     page.press(Keys.ENTER)
-    page.shows("h1", "backup")
+    page.shows("h1", "DB backup")
+
+
+def test_leaving_a_form_asks_first_if_typing_would_be_lost(page: Page, backend: ConsoleBackend) -> None:
+    asks = "return !dispatchEvent(new Event('beforeunload', {cancelable: true}))"
+    backend.service.put_schedule("bare", Schedule.of({"every": "1h", "task": {"content": "true"}}), "tester")
+    for path, preview in (("/schedules/bare/edit", ":00"), ("/new-job", "Next times")):
+        page.open(path)
+        page.shows("#preview", preview)
+        assert not page.run(asks)
+        page.type("textarea", "date")
+        assert page.run(asks)
+    page.click("[name=yaml]")
+    page.shows(".editor div", "date")
+    assert page.run(asks)
+    assert not page.run("document.getElementById('save').click();" + asks)
 
 
 def test_the_editor_marks_errors_while_one_types(page: Page, backend: ConsoleBackend) -> None:

@@ -73,9 +73,9 @@ def test_an_error_names_its_line_and_keeps_the_text(browser: Browser, old: str, 
         ("content: |", "timeout: soon\n  retries: x\n  content: |", "；第 8 行 task.retries"),
         ("content: |", "name: |", "task.content：此项为必填"),
         ("jobId: hello", "jobId: 你好", "须以字母或数字开头"),
-        ("# schedule", "keep: 30\n# schedule", "至少一小时"),
-        ('# schedule: {cron: "30 2 * * *"', 'schedule: {cron: "61 2 * * *"', "分钟"),
-        ('# schedule: {cron: "30 2 * * *", timezone: UTC', 'schedule: {cron: "30 2 * * *", timezone: Peking', "时区"),
+        ("task:", "keep: 30\ntask:", "至少一小时"),
+        ("task:", "schedule: {cron: 61 2 * * *}\ntask:", "分钟"),
+        ("task:", "schedule: {cron: 30 2 * * *, timezone: Peking}\ntask:", "时区"),
     ],
 )
 def test_errors_are_chinese_on_a_chinese_page(browser: Browser, old: str, new: str, expected: str) -> None:
@@ -166,6 +166,33 @@ def test_the_form_of_a_schedule_keeps_its_job(browser: Browser, backend: Console
 def test_a_misspelt_variable_is_saved_with_a_warning(browser: Browser) -> None:
     page = browser.followed(browser.post("/new-job", text=EXAMPLE.replace("PARAM_DAY", "PARAM_day"))).text
     assert "Check line 8: task.content: the job does not set PARAM_day; did you mean PARAM_DAY?" in page
+
+
+@pytest.mark.parametrize(
+    ("field", "warning"),
+    [
+        ("type: HTTP", "no connected machine runs the type HTTP"),
+        ("labels: {gpu: big}", "no machine has gpu=big"),
+        ("# ask Mia", "Comments are not saved"),
+        ("retries: 1 # ask Mia", "Comments are not saved"),
+        ("name: >- # ask Mia\n    a", "Comments are not saved"),
+    ],
+)
+def test_a_run_that_would_wait_and_a_lost_comment_get_a_warning(
+    browser: Browser, backend: ConsoleBackend, field: str, warning: str
+) -> None:
+    backend.agent()
+    text = f"jobId: a\ndescription: 'a # b'\ntask:\n  content: |\n    # kept\n    date\n  {field}\n"
+    page = browser.post("/new-job/preview", text=text).text
+    (found,) = findings(page)
+    assert (found[:6], warning in found, "No errors" in page) == ("Line 7", True, False)
+    assert warning in browser.followed(browser.post("/new-job", text=text)).text
+
+
+def test_the_type_of_a_plug_in_gets_no_warning(browser: Browser, backend: ConsoleBackend) -> None:
+    assert backend.leases.take("web", "boot", 600, {"slots": 1, "types": "HTTP"})
+    text = "jobId: a\ntask: {type: HTTP, content: x, labels: {dts.agent: web}}"
+    assert "No errors" in browser.post("/new-job/preview", text=text).text
 
 
 def test_a_preview_shows_form_graph_and_times_and_stores_nothing(browser: Browser, backend: ConsoleBackend) -> None:

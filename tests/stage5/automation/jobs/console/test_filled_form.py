@@ -7,12 +7,28 @@ from typing import Any, get_args
 import pytest
 
 from common.features.notifications.receivers import Event
+from common.features.schedules.schedule import Schedule
+from stage5_ops.automation.calendars.model import Calendar
+from stage5_ops.automation.calendars.store import CalendarStore
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, put
 from tests.stage5.automation.jobs.console.test_editor import HOOK, stored, text_of
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 EDIT = "/jobs/one/edit"
 TASK = {"content": "true"}
+RULES = {
+    "timezone": "Europe/Berlin",
+    "overlap": "queue",
+    "catchUp": "none",
+    "jitter": 30,
+    "lateAfter": 5400,
+    "except": ["2150-12-24", "2150-12-27/2150-12-31"],
+    "calendar": "office",
+    "workday": -1,
+    # The clocks show 02:30 for the second time.
+    "from": "2026-10-25T01:30:00Z",
+    "until": "2151-01-01T00:00:05Z",
+}
 
 
 def sent_by(page: str) -> dict[str, Any]:
@@ -81,3 +97,16 @@ def test_the_form_does_not_overwrite_a_change_unseen(browser: Browser, backend: 
     assert (refused.status, "timeout: 30m" in refused.text, stored(backend, "one")["revision"]) == (412, True, 2)
     browser.post(EDIT, **sent_by(refused.text) | {"timeout": "30m"})
     assert stored(backend, "one")["task"] == TASK | {"timeout": 1800, "retries": 3}
+
+
+@pytest.mark.parametrize("times", [{"cron": ["0 9 * * *", "5 4 * * MON"]}, {"every": "2h", "offset": "5m"}])
+def test_both_forms_keep_all_rules_of_a_schedule(
+    browser: Browser, backend: ConsoleBackend, times: dict[str, Any]
+) -> None:
+    CalendarStore(backend.store).put("office", Calendar.of({"weekend": ["SUN"]}), "tester")
+    task = TASK | {"startWithin": 90}
+    put(backend, "one", {"task": task, "schedule": times | RULES})
+    assert browser.get("/schedules/one/edit").headers["Location"] == EDIT
+    backend.service.put_schedule("bare", Schedule.of(times | RULES | {"task": task}), "tester")
+    for path, action in ((EDIT, EDIT), ("/schedules/bare/edit", "/schedules/new")):
+        assert "No changes." in browser.followed(browser.post(action, **sent_by(browser.get(path).text))).text

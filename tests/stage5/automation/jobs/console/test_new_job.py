@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from stage5_ops.automation.jobs.console.editing.proposed_id import proposed_id
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, put
 from tests.stage5.automation.jobs.console.test_editor import findings, stored, text_of
 from tests.stage5.console.conftest import Browser, ConsoleBackend
@@ -60,6 +61,9 @@ def test_an_error_is_shown_at_its_field(browser: Browser, backend: ConsoleBacken
     for section, fields in (
         ("name", {"name": "my job"}),
         ("name", {"name": "tidy", "command": "mine"}),
+        ("title", {"title": "a" * 101}),
+        ("times", {"repeat": "daily", "jitter": "some"}),
+        ("startWithin", {"startWithin": "soon"}),
         ("machines", {"where": "named"}),
         ("times", {"repeat": "daily", "time": "2pm"}),
         ("times", {"repeat": "daily", "timezone": "Peking"}),
@@ -84,3 +88,63 @@ def test_the_form_goes_on_in_yaml(browser: Browser, backend: ConsoleBackend) -> 
     assert findings(browser.get("/new-job").text) == []
     text = text_of(browser.post("/new-job", **FORM, yaml="1").text)
     assert (text, stored(backend, "backup")) == ("jobId: backup\ntask:\n  content: 'true'\n", {})
+
+
+@pytest.mark.parametrize(
+    ("title", "prefix", "job_id"),
+    [
+        ("Nightly DB backup", "", "nightly-db-backup"),
+        ("每日对账", "billing-", "billing-mrdz"),
+        ("Billing: Größe (ＥＵ)", "billing-", "billing-grosse-eu"),
+        ("db_dump.v2", "", "db_dump.v2"),
+        ("ab " * 30, "", "ab-" * 20 + "ab"),
+        ("Отчёт", "", "job-[0-9a-f]{4}"),
+    ],
+)
+def test_an_id_is_proposed_for_any_title(title: str, prefix: str, job_id: str) -> None:
+    assert re.fullmatch(job_id, proposed_id(title, prefix))
+
+
+def test_a_form_that_is_sent_twice_creates_one_job(browser: Browser, backend: ConsoleBackend) -> None:
+    assert findings(browser.post("/new-job", command="true").text) == ["Give the job a name."]
+    assert 'placeholder="mrdz"' in browser.post("/new-job/preview", title="每日对账").text
+    assert [browser.post("/new-job", title="每日对账", command=command).status for command in "ab"] == [303, 409]
+    assert stored(backend, "mrdz")["title"] == "每日对账"
+
+
+@pytest.mark.parametrize(
+    ("pasted", "schedule"),
+    [
+        ("0 0 12 ? * 2", {"cron": "0 12 * * MON"}),
+        ("5/30 * * * * ?", {"every": "30s", "offset": "5s"}),
+        ("0 0 2 * * ?\r\n30 9 * * 1", {"cron": ["0 2 * * *", "30 9 * * 1"]}),
+        ("30 0 2 * * ?", None),
+        ("0 0 2 * * ? 2150", None),
+        ("5/30 * * * * ?\r\n30 9 * * 1", None),
+    ],
+)
+def test_quartz_is_converted_only_where_that_is_exact(
+    browser: Browser, backend: ConsoleBackend, pasted: str, schedule: dict[str, Any] | None
+) -> None:
+    form = FORM | {"repeat": "cron", "cron": pasted}
+    assert ("is saved as" in browser.post("/new-job/preview", **form).text) == bool(schedule)
+    browser.post("/new-job", **form)
+    assert stored(backend, "backup").get("schedule") == schedule
+
+
+@pytest.mark.parametrize("cron", ["0 12 ? * 2", "30 0 2 * * ?", "0 0 2 * * ? 2150", "H 2 * * *", "*/45 * * * *", ""])
+def test_advice_about_cron_is_chinese_and_has_no_backticks(browser: Browser, cron: str) -> None:
+    browser.get("/language?to=zh-CN&back=/jobs")
+    (advice,) = findings(browser.post("/new-job/preview", **FORM, repeat="cron", cron=cron).text)
+    assert not re.search("`|[a-z]+ [a-z]+", advice)
+
+
+def test_the_first_and_last_day_are_typed_in_the_zone_of_the_schedule(
+    browser: Browser, backend: ConsoleBackend
+) -> None:
+    browser.post(
+        "/new-job", **FORM | {"repeat": "daily", "timezone": "Asia/Shanghai", "from": "2150-01-02"}, until="2150-01-03"
+    )
+    assert stored(backend, "backup")["schedule"]["until"] == "2150-01-03T15:59:59.000Z"
+    assert stored(backend, "backup")["schedule"]["from"] == "2150-01-01T16:00:00.000Z"
+    assert 'value="2150-01-02 00:00"' in browser.get("/jobs/backup/edit").text

@@ -1,0 +1,1 @@
+"""The parts of the form and the editor for jobs. Internal."""
