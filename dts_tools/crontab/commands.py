@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 
 from common.features.schedules.summary import CRON_SCRIPT
+from common.text.phrases import phrase
 from common.text.syntax.shell import unquoted
 
 SH = ("/bin/sh", "sh")
@@ -14,7 +15,7 @@ _INPUT = "DTS_INPUT"
 """The end mark of the here-document for a command's input, which follows a `%` in crontabs."""
 _SECOND_JOB = re.compile(r"[0-9*] +[0-9*][-0-9*/,]* +[0-9*][-0-9*/,]* +\* +[0-9*][-0-9*/,]* +\S")
 _CONDITION = re.compile(r"(?:^|&&)\s*(?:! +)?(?:\S*/)?(?:\[\[?|test|\(\(|grep -q\w*|mountpoint|pgrep|pidof)[ $].*&&")
-_PERCENT = "cron ends a command at the first % and passes the rest as its input"
+_PERCENT = phrase("crontab.percent", "cron ends a command at the first % and passes the rest as its input")
 
 
 def script_of(command: str, shell: str) -> str | list[str]:
@@ -25,13 +26,26 @@ def script_of(command: str, shell: str) -> str | list[str]:
     first, given = _split(command)
     code = unquoted(first)
     if not first.strip():
-        raise ValueError("there is no command")
+        raise ValueError(phrase("crontab.no-command", "there is no command"))
     if given is not None and (re.search("['\"`]|[|&] *$", code) or code.count("(") > code.count(")")):
-        raise ValueError(rf"{_PERCENT}, which leaves this one incomplete. Write \% for each percent sign")
+        raise ValueError(
+            phrase(
+                "crontab.percent-breaks",
+                r"{}, which leaves this one incomplete. Write \% for each percent sign",
+                _PERCENT,
+            )
+        )
     if given is None and code.endswith("\\"):
-        raise ValueError("it ends with a backslash, but cron does not continue lines. Write the command on one line")
+        raise ValueError(
+            phrase(
+                "crontab.backslash",
+                "it ends with a backslash, but cron does not continue lines. Write the command on one line",
+            )
+        )
     if _SECOND_JOB.search(code):
-        raise ValueError("the command contains the times of another job. Give each job its own line")
+        raise ValueError(
+            phrase("crontab.two-jobs", "the command contains the times of another job. Give each job its own line")
+        )
     text = f"cd; {first}"
     if given:
         mark = _INPUT
@@ -55,12 +69,18 @@ def notes_on(command: str) -> Iterator[str]:
     first, given = _split(command)
     code = unquoted(first)
     if given is not None:
-        yield rf"{_PERCENT}, and so does this schedule. For a percent sign, write \%"
+        yield phrase("crontab.percent-input", r"{}, and so does this schedule. For a percent sign, write \%", _PERCENT)
     if "\\\\" in first:
-        yield r"\\ stays as it is, as in cronie. Debian's cron makes one backslash of it: for that, write one"
+        yield phrase(
+            "crontab.two-backslashes",
+            r"\\ stays as it is, as in cronie. Debian's cron makes one backslash of it: for that, write one",
+        )
     last = code.rstrip("; ").rpartition(";")[2]
     if _CONDITION.search(last) and "||" not in last:
-        yield "whenever the condition before `&&` is false, the run fails. Write `if CONDITION; then COMMAND; fi`"
+        yield phrase(
+            "crontab.condition",
+            "whenever the condition before `&&` is false, the run fails. Write `if CONDITION; then COMMAND; fi`",
+        )
 
 
 def _split(command: str) -> tuple[str, str | None]:

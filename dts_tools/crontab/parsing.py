@@ -15,6 +15,7 @@ from common.features.schedules.cron_syntax import DAYS, FIVE, normalize_cron
 from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Schedule, check_id
 from common.text.decoding import INVISIBLE, is_unicode, trimmed
+from common.text.phrases import Phrase, id_of, phrase, values_of
 from dts_tools.crontab.commands import SH, command_in, notes_on, script_of
 from dts_tools.crontab.ids import free_id, names_of
 from dts_tools.crontab.users import ACCOUNTS, may_name_user, system_by_content
@@ -26,7 +27,6 @@ _FIELD = re.compile(rf"(?:[-0-9*?/,#~]|{'|'.join(DAYS)})+L?|L", re.IGNORECASE)
 _JOB_IN_VALUE = re.compile(r"\S+\s+(?:(?=.*\*)(?:[0-9*][-0-9*/,]*\s+){3}\S+\s+\S+|@[a-z]+ly)\s+\S")
 _LONGEST_DELAY = 24 * 60
 """The largest RANDOM_DELAY that cronie takes, in minutes."""
-_ALSO = ". Also: "
 _NOT_UTF8 = "it is not UTF-8 text. Save the file as UTF-8, or convert it with `iconv -f ENCODING -t UTF-8`"
 
 
@@ -47,11 +47,17 @@ class CrontabEntry:
 
     def notes(self, *, user_kept: bool) -> str:
         """Return `message`, without its note on the user if the schedule gets that user."""
-        return self.message.removeprefix(_user_note(self.user)).removeprefix(_ALSO) if user_kept else self.message
+        if not (user_kept and self.message.startswith(_user_note(self.user))):
+            return self.message
+        return str(values_of(self.message)[1]) if id_of(self.message) == "crontab.also" else ""
+
+
+def _join_notes(first: str = "", *others: str) -> str:
+    return phrase("crontab.also", "{}. Also: {}", first, _join_notes(*others)) if others else first
 
 
 def _user_note(user: str) -> str:
-    return f"cron ran it as {user[:40]}; dts runs it as the user of its agent"
+    return phrase("crontab.user", "cron ran it as {}; dts runs it as the user of its agent", user[:40])
 
 
 @dataclass(frozen=True)
@@ -118,11 +124,16 @@ def _set(settings: _Settings, setting: re.Match[str], number: int) -> tuple[_Set
     if name == "CRON_TZ":
         return replace(settings, cron_zone=value), ""
     if name == "LOGNAME":
-        return settings, "LOGNAME is ignored, as in cron"
+        return settings, phrase("crontab.logname", "LOGNAME is ignored, as in cron")
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name):
         raise InvalidSchedule(
-            f"line {number}: {name[:40]!r} is not a valid name of a variable, so nothing was imported. "
-            "Use letters, digits and '_', or put '#' before the line"
+            phrase(
+                "crontab.bad-name",
+                "line {}: {} is not a valid name of a variable, so nothing was imported. Use letters, digits and '_',"
+                " or put '#' before the line",
+                number,
+                repr(name[:40]),
+            )
         )
     env = {**settings.env, name: value}
     if name == "SHELL":
@@ -131,9 +142,10 @@ def _set(settings: _Settings, setting: re.Match[str], number: int) -> tuple[_Set
             # Every task has this value already.
             del env[name]
     if name == "RANDOM_DELAY":
-        valid = re.fullmatch(r"[0-9]{1,4}", value) and int(value) <= _LONGEST_DELAY
-        note = "" if valid else f"RANDOM_DELAY has no effect: write 0 to {_LONGEST_DELAY} minutes"
-        return replace(settings, env=env, jitter=60 * int(value) if valid else 0), note
+        if re.fullmatch(r"[0-9]{1,4}", value) and int(value) <= _LONGEST_DELAY:
+            return replace(settings, env=env, jitter=60 * int(value)), ""
+        note = phrase("crontab.bad-delay", "RANDOM_DELAY has no effect: write 0 to {} minutes", _LONGEST_DELAY)
+        return replace(settings, env=env, jitter=0), note
     return replace(settings, env=env), _note_on(name, text, exported=bool(setting[1]))
 
 
@@ -143,32 +155,54 @@ def _value(name: str, text: str, number: int) -> str:
     if not is_unicode(text):
         wrong = _NOT_UTF8
     elif quoted and (len(text) == 1 or text[-1] != text[0]):
-        wrong = "its value begins with a quote, but does not end with it. Close it, and move comments to another line"
+        wrong = phrase(
+            "crontab.open-quote",
+            "its value begins with a quote, but does not end with it. Close it, and move comments to another line",
+        )
     elif text.startswith(("\u2018", "\u201c", "\u201e")):
-        wrong = "its value has typographic quotes. Write plain ones"
+        wrong = phrase("crontab.curly-quote", "its value has typographic quotes. Write plain ones")
     elif not quoted and _JOB_IN_VALUE.match(text):
-        wrong = "cron would take the job after it for a part of the value. Give the job its own line"
+        wrong = phrase(
+            "crontab.job-in-value",
+            "cron would take the job after it for a part of the value. Give the job its own line",
+        )
     else:
         return text[1:-1] if quoted else text
-    raise InvalidSchedule(f"line {number}: {name[:40]} can't be read, so nothing was imported: {wrong}")
+    raise InvalidSchedule(
+        phrase("crontab.bad-value", "line {}: {} can't be read, so nothing was imported: {}", number, name[:40], wrong)
+    )
 
 
 def _note_on(name: str, text: str, *, exported: bool) -> str:
     if name == "TZ":
-        return "TZ applies to the commands, not to their times, as in cron. For the times, use CRON_TZ or --timezone"
+        return phrase(
+            "crontab.tz",
+            "TZ applies to the commands, not to their times, as in cron. For the times, use CRON_TZ or --timezone",
+        )
     if unexpanded(text.strip("\"'")):
-        return f"$ and ~ in the value of {name} are not expanded, as in cron. Write the value in full"
+        return phrase(
+            "crontab.unexpanded",
+            "$ and ~ in the value of {} are not expanded, as in cron. Write the value in full",
+            name,
+        )
     if re.search(r"\s#", text) and not text.startswith(('"', "'")):
-        return f"the text from # on is a part of the value of {name}, as in cron. Give a comment its own line"
-    return f"{name} is set, although cron does not accept `export`" if exported else ""
+        return phrase(
+            "crontab.comment",
+            "the text from # on is a part of the value of {}, as in cron. Give a comment its own line",
+            name,
+        )
+    return phrase("crontab.export", "{} is set, although cron does not accept `export`", name) if exported else ""
 
 
 def _instead_of_mail(mailto: str) -> str:
     first = mailto.partition(",")[0].strip()
     address = first if re.fullmatch(r"[\w.+-]+@[\w.-]+", first) else "ops@example.com"
-    return (
-        f"MAILTO={mailto[:100]}: output is not mailed; `dts logs` shows it. For a mail when a run fails, add "
-        f"`notify: {{url: 'mailto:{address}'}}` to the schedule, or set DTS_NOTIFY_URL=mailto:{address}"
+    return phrase(
+        "crontab.mailto",
+        "MAILTO={0}: output is not mailed; `dts logs` shows it. For a mail when a run fails, add `notify: "
+        "{{url: 'mailto:{1}'}}` to the schedule, or set DTS_NOTIFY_URL=mailto:{1}",
+        mailto[:100],
+        address,
     )
 
 
@@ -182,11 +216,15 @@ def _job(number: int, line: str, settings: _Settings, name: str) -> _Job | Cront
     if not is_unicode(line):
         wrong = _NOT_UTF8
     elif not re.match(r"[\d*@?~]|H\b", line):
-        wrong = "it is neither a job nor NAME=value. Join it to the line above if it belongs there, or put # before it"
+        wrong = phrase(
+            "crontab.no-job",
+            "it is neither a job nor NAME=value. Join it to the line above if it belongs there, or put # before it",
+        )
     elif path is not None:
-        wrong = f"it has only {path} time field{'' if path == 1 else 's'}; {FIVE}"
+        english = f"it has only {path} time field{'' if path == 1 else 's'}; {FIVE}"
+        wrong = Phrase(english, "crontab.few-times", path)
     elif len(words) <= count:
-        wrong = f"there is no command after the times; {FIVE}"
+        wrong = Phrase(f"there is no command after the times; {FIVE}", "crontab.only-times")
     else:
         return _Job(number, " ".join(words[:count]), words[count].lstrip(INVISIBLE), settings, name)
     return CrontabEntry(number, message=wrong)
@@ -217,8 +255,8 @@ def _entry(job: _Job, *, system: bool) -> CrontabEntry:
         schedule = Schedule.of(fields)
         # A variable gets its note in the line that sets it.
         reasons = [mistake.why for mistake in mistakes_of_schedule(schedule) if "env" not in mistake.path]
-        notes += [why.replace("`timezone: ", "`CRON_TZ=") for why in reasons]
-        message = _ALSO.join([*notes, *notes_on(command)])
+        notes += [why.replace("`timezone: ", "`CRON_TZ=") if "`timezone: " in why else why for why in reasons]
+        message = _join_notes(*notes, *notes_on(command))
         name, user = job.name and check_id(job.name), job.rest.split()[0] if system else ""
         return CrontabEntry(job.line, name, schedule, message, named=bool(name), user=user)
     except (InvalidSchedule, ValueError) as error:
@@ -235,16 +273,37 @@ def _command(job: _Job, *, system: bool) -> tuple[str, list[str]]:
         normalize_cron(" ".join([job.cron, *more]))
     if system:
         if not may_name_user(command):
-            raise ValueError("a system crontab needs a user and a command after the times. If it has none, use --user")
+            raise ValueError(
+                phrase(
+                    "crontab.no-user",
+                    "a system crontab needs a user and a command after the times. If it has none, use --user",
+                )
+            )
         user, command = command.split(None, 1)
         notes.append(_user_note(user))
     elif may_name_user(command) and command.split()[0] in ACCOUNTS:
-        notes.append(f"{command.split()[0]} is run as a program, as in a user's crontab. If it is a user, use --system")
+        notes.append(
+            phrase(
+                "crontab.user-as-program",
+                "{} is run as a program, as in a user's crontab. If it is a user, use --system",
+                command.split()[0],
+            )
+        )
     if option := re.match(r"-n\s+", command):
         command = command[option.end() :]
-        notes.append("-n is dropped, because output is not mailed. `notify` sends a mail when a run fails")
+        notes.append(
+            phrase(
+                "crontab.no-mail", "-n is dropped, because output is not mailed. `notify` sends a mail when a run fails"
+            )
+        )
     if command.startswith(("-", "*", "?")):
-        raise ValueError(f"the command begins with {command[0]!r}. Check the five time fields; the only option is -n")
+        raise ValueError(
+            phrase(
+                "crontab.bad-start",
+                "the command begins with {}. Check the five time fields; the only option is -n",
+                repr(command[0]),
+            )
+        )
     return command, notes
 
 
@@ -264,7 +323,10 @@ def _with_ids(entries: Sequence[CrontabEntry]) -> Iterator[CrontabEntry]:
             yield replace(entry, schedule_id=schedule_id)
         elif entry.named and owners[entry.schedule_id] != entry.line:
             yield CrontabEntry(
-                entry.line, message=f"line {owners[entry.schedule_id]} has the same dts-id. Choose another one"
+                entry.line,
+                message=phrase(
+                    "crontab.same-id", "line {} has the same dts-id. Choose another one", owners[entry.schedule_id]
+                ),
             )
         else:
             yield entry

@@ -10,12 +10,13 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from difflib import SequenceMatcher
-from functools import cached_property
+from functools import cached_property, reduce
 from typing import Any
 
 from common.domain.errors import InvalidSchedule
 from common.features.schedules.files import same_as, schedule_from_document
 from common.features.schedules.schedule import Schedule
+from common.text.phrases import phrase
 from dts_client.json_types import Document
 from dts_tools.crontab.commands import command_in
 from dts_tools.crontab.ids import free_id, name_of, program_of
@@ -62,6 +63,11 @@ class ImportStep:
     schedule: Schedule
     action: str
     message: str = ""
+
+    @property
+    def user(self) -> str:
+        """The user that the schedule's task names, or ''."""
+        return self.schedule.task.user if self.schedule.task else ""
 
 
 @dataclass(frozen=True)
@@ -268,14 +274,16 @@ class _Planner:
             return ImportStep(entry.line, schedule_id, schedule, "refuse", str(error))
         action, message = self._action(schedule, stored) if stored else ("create", "")
         if stored and action != "keep" and (files := stored.document.get("source")):
-            why = f"{schedule_id} is now defined in {files}; change it there, and run `dts apply`"
+            why = phrase(
+                "crontab.applied", "{} is now defined in {}; change it there, and run `dts apply`", schedule_id, files
+            )
             return ImportStep(entry.line, schedule_id, schedule, "refuse", why)
         if line not in self._pairs and (
             why := self._doubt(line) or self._taken(line, stored) or self._twin(line, stored)
         ):
             return ImportStep(entry.line, schedule_id, schedule, "refuse", why)
         if action == "change" and stored and stored.command is None and not stored.source:
-            message = f"it replaces {schedule_id}, which was not imported from a crontab"
+            message = phrase("crontab.replaces", "it replaces {}, which was not imported from a crontab", schedule_id)
         return ImportStep(entry.line, schedule_id, schedule, action, message)
 
     def _action(self, schedule: Schedule, stored: _Job) -> tuple[str, str]:
@@ -284,7 +292,11 @@ class _Planner:
         if self._options.replace or same_as(_without(schedule, "source"), stored.document):
             return "change", _losses(schedule, stored)
         if same_as(_without(schedule, "settings"), stored.document):
-            return "keep", f"{stored.schedule_id} lacks $SHELL or the delay of RANDOM_DELAY; --replace adds it"
+            return "keep", phrase(
+                "crontab.old-import",
+                "{} lacks $SHELL or the delay of RANDOM_DELAY; --replace adds it",
+                stored.schedule_id,
+            )
         return "differs", ""
 
     def _doubt(self, line: _Job) -> str:
@@ -292,21 +304,29 @@ class _Planner:
         if not ids:
             return ""
         if self._lines[line][0].named:
-            return f"{ids[0]} runs this job already. To give it the new id, first run `dts schedule remove {ids[0]}`"
-        return (
-            f"it may be a new job or an edit of {' or '.join(ids[:5])}. Say which in a comment above the line: "
-            f"`# dts-id: {ids[0].removeprefix(self._options.prefix)}` for an edit, or an unused id for a new job. "
-            "If this is another crontab, use --prefix"
+            return phrase(
+                "crontab.other-id",
+                "{0} runs this job already. To give it the new id, first run `dts schedule remove {0}`",
+                ids[0],
+            )
+        return phrase(
+            "crontab.new-or-edit",
+            "it may be a new job or an edit of {}. Say which in a comment above the line: `# dts-id: {}` for an "
+            "edit, or an unused id for a new job. If this is another crontab, use --prefix",
+            " or ".join(ids[:5]),
+            ids[0].removeprefix(self._options.prefix),
         )
 
     def _taken(self, line: _Job, stored: _Job | None) -> str:
         """Return why not even --replace may change this schedule, or ''."""
         if stored and stored.source:
-            return f"the id {stored.schedule_id} {_of_source(stored)}"
+            return phrase("crontab.source-id", "the id {} {}", stored.schedule_id, _of_source(stored))
         if stored and self._other_machine(stored):
-            return (
-                f"{stored.schedule_id} exists with other labels. For the crontab of another machine, use --prefix; "
-                f"to move the job, first run `dts schedule remove {stored.schedule_id}`"
+            return phrase(
+                "crontab.other-machine",
+                "{0} exists with other labels. For the crontab of another machine, use --prefix; to move the job, "
+                "first run `dts schedule remove {0}`",
+                stored.schedule_id,
             )
         if stored and self._options.source and not self._lines[line][0].named:
             return (
@@ -322,11 +342,13 @@ class _Planner:
         for other in self._others:
             same = (other.words, other.cron) == (line.words, line.cron)
             if other.source and (same or (other.program == line.program and not self._options.source)):
-                return f"{other.schedule_id} may be this job, and {_of_source(other)}"
+                return phrase("crontab.source-twin", "{} may be this job, and {}", other.schedule_id, _of_source(other))
             if same or (other.words == line.words and other.command and not other.source):
-                return (
-                    f"{other.schedule_id} already runs this command. If it comes from this crontab, "
-                    "use the --prefix of that import. To run both, use a new --prefix"
+                return phrase(
+                    "crontab.twin",
+                    "{} already runs this command. If it comes from this crontab, use the --prefix of that import. "
+                    "To run both, use a new --prefix",
+                    other.schedule_id,
                 )
         return ""
 
@@ -349,17 +371,30 @@ def _losses(schedule: Schedule, stored: _Job) -> str:
         return ""
     lost = [name for name in old if name not in (*new, "paused", "timezone", "jitter")]
     lost += [f"task.{name}" for name in old.get("task", ()) if name not in (*new["task"], "env", "labels")]
-    notes = [f"loses {', '.join(lost)} (to keep such fields, use `dts apply`)"] if lost else []
+    notes: list[str] = []
+    if lost:
+        notes.append(phrase("crontab.loses-fields", "loses {} (to keep such fields, use `dts apply`)", ", ".join(lost)))
     labels = new["task"].get("labels", {})
-    notes += [f"loses --label {name}={value}" for name, value in stored["labels"].items() if name not in labels]
+    notes += [
+        phrase("crontab.loses-label", "loses --label {}={}", name, value)
+        for name, value in stored["labels"].items()
+        if name not in labels
+    ]
     if stored.zone != schedule.timezone:
-        notes.append(f"changes from --timezone {stored.zone} to {schedule.timezone}")
-    return f"{stored.schedule_id} {', and '.join(notes)}" if notes else ""
+        notes.append(phrase("crontab.changes-zone", "changes from --timezone {} to {}", stored.zone, schedule.timezone))
+    if not notes:
+        return ""
+    joined = reduce(lambda first, second: phrase("crontab.and", "{}, and {}", first, second), notes)
+    return phrase("crontab.losses", "{} {}", stored.schedule_id, joined)
 
 
 def _of_source(stored: _Job) -> str:
     name = stored.source
-    return f"belongs to the source {name}. If this is that crontab, use --source {name}; otherwise use --prefix"
+    return phrase(
+        "crontab.source",
+        "belongs to the source {0}. If this is that crontab, use --source {0}; otherwise use --prefix",
+        name,
+    )
 
 
 def _details(line: _Job, stored: _Job) -> tuple[int, ...]:

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from pathlib import PurePath
 
 from common.domain.errors import InvalidSchedule
+from common.text.phrases import phrase
 
 ACCOUNTS = frozenset(("root", "www-data", "nobody"))
 """Common names of users that are not names of programs."""
@@ -45,8 +46,13 @@ def system_by_content(jobs: Mapping[int, str]) -> bool:
         return False
     number = next((number for number in with_user if number not in known), None) or known[0]
     raise InvalidSchedule(
-        f"line {number}: {with_user[number][:40]!r} may be a user or a program, so nothing was imported. Add --system "
-        "if each line names a user, as in /etc/crontab, or --user if none does, as in the output of `crontab -l`"
+        phrase(
+            "crontab.user-or-program",
+            "line {}: {} may be a user or a program, so nothing was imported. Add --system if each line names a "
+            "user, as in /etc/crontab, or --user if none does, as in the output of `crontab -l`",
+            number,
+            repr(with_user[number][:40]),
+        )
     )
 
 

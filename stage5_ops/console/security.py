@@ -139,7 +139,7 @@ def submitted_fields() -> dict[str, str]:
     # The sender has no session, and a body without a length could be of any size.
     if request.method != "POST" or not _is_same_origin() or not 0 < (request.content_length or 0) <= KEPT_FORM:
         return {}
-    if not re.fullmatch("/tasks/new|/schedules/new|/new-job|/jobs/[^/]+/(run|edit)", request.path):
+    if not re.fullmatch("/crontab|/tasks/new|/schedules/new|/new-job|/jobs/[^/]+/(run|edit)", request.path):
         return {}
     return {name: text for name, text in request.form.items() if name != "form_key" and text}
 

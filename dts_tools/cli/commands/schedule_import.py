@@ -22,7 +22,7 @@ from dts_tools.cli.commands.schedule_storing import (
     stored_or_none,
     warn_of_machines,
 )
-from dts_tools.cli.commands.schedule_users import for_agents, note_users, put_lines, user_of
+from dts_tools.cli.commands.schedule_users import note_users, put_lines
 from dts_tools.cli.context_keys import PROJECT
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import print_json, print_note
@@ -102,11 +102,13 @@ def import_crontab(
     """
     from common.features.stage5.teams.projects import DEFAULT_PROJECT
     from dts_client.local_zone import machine_zones
-    from dts_tools.cli.commands.schedule_projects import ProjectLines, writable_projects
+    from dts_tools.cli.commands.schedule_projects import writable_projects
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.problem_notes import warn_without_receiver
+    from dts_tools.crontab.agents import for_agents
     from dts_tools.crontab.passwords import Passwords
     from dts_tools.crontab.plan import plan_import
+    from dts_tools.crontab.projects import ProjectLines
 
     if given["jobs"] and not dry_run:
         raise click.UsageError("--jobs only prints: add `--dry-run > FILE`, then run `dts apply FILE --take-over`")
@@ -219,7 +221,7 @@ def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
         elif entry.runs and not step:
             print_note(f"line {entry.line} is left out: {entry.message}")
         else:
-            notes = entry.notes(user_kept=bool(step and user_of(step)))
+            notes = entry.notes(user_kept=bool(step and step.user))
             for message in filter(None, (notes, step and step.message)):
                 print_note(f"line {entry.line}: {message}")
 

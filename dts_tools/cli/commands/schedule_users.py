@@ -1,8 +1,7 @@
 """What `dts schedule import` adds if the agents are of stage 5: the crontab's users, and AS_IN_CRON. Internal."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from common.domain.errors import InvalidSchedule, InvalidTask
 from dts_tools.cli.commands.schedule_storing import Report, put_all
@@ -11,21 +10,7 @@ from dts_tools.output.console import print_note
 if TYPE_CHECKING:
     from common.service.tasks import Tasks
     from dts_tools.crontab.parsing import CrontabEntry
-    from dts_tools.crontab.plan import ImportOptions, ImportPlan, ImportStep
-
-
-def for_agents(
-    options: "ImportOptions", agents: Sequence[Mapping[str, Any]], *, storing: bool = False
-) -> "ImportOptions":
-    """Return the options with the defaults that suit these agents. `storing`: without agents, `put_lines` decides."""
-    from common.features.stage5.fields import WAIT
-    from dts_tools.crontab.run_limit import fewest_slots
-
-    options = replace(options, slots=fewest_slots(agents, options.labels or {}))
-    live = [one for one in agents if one["state"] != "gone"]
-    # The API of an earlier release lists no `users`, and does not know that its agents lack `wait`.
-    wait = bool(live or storing) and all("users" in one and WAIT not in one["lacks"] for one in live)
-    return replace(options, new_users=any(one.get("joined") or one.get("users") for one in agents), new_wait=wait)
+    from dts_tools.crontab.plan import ImportPlan, ImportStep
 
 
 def put_lines(tasks: "Tasks", steps: Sequence["ImportStep"], report: Report) -> None:
@@ -53,15 +38,10 @@ def put_lines(tasks: "Tasks", steps: Sequence["ImportStep"], report: Report) -> 
         )
 
 
-def user_of(step: "ImportStep") -> str:
-    """Return the user that the schedule's task names, or ''."""
-    return step.schedule.task.user if step.schedule.task else ""
-
-
 def note_users(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
     """Say which users the agents must list, or how to keep the users."""
     steps = [step for step in plan.steps if step.action != "refuse"]
-    if users := sorted(set(filter(None, map(user_of, steps)))):
+    if users := sorted({step.user for step in steps if step.user}):
         print_note(f"The jobs keep their users. Their agents must be root, with DTS_USERS={','.join(users)}")
     elif steps and any(entry.user for entry in entries):
         print_note("In stage 5, --keep-users runs each job as the user in its line.")

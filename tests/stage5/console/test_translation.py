@@ -80,7 +80,7 @@ def _chinese(text: str) -> str:
 
 def _ids_in_the_code() -> Iterator[tuple[str, int]]:
     """Yield each id with the number of its values."""
-    for source in (*ROOT.glob("common/**/*.py"), *ROOT.glob("stage*/**/*.py")):
+    for source in (*ROOT.glob("common/**/*.py"), *ROOT.glob("stage*/**/*.py"), *ROOT.glob("dts_tools/crontab/*.py")):
         text = source.read_text()
         for call in ast.walk(ast.parse(text)) if "common.text.phrases" in text else ():
             if isinstance(call, ast.Call) and (name := ast.unparse(call.func)) in ("phrase", "Phrase"):

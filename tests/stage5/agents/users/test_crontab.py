@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from common.features.stage5.fields import WAIT
-from dts_tools.cli.commands.schedule_users import for_agents, user_of
+from dts_tools.crontab.agents import for_agents
 from dts_tools.crontab.parsing import parse_crontab
 from dts_tools.crontab.plan import ImportOptions, ImportStep, plan_import
 
@@ -22,15 +22,15 @@ def test_a_schedule_of_an_earlier_import_gets_its_user_only_on_request() -> None
     earlier = step("postgres", ImportOptions())
     assert step("postgres", STAGE_5, earlier).action == "keep"
     changed = step("postgres", ImportOptions(replace=True, keep_users=True), earlier)
-    assert (changed.action, user_of(changed)) == ("change", "postgres")
+    assert (changed.action, changed.user) == ("change", "postgres")
 
 
 def test_a_kept_user_stays_while_the_agents_are_away_and_follows_the_line() -> None:
     earlier = step("postgres", STAGE_5)
     assert step("postgres", ImportOptions(), earlier).action == "keep"
     assert step("backup", ImportOptions(), earlier).action == "differs"
-    assert user_of(step("backup", ImportOptions(replace=True), earlier)) == "backup"
-    assert user_of(step("postgres", ImportOptions(replace=True, keep_users=False), earlier)) == ""
+    assert step("backup", ImportOptions(replace=True), earlier).user == "backup"
+    assert step("postgres", ImportOptions(replace=True, keep_users=False), earlier).user == ""
 
 
 def test_a_line_with_an_invalid_user_is_left_out() -> None:

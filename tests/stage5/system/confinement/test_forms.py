@@ -4,6 +4,7 @@ import pytest
 
 from common.domain.rights import Grant, Rights, Role
 from common.process.tokens import Token
+from tests.stage5.console.test_crontab import digest_in
 from tests.stage5.projects import add_projects
 from tests.stage5.system.confinement.conftest import Teams
 
@@ -32,6 +33,23 @@ def test_a_new_job_and_a_copy_stay_in_the_project(teams: Teams, monkeypatch: pyt
     assert [ann.page(path).status for path in foreign] == [404, 404]
     monkeypatch.setattr(Token, "rights", Rights((Grant(Role.OPERATOR, "billing"), Grant(Role.VIEWER, "zebra"))))
     assert [ann.page(path).status for path in foreign] == [403, 403]
+
+
+def test_a_pasted_crontab_goes_into_the_project_of_its_user(teams: Teams) -> None:
+    teams.token("bob", "operator", "billing", "lender")
+    form = {"text": "@daily /opt/tidy", "machine": "*"}
+    assert "like billing-" in teams.visitor("bob").page("/crontab", "POST", form).text
+    for name, path, prefix, expected in (
+        ("ann", "/crontab", "", "billing-tidy"),
+        ("bob", "/crontab", "lender-", "lender-tidy"),
+        ("root", "/crontab?project=billing", "db2-", "billing-db2-tidy"),
+    ):
+        visitor = teams.visitor(name)
+        form["prefix"] = prefix
+        confirmed = digest_in(visitor.page(path, "POST", form).text)
+        assert visitor.page(path, "POST", form | {"confirmed": confirmed}).status == 303
+        assert teams.service.schedule(expected)
+        assert expected in teams.visitor("root").page("/audit").text
 
 
 def test_the_form_for_a_machine_asks_for_its_project(teams: Teams) -> None:

@@ -1,0 +1,18 @@
+"""Chooses the defaults of an import by what the agents support. Internal."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from common.features.stage5.fields import WAIT
+from dts_tools.crontab.plan import ImportOptions
+from dts_tools.crontab.run_limit import fewest_slots
+
+
+def for_agents(options: ImportOptions, agents: Sequence[Mapping[str, Any]], *, storing: bool = False) -> ImportOptions:
+    """Return the options with the defaults that suit these agents. With `storing`, no agent means stage 5."""
+    options = replace(options, slots=fewest_slots(agents, options.labels or {}))
+    live = [one for one in agents if one["state"] != "gone"]
+    # The API of an earlier release lists no `users`, and does not know that its agents lack `wait`.
+    wait = bool(live or storing) and all("users" in one and WAIT not in one["lacks"] for one in live)
+    return replace(options, new_users=any(one.get("joined") or one.get("users") for one in agents), new_wait=wait)

@@ -1,0 +1,1 @@
+"""The console's page that imports a pasted crontab. Internal."""
