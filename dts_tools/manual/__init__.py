@@ -1,4 +1,4 @@
-"""The documentation for `dts docs`. A build copies the pages into this folder; a checkout has them in docs/."""
+"""The manual for `dts docs` and the console. A build copies its pages here; a checkout has them in docs/."""
 
 import re
 from dataclasses import dataclass
@@ -57,6 +57,11 @@ def _files() -> dict[str, Path]:
     return {page_name(file.name): file for file in files if file.stem != "dts_client"}
 
 
+def anchor_of(heading: str) -> str:
+    """Return the anchor that GitHub gives to a heading with this text."""
+    return re.sub(r"[^\w -]", "", heading.strip().lower()).replace(" ", "-")
+
+
 def sections(text: str) -> dict[str, str]:
     """Return the sections of a page by their anchors, like `noleader` for "## NoLeader", including the headings."""
     from markdown_it import MarkdownIt
@@ -65,6 +70,6 @@ def sections(text: str) -> dict[str, str]:
     starts = [token.map[0] for token in tokens if token.type == "heading_open" and token.map]
     found: dict[str, str] = {}
     for start, end in zip(starts, [*starts[1:], len(lines)], strict=False):
-        anchor = re.sub(r"[^\w -]", "", lines[start].lstrip("#").strip().lower()).replace(" ", "-")
+        anchor = anchor_of(lines[start].lstrip("#"))
         found.setdefault(anchor, "\n".join(lines[start:end]).rstrip() + "\n")
     return found

@@ -12,6 +12,7 @@ from common.text.formatting import format_size
 from common.text.phrases import Phrase, values_of
 from common.text.timestamps import to_seconds_or_none
 from stage5_ops.console.catalogue import Catalogue
+from stage5_ops.console.manual_hints import link_hints, spell_hints
 
 INVISIBLE = re.compile(
     "[\x00-\x08\x0b-\x1f\x7f-\x9f\xad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff\ufff9-\uffff]"
@@ -123,16 +124,28 @@ def format_output(value: object) -> object:
 
 
 def format_code(text: str) -> Markup:
-    """Return a message as HTML, with its `commands` as code. Internal."""
+    """Return a message as HTML, with its `commands` as code, and with links to the manual. Internal."""
     parts = enumerate(map(show_invisible, _split_at_code(text)))
-    return Markup().join(Markup("<code>{}</code>").format(part) if place % 2 else escape(part) for place, part in parts)
+    html = Markup().join(Markup("<code>{}</code>").format(part) if place % 2 else escape(part) for place, part in parts)
+    return link_hints(html)
 
 
 def quote_code(text: str) -> str:
     """Return a message with its `commands` in quotes, for a place without HTML, like a tooltip. Internal."""
     if not isinstance(text, Phrase):
         return text
-    return "".join(f"“{part}”" if place % 2 else part for place, part in enumerate(_split_at_code(text)))
+    return spell_hints(quote_commands(text))
+
+
+def quote_commands(text: str) -> str:
+    """Like `quote_code`, but hints to the manual stay, so that a later page can link them. Internal."""
+    if not isinstance(text, Phrase):
+        return text
+    return "".join(_quote(part) if place % 2 else part for place, part in enumerate(_split_at_code(text)))
+
+
+def _quote(code: str) -> str:
+    return f"`{code}`" if code.startswith("dts docs ") else f"“{code}”"
 
 
 def _split_at_code(text: str) -> list[str]:

@@ -23,7 +23,7 @@ from stage5_ops.base.overview import FullOverview, full_overview
 from stage5_ops.console.alarms import Alarm, banner_alarms, outage
 from stage5_ops.console.caching_service import SLOW, stale
 from stage5_ops.console.catalogue import Catalogue
-from stage5_ops.console.formats import quote_code
+from stage5_ops.console.formats import quote_commands
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
 from stage5_ops.console.sessions import Session, Signer
@@ -186,7 +186,7 @@ class PageRequest:
     def warnings(self, texts: Sequence[str]) -> list[FlashMessage]:
         """Return the first warnings as messages for `then`. They are shortened to fit into a cookie."""
         return [
-            FlashMessage("submit.mistake", "note", {"why": quote_code(translated(text, self.words))[:350]})
+            FlashMessage("submit.mistake", "note", {"why": quote_commands(translated(text, self.words))[:350]})
             for text in texts[:2]
         ]
 

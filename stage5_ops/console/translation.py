@@ -15,7 +15,12 @@ if TYPE_CHECKING:
 def translated(text: str, words: "Catalogue") -> str:
     """Return a message in the user's language. Plain text, and messages with an unknown id, stay as they are."""
     shown = in_language(text, words.language)
-    return Phrase(shown, text.id, *text.values) if isinstance(text, Phrase) else shown
+    if isinstance(text, Phrase):
+        return Phrase(shown, text.id, *text.values)
+    if "`dts docs " in str(text):
+        # Pages link the hints of phrases. As the phrase's value, the text keeps its other backticks.
+        return Phrase(text, "", text)
+    return text
 
 
 def in_language(text: str, language: str) -> str:

@@ -151,6 +151,10 @@ def test_an_installed_wheel_shows_the_manual(archive: Path, tmp_path: Path) -> N
     first, _, text = run(tmp_path / "installed", sys.executable, "-X", "utf8", "-c", program).partition("\n")
     assert first == " ".join([str(tmp_path / "installed/dts_tools/manual"), *manual.names()])
     assert text == manual.text_of("tasks")
+    program = "from stage5_ops.console import manual as m; print(m.__file__, m.manual_page('tasks').html)"
+    page = run(tmp_path / "installed", sys.executable, "-X", "utf8", "-c", program)
+    assert page.startswith(str(tmp_path / "installed"))
+    assert 'href="/manual/variables"' in page
 
 
 @pytest.mark.long

@@ -59,6 +59,7 @@ from stage5_ops.console.formats import (
     quote_code,
 )
 from stage5_ops.console.live import LOOK, SINCE, follow
+from stage5_ops.console.manual_hints import spell_hints
 from stage5_ops.console.menu import Menu
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.page_versions import PageVersions
@@ -84,6 +85,7 @@ from stage5_ops.system.pages import (
     backfill,
     dead_letters,
     login,
+    manual,
     overview,
     runbooks,
     schedule_form,
@@ -115,6 +117,7 @@ PAGES = [
     *agents.PAGES,
     *(replace(page, server=True) for page in (*system.PAGES, *dead_letters.PAGES)),
     *audit.PAGES,
+    *manual.PAGES,
     *runbooks.PAGES,
     *login.PAGES,
 ]
@@ -221,6 +224,7 @@ def _templates() -> Environment:
         "shown_state": shown_state,
         "size": format_bytes,
         "span": format_duration,
+        "spell_hints": spell_hints,
         "quote_code": quote_code,
         "with_code": format_code,
     }

@@ -46,6 +46,8 @@ PAGES = frozenset(
         "POST /jobs/<job_id>/run",
         "GET /jobs/<job_id>/runs/<number>",
         "GET /late",
+        "GET /manual",
+        "GET /manual/<name>",
         "GET /runs",
         "GET /tasks/<task_id>",
         "POST /tasks/<task_id>/cancel",

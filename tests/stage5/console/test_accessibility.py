@@ -28,7 +28,7 @@ PAGES = (
     *("/jobs/import-prices", "/jobs/report/definition?revision=1"),
     "/new-job?start=url&every=5m&jitter=5",
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
-    *("/problems", "/troubleshooting/store-down"),
+    *("/problems", "/troubleshooting/store-down", "/manual/schedules", "/crontab"),
 )
 IN_CHINESE = ("/", "/jobs/report", "/tasks/fails", "/tasks/new", "/system")
 """Both languages have the same templates. So only some pages are checked again."""

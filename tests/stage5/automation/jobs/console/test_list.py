@@ -45,7 +45,7 @@ def test_jobs_are_found_by_search_failure_and_page(
 def test_without_jobs_it_teaches_the_first(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("t")
     main = browser.get("/jobs").text.partition("<main")[2]
-    for way in ('href="/new-job"', "dts apply", "dts schedule import"):
+    for way in ('href="/new-job"', "dts apply", 'href="/crontab"'):
         assert way in main
 
 
