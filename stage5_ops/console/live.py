@@ -29,6 +29,9 @@ SIGN_OF_LIFE = 2.0
 RUNNER_EVERY = 2
 """Seconds between two updates of a runner's or a team's page that is not that of a task. With the shared marks, the
 moment of an update would tell them that a foreign task or an agent has changed."""
+BYTES_PER_SECOND = 250_000
+LONGEST_SPACING = 3.0
+"""In seconds. With SIGN_OF_LIFE, it must stay well below the time for which the browser accepts silence."""
 LASTS = 60.0
 """How many seconds one request stays open."""
 
@@ -106,7 +109,8 @@ class _OpenPage:
                 # The browser asks again, and gets the error.
                 return
             rest = FIRST_REST if changed or MOVING_BAR in content else min(2 * rest, LONGEST_REST)
-            sent, pause = now, SPACING if content != shown else SHORTEST_REST
+            sent = now
+            pause = _spacing_after(content) if content != shown else SHORTEST_REST
             yield content if content != shown else b"\n"
             shown = content
 
@@ -124,6 +128,11 @@ class _OpenPage:
         if self._task_id:
             return self._confined.service.progress([self._task_id])[0], stale()
         return self._confined.clock.time() // RUNNER_EVERY, None
+
+
+def _spacing_after(content: bytes) -> float:
+    """Return the seconds until the next update. A long list is expensive to render and send, so it waits longer."""
+    return min(max(SPACING, len(content) / BYTES_PER_SECOND), LONGEST_SPACING)
 
 
 def _since() -> float:
