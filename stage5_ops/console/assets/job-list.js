@@ -12,6 +12,11 @@ const sendSwitch = async (button) => {
   document.getElementById("switched").replaceChildren(...page.querySelectorAll("body > .messages p"));
 };
 
+// Enter on a tick would press Pause.
+document.addEventListener("keydown", (event) => {
+  if (event.key === "Enter" && event.target.matches(".job-list input")) event.preventDefault();
+});
+
 document.addEventListener("click", (event) => {
   const button = event.target.closest(".switch");
   if (!event.target.closest("#switched")) document.getElementById("switched")?.replaceChildren();

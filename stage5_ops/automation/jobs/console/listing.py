@@ -141,7 +141,7 @@ class StoreJobListing(Operations):
 
     def _job_entries(self, search: str, patterns: Sequence[str] | None) -> list[Entry]:
         words = search.casefold().split()
-        jobs = {job.job_id: job for job in self._summaries(patterns) if has_words(job, words)}
+        jobs = {job.job_id: job for job in self._summaries(patterns) if not words or has_words(job, words)}
         failing = set(RunReader(self._store, scope()).failing(list(jobs), stage5.STUCK_IDS.target(self._store, "jobs")))
         scheduled = [job_id for job_id, job in jobs.items() if job.timezone]
         times = read_schedules(self._store, scheduled, StoredSchedule.next, StoredSchedule.paused, strict=False)
