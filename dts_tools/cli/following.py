@@ -6,9 +6,9 @@ from functools import cache, partial
 from typing import NamedTuple, cast
 
 from common.domain.status import Answer, Status
+from common.features.stage5.manual_waits import duration_in
 from common.features.workflows.answers import StepDocument
 from common.features.workflows.steps import PAGE, counts_text, label, listed_tasks, steps_of
-from common.text.timestamps import seconds_between
 from dts_client.status import Submitted
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.approval_notes import ApprovalNotes
@@ -291,7 +291,7 @@ def _for(task: StepDocument) -> str:
 
 def _print_end(name: str, ended: StepDocument) -> None:
     """Print one line on stderr about the end of a task or workflow."""
-    seconds = seconds_between(ended["startedAt"] or "", ended["finishedAt"] or "")
+    seconds = duration_in(ended)
     error = (ended.get("error") or "").removeprefix("skipped: ")
     parts = (
         "" if seconds is None else f"after {format_duration(seconds)}",

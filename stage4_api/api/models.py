@@ -130,6 +130,8 @@ class JobRun(ApiModel):
     revision: int
     commit: str | None = None
     """The git commit of the revision, with -dirty if the applied files differed from it."""
+    retried: bool = False
+    """Whether somebody has retried it. Automatic retries don't count."""
     params: dict[str, Any]
     started_by: str
     approval: TaskApproval | None = None

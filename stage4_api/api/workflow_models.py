@@ -128,6 +128,13 @@ class WorkflowStep(WorkflowTask):
     pages: int | None = None
 
 
+class ManualWait(ApiModel):
+    """A time in which a workflow ran nothing, and waited for a retry or an approval. Its duration leaves that out."""
+
+    since: str
+    until: str
+
+
 class WorkflowSummary(ApiModel):
     """A workflow. Its status is FAILED if a task without `allowFailure` failed, even if another one handled that."""
 
@@ -142,6 +149,7 @@ class WorkflowSummary(ApiModel):
     job: JobRun | None = None
     started_at: str | None
     finished_at: str | None
+    manual_waits: list[ManualWait] = Field(default_factory=list)
     late_at: str | None = None
     """With `lateAfter`: the time from which the workflow is late, unless it has ended."""
     late: bool = False

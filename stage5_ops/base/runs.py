@@ -3,16 +3,16 @@
 Quick commands import this, so it loads neither pydantic nor redis. stage5_ops.history.runs.reader reads runs.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, NotRequired, Self, TypedDict
 
 from common.domain.status import Status
 from common.features.stage5.jobs.approval_reports import waits_for_approval
 from common.features.stage5.jobs.parameter_values import Value
+from common.features.stage5.manual_waits import ManualWait, seconds_worked
 from common.features.stage5.run_warnings import Warnings
 from common.features.workflows.dependencies import WorkflowTaskState
-from common.text.timestamps import seconds_between
 from dts_client.run_names import RunId
 from dts_client.status import warning_documents, warnings_of
 
@@ -33,6 +33,8 @@ class BriefRunDocument(RunId, TypedDict):
     createdAt: str | None
     startedAt: str | None
     finishedAt: str | None
+    manualWaits: NotRequired[list[ManualWait]]
+    retried: NotRequired[bool]
     deleted: bool
     late: bool
     warnings: list[dict[str, str]]
@@ -112,6 +114,8 @@ class Run:
     created_at: str = ""
     started_at: str = ""
     finished_at: str = ""
+    manual_waits: Sequence[ManualWait] = field(default=(), kw_only=True)
+    retried: bool = field(default=False, kw_only=True)
     deleted: bool = False
     """Its retention is over. Only its status and its end are left."""
     late: bool = False
@@ -142,8 +146,8 @@ class Run:
 
     @property
     def seconds(self) -> float | None:
-        """The time from its start to its end."""
-        return seconds_between(self.started_at, self.finished_at)
+        """The time from its start to its end, without the waits for people."""
+        return seconds_worked(self.manual_waits, self.started_at, self.finished_at)
 
     @classmethod
     def of(cls, document: Mapping[str, Any]) -> Self:
@@ -155,6 +159,8 @@ class Run:
             created_at=document.get("createdAt") or "",
             started_at=document.get("startedAt") or "",
             finished_at=document.get("finishedAt") or "",
+            manual_waits=tuple(document.get("manualWaits", ())),
+            retried=bool(job.get("retried")),
             deleted=bool(document.get("deleted")),
             late=bool(document.get("late")),
             warnings=warnings_of(document),
@@ -180,6 +186,8 @@ class Run:
             "createdAt": self.created_at or None,
             "startedAt": self.started_at or None,
             "finishedAt": self.finished_at or None,
+            **({"manualWaits": list(self.manual_waits)} if self.manual_waits else {}),
+            **({"retried": True} if self.retried else {}),
             "deleted": self.deleted,
             "late": self.late,
             "warnings": warning_documents(self.warnings),

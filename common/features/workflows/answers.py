@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any, TypedDict, final
 
 from common.features.stage5.jobs.answers import JobRunDocument
+from common.features.stage5.manual_waits import ManualWait
 
 
 class StepDocument(TypedDict, total=False):
@@ -51,6 +52,7 @@ class WorkflowDocument(TypedDict, total=False):
     createdBy: str
     startedAt: str | None
     finishedAt: str | None
+    manualWaits: list[ManualWait]
     lateAt: str | None
     cancelled: bool
     late: bool

@@ -25,6 +25,7 @@ local JobSchedules = require 'stage5.job_schedules'
 local Joined = require 'stage5.joined'
 local Lanes = require 'stage5.lanes'
 local Machines = require 'stage5.machines'
+local ManualWaits = require 'stage5.manual_waits'
 local MaxLost = require 'stage5.max_lost'
 local Needs = require 'lib.needs'
 local NewFiles = require 'stage5.new_files'
@@ -679,6 +680,9 @@ end
 -- Stores under which conditions the task runs again. Returns members for its history entry.
 function Hooks.retried.conditions(task, follows, call)
   local note
+  if task.workflow then
+    ManualWaits.on_retry(task.id, call.round)
+  end
   if task.job or task.jobOrigin or task.followed or task.step then
     task.unapproved, note = Approvals.on_retry(task.key, task.workflow, task.approval, task.job, call.vouched,
       follows and not call.together, call.round)

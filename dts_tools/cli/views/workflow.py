@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from common.features.stage5.jobs.approval_reports import decision_text
+from common.features.stage5.manual_waits import seconds_worked
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
-from common.text.timestamps import seconds_between, to_seconds_or_none
+from common.text.timestamps import from_seconds
 from dts_client.checkpoints import read_progress
 from dts_client.run_names import RunName
 from dts_tools.cli.views.progress import progress_cell
@@ -43,7 +44,9 @@ def show_workflow(workflow: WorkflowDocument, now: float, opened: str = "") -> N
     """Print the workflow: in a pipe its tasks; on a terminal its steps, and a page of the `opened` one."""
     if not on_terminal():
         tree = tree_of(workflow["tasks"])
-        print_table(TREE, ((name, *_task_cells(task, now, _machine(task, workflow))) for name, _, task in tree))
+        print_table(
+            TREE, ((name, *_task_cells(workflow, task, now, _machine(task, workflow))) for name, _, task in tree)
+        )
         _print_decisions(workflow)
         _print_drained(workflow)
         print_run_warnings(workflow)
@@ -66,7 +69,7 @@ def show_workflow(workflow: WorkflowDocument, now: float, opened: str = "") -> N
         print_note(f"submitted by the task {submitter}")
     _print_decisions(workflow)
     steps = (workflow if "steps" in workflow else with_steps(workflow, opened))["steps"]
-    rows = _step_rows(steps, opened, now)
+    rows = _step_rows(workflow, steps, opened, now)
     # The tree shows what each task needs; the message has the reason why it did not run.
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
     cells = ([row[at] for at in shown] for row in rows)
@@ -95,13 +98,15 @@ def _machine(task: StepDocument, workflow: WorkflowDocument) -> str:
     return task.get("title", "") if of_machine else ""
 
 
-def _step_rows(steps: Sequence[StepDocument], opened: str, now: float) -> Iterator[Sequence[Cell | str]]:
+def _step_rows(
+    workflow: WorkflowDocument, steps: Sequence[StepDocument], opened: str, now: float
+) -> Iterator[Sequence[Cell | str]]:
     for name, depth, step in tree_of(steps):
-        yield _drawn(name, depth), *_task_cells(step, now)
+        yield _drawn(name, depth), *_task_cells(workflow, step, now)
         for task in visible_tasks(step, opened):
             # Commands like `dts logs` take the name, so an opened step has both.
             names = [task["name"], task.get("title", "")] if opened else [task.get("title") or task["name"]]
-            yield f"{'  ' * depth}· {' '.join(names)}", *_task_cells(task, now)
+            yield f"{'  ' * depth}· {' '.join(names)}", *_task_cells(workflow, task, now)
 
 
 def _print_next_commands(workflow_id: str, steps: Sequence[StepDocument], opened: str) -> None:
@@ -158,13 +163,13 @@ def _drawn(name: str, depth: int) -> Cell:
     return Cell(f"{'  ' * (depth - 1)}└ {name}" if depth else name, plain=name)
 
 
-def _task_cells(task: StepDocument, now: float, machine: str = "") -> Sequence[Cell | str]:
+def _task_cells(workflow: WorkflowDocument, task: StepDocument, now: float, machine: str = "") -> Sequence[Cell | str]:
     status = status_cell(task["status"], task.get("warnings"))
     return (
         Cell("SKIPPED", "dim", plain=str(task["status"])) if task["skipped"] else status,
         str(task["attempt"] or ""),
         str(task["agent"] or ""),
-        _took(task, now),
+        _took(workflow, now, task),
         " ".join(task["needs"]),
         _message(task, machine, now),
     )
@@ -194,14 +199,13 @@ def _message(task: StepDocument, machine: str, now: float) -> str:
     return "; ".join(filter(None, parts))
 
 
-def _took(one: StepDocument | WorkflowDocument, now: float) -> Cell | str:
-    """How long it ran, or has run so far."""
-    if not one["startedAt"]:
-        return ""
-    seconds = seconds_between(one["startedAt"], one["finishedAt"] or "")
+def _took(workflow: WorkflowDocument, now: float, step: StepDocument | None = None) -> Cell | str:
+    """How long the workflow or one of its steps ran, or has run so far."""
+    timed = step or workflow
+    ended_at = timed["finishedAt"] or from_seconds(now)
+    seconds = seconds_worked(workflow.get("manualWaits", ()), timed["startedAt"], ended_at)
     if seconds is None:
-        begun = to_seconds_or_none(one["startedAt"])
-        seconds = now - begun if begun is not None else 0.0
+        return ""
     return Cell(format_duration(seconds), plain=f"{seconds:.3f}")
 
 

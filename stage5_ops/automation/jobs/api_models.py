@@ -13,7 +13,7 @@ from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 from stage4_api.api.schedule_models import EffectiveValues
-from stage4_api.api.workflow_models import EachAgent
+from stage4_api.api.workflow_models import EachAgent, ManualWait
 from stage5_ops.automation.jobs.model import JobId
 
 IDS = {"jobId": (f"^{ID}$", "job")}
@@ -104,6 +104,8 @@ class JobRunBrief(ApiModel):
     created_at: str | None
     started_at: str | None
     finished_at: str | None
+    manual_waits: list[ManualWait] = Field(default_factory=list)
+    retried: bool = False
     deleted: bool
     late: bool = False
     warnings: list[RunWarning] = Field(default_factory=list)

@@ -64,6 +64,8 @@ def decode_run(ref: RunRef, status: Status, fields: Mapping[str, Any]) -> Run:
         created_at=run.created_at,
         started_at=run.started_at,
         finished_at=run.finished_at if status.final else "",
+        manual_waits=run.manual_waits,
+        retried=run.retried,
         deleted="deleted" in fields,
         late=bool(fields.get(StoredTask.late.name)),
         warnings=workflow_warnings(own, of_tasks) if own or of_tasks else (),

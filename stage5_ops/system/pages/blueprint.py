@@ -15,6 +15,7 @@ from werkzeug.exceptions import HTTPException
 
 from common.domain.errors import DtsError, Unavailable
 from common.features.schedules.documents import command_of
+from common.features.stage5.manual_waits import duration_in
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
 from common.service.tasks import TaskService
@@ -243,6 +244,7 @@ def _templates() -> Environment:
         "origin": origin,
         "lost": is_lost,
         "took": seconds_between,
+        "duration_in": duration_in,
     }
     pages.globals |= {"setting_row": setting_row, "command_of": command_of, "reason": reason}
     pages.globals |= {"layout_graph": layout_graph, "graph_box": (WIDTH, HEIGHT)}

@@ -7,8 +7,9 @@ from typing import Any
 from common.domain.status import Status
 from common.features.queries.answers import TaskDocument
 from common.features.queries.overview import Minute
+from common.features.stage5.manual_waits import seconds_worked
 from common.features.workflows.answers import StepDocument, WorkflowDocument
-from common.text.timestamps import to_seconds_or_none
+from common.text.timestamps import from_seconds, to_seconds_or_none
 
 WIDTH, HEIGHT = 600.0, 120.0
 POINTS = 96
@@ -116,12 +117,19 @@ def _kind(attempt: Mapping[str, Any], how: str) -> str:
 
 
 def step_bar(task: StepDocument, workflow: WorkflowDocument, now: float) -> Bar | None:
-    """Return when the task ran, on the time line of its workflow."""
-    begin, started = to_seconds_or_none(workflow["createdAt"]), to_seconds_or_none(task["startedAt"])
-    if begin is None or started is None:
+    """Return when the task ran, on a time line from the start of its workflow that leaves out the waits for people."""
+    if not task["startedAt"]:
         return None
-    end, ended = to_seconds_or_none(workflow["finishedAt"]) or now, to_seconds_or_none(task["finishedAt"]) or now
-    scale = 100 / max(0.001, end - begin)
-    x = min(99.0, max(0.0, (started - begin) * scale))
+
+    def position(stamp: str | None) -> float:
+        return seconds_worked(workflow.get("manualWaits", ()), workflow["startedAt"], stamp or from_seconds(now)) or 0.0
+
+    # The line ends with the last work, so that it does not grow while the run waits for an approval.
+    steps = workflow.get("steps") or workflow.get("tasks", [])
+    ends = [step["finishedAt"] for step in (task, *steps) if step["startedAt"]]
+    scale = 100 / max(0.001, position(max(filter(None, ends)) if all(ends) else None))
+    started = position(task["startedAt"])
+    x = min(99.0, max(0.0, started * scale))
+    width = (position(task["finishedAt"]) - started) * scale
     kind = str(task["status"]).lower() if Status(task["status"]).final else "running"
-    return Bar(kind, round(x, 2), round(max(0.6, min(100 - x, (ended - started) * scale)), 2))
+    return Bar(kind, round(x, 2), round(max(0.6, min(100 - x, width)), 2))

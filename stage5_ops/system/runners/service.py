@@ -40,7 +40,7 @@ log = logging.getLogger("dts.runners")
 
 _UNCHANGED = frozenset({
     "job_run", "usual_seconds", "runs_of_day", "late_runs", "progress", "read_log", "read_tail",
-    "cancel", "cancel_workflow",
+    "job_steps", "cancel", "cancel_workflow",
     "job_titles",
     "artifacts", "artifacts_of", "artifact", "artifact_data",
     "planned_runs",

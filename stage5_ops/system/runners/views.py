@@ -58,7 +58,7 @@ _HISTORY = ("at", "verb", "from", "to", "attempt", "by", "agent", "reason", "exi
 _DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "lateAt", "lateSince", "comment", "approver")
 _WORKFLOW = (
     "workflowId", "status", "cancelled", "createdAt", "createdBy", "startedAt", "finishedAt", "counts", "job", "lateAt",
-    "late", "warnings", "waitsForApproval", "machine", "project",
+    "late", "warnings", "waitsForApproval", "machine", "project", "manualWaits",
 )  # fmt: skip
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",

@@ -11,7 +11,7 @@ from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
-from tests.stage5.automation.jobs.console.sample_jobs import add_sample_jobs
+from tests.stage5.automation.jobs.console.sample_jobs import add_sample_jobs, start
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
@@ -23,7 +23,7 @@ PAGES = (
     *("/", "/tasks", "/tasks?status=FAILED", "/tasks/runs", "/tasks/fails", "/tasks/new", "/jobs?name=fails"),
     *("/schedules", "/schedules/nightly", "/schedules/nightly/edit", "/workflows", "/workflows/build"),
     "/schedules/nightly/backfill?from=2026-01-01T00:00&until=2026-01-03T00:00",
-    *("/tokens", "/calendars", "/calendars/office?year=2150"),
+    *("/jobs/release", "/tokens", "/calendars", "/calendars/office?year=2150"),
     *("/jobs", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),
     *("/jobs/import-prices", "/jobs/report/definition?revision=1"),
     "/new-job?start=url&every=5m&jitter=5",
@@ -100,6 +100,7 @@ def busy(backend: ConsoleBackend) -> ConsoleBackend:
     tasks = {"test": {"content": "true"}, "publish": {"content": "true", "needs": ["test"]}}
     backend.service.submit_workflow("build", Workflow.of({"tasks": tasks}), "tester")
     add_sample_jobs(backend)
+    start(backend, "release", version="1")
     days = {"holidays": {"2150-01-01": "New Year"}, "workdays": ["2150-01-03"], "validUntil": "2150-06-30"}
     CalendarStore(backend.store).put("office", Calendar.of(days), "tester")
     backend.store.record_minute()

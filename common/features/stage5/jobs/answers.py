@@ -35,3 +35,4 @@ class JobRunDocument(RunOrigin, total=False):
     """The field `job` of a task or workflow."""
 
     approval: ApprovalDocument
+    retried: bool

@@ -45,6 +45,8 @@ class JobRun:
     """The git commit of its revision, if that has one; the store sets it."""
     reads_scheduled_at: bool = field(default=False, compare=False, kw_only=True)
     """Whether the command of a new task relies on TASK_SCHEDULED_AT. The store warns its run if that is missing."""
+    retried: bool = field(default=False, compare=False, kw_only=True)
+    """Whether somebody has retried the run, or one of its steps; the store sets it."""
 
     def document(self) -> "JobRunDocument":
         return {
@@ -54,6 +56,7 @@ class JobRun:
             **({"commit": self.commit} if self.commit else {}),
             "params": dict(self.params),
             "startedBy": self.started_by,
+            **({"retried": True} if self.retried else {}),
             **({"approval": cast("ApprovalDocument", dict(self.approval))} if self.approval else {}),
         }
 
@@ -63,7 +66,16 @@ class JobRun:
         job_id, revision, params = document["jobId"], document["revision"], document["params"]
         approval, number = document.get("approval"), document.get("number") or 0
         commit = document.get("commit") or ""
-        return cls(job_id, revision, params, document["startedBy"], approval=approval, number=number, commit=commit)
+        return cls(
+            job_id,
+            revision,
+            params,
+            document["startedBy"],
+            approval=approval,
+            number=number,
+            commit=commit,
+            retried=bool(document.get("retried")),
+        )
 
 
 class MayBeRun(BaseModel):
@@ -128,4 +140,13 @@ def decode_job(fields: Mapping[str, str]) -> JobRun:
     approval = decode_approval(fields["approval"], fields["status"]) if "approval" in fields else None
     revision, number = int(fields["jobRevision"]), int(fields.get("jobNumber") or 0)
     started_by, commit = fields["jobStartedBy"], fields.get("jobCommit", "")
-    return JobRun(fields["job"], revision, params, started_by, approval=approval, number=number, commit=commit)
+    return JobRun(
+        fields["job"],
+        revision,
+        params,
+        started_by,
+        approval=approval,
+        number=number,
+        commit=commit,
+        retried="retriedBy" in fields,
+    )

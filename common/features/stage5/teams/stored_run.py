@@ -3,9 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from common.features.stage5.manual_waits import decode_waits
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.trust import ORIGIN
-from common.transports.redis.fields import flag_field, mark_field, number_field, text_field
+from common.transports.redis.fields import Field, flag_field, mark_field, number_field, text_field
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +21,9 @@ class StoredRun:
     late_after = text_field("lateAfter")
     late_at = text_field("lateAt")
     late = mark_field("late")
+    retried = mark_field("retriedBy")
+    manual_waits = Field("manualWaits", decode_waits)
+    """A task has none, because its retry or approval comes before its start."""
     is_stub = mark_field("stub")
     """Whether the run is in the archive, and Redis has only a few of its fields."""
 

@@ -2,6 +2,7 @@
 local Allowed = require 'stage5.allowed'
 local Beginnings = require 'stage5.beginnings'
 local Cancels = require 'stage5.cancels'
+local ManualWaits = require 'stage5.manual_waits'
 local Notifications = require 'stage5.notifications'
 local People = require 'stage5.people'
 local RunOrder = require 'stage5.run_order'
@@ -180,6 +181,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
     -- An approval is used up by the task's end, so that no way back needs to remember it.
     redis.call('HSET', task, 'unapproved', 1)
     redis.call('ZREM', space .. 'approvals:waiting', id)
+    ManualWaits.on_request_closed(id, decoded(approval))
   end
   local workflow_status
   if followed or notifies == 'workflow' then

@@ -6,6 +6,7 @@
 local ApprovalRules = require 'stage5.approval_rules'
 local Approvals = require 'stage5.approvals'
 local Deadlines = require 'lib.deadlines'
+local ManualWaits = require 'stage5.manual_waits'
 local Notifications = require 'stage5.notifications'
 local People = require 'stage5.people'
 local Queue = require 'lib.queue'
@@ -137,6 +138,7 @@ end
 
 note_decision(approval)
 if decision == 'approved' then
+  ManualWaits.on_request_closed(id, approval)
   for _, member in ipairs(members) do
     approve(member)
   end

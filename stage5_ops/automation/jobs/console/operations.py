@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta, tzinfo
+from functools import cached_property
 from typing import Annotated, NotRequired
 
 from pydantic import Field
@@ -22,7 +23,10 @@ from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import Run, RunDocument
 from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.runs.reader import RunReader
+from stage5_ops.history.runs.step_results import StepResultReader, StepResults
 
+GRID_RUNS = 20
+"""How many runs the grid of steps shows."""
 SEARCHED = (2, 100)
 """How many earlier runs are read: first a few, because the last success is usually among them."""
 
@@ -118,6 +122,17 @@ class StoreJobYear(Operations):
                     break
             return {"run": success, "searched": len(page.runs)}
         return None
+
+    @reads(Role.VIEWER, project=From.NAME)
+    def job_steps(self, job_id: str) -> StepResults | None:
+        """Return the state and duration of each step in the job's newest runs; None if none can be read."""
+        with suppress(Unavailable):
+            return self._steps.read(RunReader(self._store, scope()).page(job_id, GRID_RUNS).runs) or None
+        return None
+
+    @cached_property
+    def _steps(self) -> StepResultReader:
+        return StepResultReader(self._store)
 
     def _days(self, job_id: str, first: date, last: date, zone: tzinfo) -> list[JobDay] | None:
         source = source_of(self._store)

@@ -12,6 +12,7 @@ from stage5_ops.automation.jobs.console.lookup import child_job, job_title, open
 from stage5_ops.automation.jobs.console.pausing import pause_selected, resume_selected
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
 from stage5_ops.automation.jobs.console.schedule import is_paused
+from stage5_ops.automation.jobs.console.step_grid import step_grid
 from stage5_ops.automation.jobs.console.year import slowness
 from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.operations import StoreJobs
@@ -24,6 +25,7 @@ TEMPLATE_GLOBALS = {
     "job_title": job_title,
     "placements_of": placements_of,
     "slowness": slowness,
+    "step_grid": step_grid,
     "steps_by_timeout": steps_by_timeout,
     "timeouts_of": timeouts_of,
     "zone_of": zone_of,

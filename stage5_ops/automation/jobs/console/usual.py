@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from statistics import median
 
 from common.domain.status import Status
-from common.text.timestamps import to_seconds
+from common.features.stage5.manual_waits import seconds_worked
+from common.text.timestamps import from_seconds
 from stage5_ops.base.runs import Run
 
 COMPARED, FEWEST = 30, 5
@@ -14,15 +15,22 @@ FACTOR, MARGIN = 2.0, 5.0
 
 
 def duration_of(run: Run, now: float | None = None) -> float | None:
-    """Return the seconds from the start of a run to its end or, while it runs, until `now`."""
-    if run.status is Status.RUNNING and run.started_at and now:
-        return max(0.0, now - to_seconds(run.started_at))
+    """Return the seconds from the start of a run to its end or, while it runs, until `now`.
+
+    Waits for people are left out. While the run waits for an approval, its duration is unknown.
+    """
+    if run.status is Status.RUNNING and run.started_at and now and not run.waits_for_approval:
+        return max(0.0, seconds_worked(run.manual_waits, run.started_at, from_seconds(now)) or 0.0)
     return None if run.status in (Status.PENDING, Status.RUNNING) or run.seconds is None else max(0.0, run.seconds)
 
 
 def usual_duration(earlier: Sequence[Run]) -> float | None:
     """Return the usual seconds after these runs, which are sorted newest first."""
-    durations = [duration_of(one) for one in earlier[:COMPARED] if one.status is Status.SUCCESS]
+    return usual_of([duration_of(run) for run in earlier[:COMPARED] if run.status is Status.SUCCESS])
+
+
+def usual_of(durations: Sequence[float | None]) -> float | None:
+    """Return the median of the known durations, if there are enough."""
     known = [one for one in durations if one is not None]
     return round(median(known), 3) if len(known) >= FEWEST else None
 

@@ -24,7 +24,6 @@ from stage5_ops.history.archive.sql import (
 )
 from stage5_ops.history.archive.sql.connections import Connections
 from stage5_ops.history.archive.sql.lists import filters, finding, job_tasks
-from stage5_ops.history.archive.sql.migrations import project_columns
 from stage5_ops.history.archive.sql.records import (
     ArchivedOutput,
     ArchivedRun,
@@ -114,7 +113,7 @@ class ArchiveDatabase:
         output = ArchivedOutput(1, 0, excerpt="check")
         task = ArchivedTask("dts doctor", 0, 0, 1, {"status": "SUCCESS", "job": "check"}, (), [output])
         with self.connections.transaction(write=True) as connection:
-            if project_columns.exist(connection):
+            if migrations.has_all_columns(connection):
                 writing.store(connection, writing.encode([task]), ())
             connection.rollback()
 

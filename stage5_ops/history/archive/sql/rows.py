@@ -10,6 +10,7 @@ from typing import Any
 from common.domain.errors import CorruptTask
 from common.domain.query import function_of
 from common.domain.status import Status
+from common.features.stage5.manual_waits import ManualWait, seconds_waited
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import RunRef
@@ -131,7 +132,7 @@ def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask], co
         for task in members
         if task.status in Status.__members__
     ]
-    return run | _times(members) | {"status": str(workflow_status(states))}
+    return run | _times(members, workflow.stored.manual_waits) | {"status": str(workflow_status(states))}
 
 
 def is_run(workflow_id: str, job: str | None) -> bool:
@@ -148,7 +149,12 @@ def _schedule_of(run_id: str) -> str | None:
     return found[1] if found else None
 
 
-def _times(tasks: Sequence[ArchivedTask]) -> Row:
+def _times(tasks: Sequence[ArchivedTask], waits: Sequence[ManualWait] = ()) -> Row:
     started = [ms for task in tasks if (ms := to_ms_or_zero(task.stored.started_at))]
     finished = [to_ms_or_zero(task.stored.finished_at) or task.ended_ms for task in tasks]
-    return {"started_ms": min(started, default=None), "finished_ms": max(finished, default=None)}
+    waited = seconds_waited(waits, min(started) / 1000, max(finished) / 1000) if started else 0
+    return {
+        "started_ms": min(started, default=None),
+        "finished_ms": max(finished, default=None),
+        "waited_ms": round(waited * 1000) or None,
+    }

@@ -1,7 +1,8 @@
 """Internal. Counts a job's runs by day without reading them: a job that runs every minute has half a million a year.
 
 Triggers on `runs` keep the sums of each quarter of an hour, at which the days of all time zones begin. The table is
-derived, so it is not in schema.metadata: a copy of `runs` fills it again.
+derived, so it is not in schema.metadata: a copy of `runs` fills it again. The few runs that have waited for
+people are read, to subtract those waits.
 """
 
 from bisect import bisect_right
@@ -36,6 +37,10 @@ _OF_RUNS = sa.text(
     " coalesce(sum(CASE status WHEN 'SUCCESS' THEN finished_ms - started_ms END), 0)"
     " FROM runs WHERE job = :job AND created_ms > :after AND created_ms < :end"
 )
+_WAITS = sa.text(
+    "SELECT created_ms, waited_ms FROM runs WHERE job = :job AND status = 'SUCCESS' AND waited_ms IS NOT NULL"
+    " AND created_ms >= :start AND created_ms < :end"
+)
 
 
 def totals_between(
@@ -61,4 +66,8 @@ def totals_between(
             rest = connection.execute(_OF_RUNS, {"job": job, "after": after, "end": own_slot * SLOT_MS}).one()
             at = bisect_right(times_ms, after) - 1
             found[at] = Totals(*(total + int(more) for total, more in zip(found[at], rest, strict=True)))
+        period = {"job": job, "start": max(times_ms[0], after + 1), "end": times_ms[-1]}
+        for created_ms, waited_ms in connection.execute(_WAITS, period):
+            at = bisect_right(times_ms, created_ms) - 1
+            found[at] = found[at]._replace(succeeded_ms=found[at].succeeded_ms - waited_ms)
     return found

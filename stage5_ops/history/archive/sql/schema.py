@@ -140,12 +140,24 @@ runs = Table(
     _number("started_ms", nullable=True),
     _number("finished_ms", nullable=True),
     _project(),
+    _number("waited_ms", nullable=True),  # For people, between start and end. NULL for nearly all runs.
     _partial("runs_by_project", "job", "project", "created_ms"),
     _partial("runs_by_job", "job", "created_ms", "run", "status", "started_ms", "finished_ms"),
     _partial("runs_by_schedule", "schedule", "created_ms", "run"),
     sqlite_with_rowid=False,
 )
 """The tasks and workflows that are runs of a job or schedule. See ArchivedRun."""
+
+_HAS_WAITED = sa.text("waited_ms IS NOT NULL")
+runs_with_waits = Index(
+    "runs_with_waits",
+    runs.c.job,
+    runs.c.status,
+    runs.c.created_ms,
+    runs.c.waited_ms,
+    sqlite_where=_HAS_WAITED,
+    postgresql_where=_HAS_WAITED,
+)
 
 jobs = Table("jobs", metadata, _text("job", primary_key=True))
 """The values of `tasks.job`."""

@@ -11,8 +11,8 @@ from stage5_ops.automation.jobs.console.operations import start_of
 from stage5_ops.automation.jobs.console.usual import times_usual
 from stage5_ops.automation.jobs.console.year import Day
 from stage5_ops.history.archive.opening import Archive
-from stage5_ops.history.archive.sql import schema
-from stage5_ops.history.archive.sql.records import ArchivedTask
+from stage5_ops.history.archive.sql import migrations, schema
+from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow
 from stage5_ops.history.archive.sql.run_totals import Totals, totals_between
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
 from tests.stage5.console.conftest import Browser
@@ -65,6 +65,19 @@ def test_totals_follow_retries_deletions_and_summer_time(archive: Archive) -> No
         connection.execute(sa.delete(schema.runs).where(schema.runs.c.run != "task:a"))
         assert connection.scalar(sa.text("SELECT count(*) FROM run_totals")) == 1
     assert totals_between(archive.tables, "j", times) == [(1, 0, 0, 2000), Totals(), Totals()]
+
+
+def test_an_older_archive_learns_to_leave_out_waits_for_people(archive: Archive) -> None:
+    with archive.tables.writing() as connection:
+        connection.exec_driver_sql("DROP INDEX runs_with_waits")
+        connection.exec_driver_sql("ALTER TABLE runs DROP COLUMN waited_ms")
+    archive.tables.check_storing()
+    migrations.migrate(archive.tables.connections)
+    waits = '[{"since": "2026-10-03T00:00:10Z", "until": "2026-10-03T00:13:10Z"}]'
+    times = {"startedAt": "2026-10-03T00:00:00Z", "finishedAt": "2026-10-03T00:13:40Z"}
+    step = ArchivedTask("w.a", 1, 1, 1, {"status": "SUCCESS", "job": "j", "workflow": "w", **times})
+    archive.tables.store([step], [ArchivedWorkflow("w", 1, {"job": "j", "tasks": "a", "manualWaits": waits})])
+    assert totals_between(archive.tables, "j", [0, 86_400_000]) == [(1, 0, 0, 40_000)]
 
 
 def test_each_day_of_the_calendar_leads_to_its_runs(backend: ArchivedBackend, browser: Browser) -> None:

@@ -7,6 +7,7 @@ local Ends = require 'stage5.ends'
 local Gates = require 'stage5.gates'
 local Handlers = require 'stage5.handlers'
 local History = require 'lib.history'
+local ManualWaits = require 'stage5.manual_waits'
 local NewTask = require 'lib.new_task'
 local People = require 'stage5.people'
 local Quotas = require 'stage5.quotas'
@@ -54,6 +55,7 @@ for _, new in ipairs(tasks) do
   local id, task = new.id, new.key
   local digest, approval, job = hmget(space .. 'task:' .. new.copy_of, 'digest', 'approval', 'job')
   new.digest = digest
+  ManualWaits.on_retry(new.copy_of)
   NewTask.create(new)
   Shared.backdate(task, id, job, created_at)
   redis.call('HSET', task, 'linked', 1, 'followed', 1)

@@ -9,13 +9,15 @@ import sqlalchemy as sa
 
 from common.domain.errors import BadSetting
 from stage5_ops.history.archive.sql.connections import Connections
-from stage5_ops.history.archive.sql.migrations import project_columns
+from stage5_ops.history.archive.sql.migrations import project_columns, waited_column
 from stage5_ops.history.archive.sql.schema import metadata, properties
 
 log = logging.getLogger("dts.archive")
 
 VERSIONS = ("0001",)
 """The revisions in versions/, oldest first."""
+ADDITIONS = (project_columns, waited_column)
+"""The columns that were added without a new version, because older task-managers can ignore them."""
 VERSION_TABLE = "dts_schema_version"
 TIMEOUT = 3600.0
 """How long a migration may take, in seconds."""
@@ -36,10 +38,15 @@ def id_of(connection: sa.Connection) -> str:
     return str(connection.scalar(sa.select(properties.c.value).where(properties.c.name == "id")) or "")
 
 
+def has_all_columns(connection: sa.Connection) -> bool:
+    """Return whether an archive has the ADDITIONS."""
+    return all(columns.exist(connection) for columns in ADDITIONS)
+
+
 def migrate(connections: Connections) -> None:
     """Create or upgrade the schema in one transaction. Raises BadSetting if this version can't use the database."""
     with connections.transaction(write=False) as connection:
-        if _is_current(connection, connections.name) and project_columns.exist(connection):
+        if _is_current(connection, connections.name) and has_all_columns(connection):
             return
     with connections.transaction(write=True, timeout=TIMEOUT) as connection:
         # Another manager may have done it meanwhile.
@@ -49,8 +56,9 @@ def migrate(connections: Connections) -> None:
             _upgrade(connection)
             if not id_of(connection):
                 connection.execute(properties.insert().values(name="id", value=secrets.token_hex(16)))
-        if not project_columns.exist(connection):
-            project_columns.add(connection)
+        for columns in ADDITIONS:
+            if not columns.exist(connection):
+                columns.add(connection)
 
 
 def check_version(connection: sa.Connection, name: str) -> None:

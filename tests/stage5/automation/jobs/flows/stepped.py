@@ -1,6 +1,7 @@
 """A store with an agent, whose leader and resolver work only when a test says so."""
 
 import json
+import re
 from dataclasses import replace
 from typing import Any
 
@@ -13,6 +14,7 @@ from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.features.workflows.admission import admit_run, store_workflow
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
+from common.text.timestamps import from_ms, to_ms
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from stage5_ops.agents.secrets.results import ResultMasker
@@ -22,6 +24,7 @@ from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import ConsoleBackend
+from tests.stage5.console.sample_schedules import failed
 
 SECRET = "correct-horse"
 ANN, BOB, ROOT = "api-1/ann", "api-1/bob", "api-1/root"
@@ -121,6 +124,25 @@ class Flows:
     def violations(self) -> list[str]:
         report = check_all_histories((self.redis, self.keys), CheckSettings(0), RecordPaths())
         return [f"{found.invariant.name} {found.seen}" for outcome in report.outcomes for found in outcome.violations]
+
+    def backdate(self, seconds: float) -> None:
+        """Move all starts, ends, requests and waits into the past, as if these seconds had passed."""
+
+        def earlier(stamp: re.Match[str]) -> str:
+            return from_ms(to_ms(stamp[0]) - 1000 * seconds)
+
+        for key in set(self.redis.scan_iter(_type="hash", count=1000)):
+            for name in ("startedAt", "finishedAt", "approval", "manualWaits"):
+                if text := self.redis.hget(key, name):
+                    self.redis.hset(key, name, re.sub(r"[\d-]{10}T[\d:.]{12}Z", earlier, str(text)))
+
+    def work(self, task_id: str, seconds: float, *, ok: bool = True) -> None:
+        """Run a ready task that takes these seconds."""
+        assert task_id in self.ready()
+        attempt = self.backend.run(task_id, self.task(task_id).spec.labels.get("dts.agent", "agent-1"))
+        self.backdate(seconds)
+        self.backend.ends(attempt, None if ok else failed(1, "Error: the disk is full"))
+        self.settle()
 
     def let_time_pass(self) -> None:
         """Make all delayed tasks due."""
