@@ -3,9 +3,8 @@
 from contextlib import suppress
 from dataclasses import dataclass
 
-from common.domain.errors import InvalidSchedule
 from common.features.schedules.store import StoredSchedule
-from common.features.schedules.timing import parse_time
+from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import StoredJob
 
 BY_NEXT_RUN = "next"
@@ -23,10 +22,9 @@ class Entry:
     is_failing: bool
 
     def is_paused(self, now: float) -> bool:
-        """Return whether it is paused now. The end of a pause stays stored after it has passed."""
-        with suppress(ValueError, InvalidSchedule):
-            paused = self.schedule.paused
-            return parse_time(paused) > now if isinstance(paused, str) else paused
+        """Return whether it is paused now. A damaged schedule must not break the list."""
+        with suppress(ValueError):
+            return is_paused(self.schedule.paused, now)
         return False
 
     def position(self, sort: str) -> str:

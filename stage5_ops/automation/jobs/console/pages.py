@@ -11,11 +11,11 @@ from stage5_ops.automation.jobs.console.job_list import list_jobs
 from stage5_ops.automation.jobs.console.lookup import child_job, job_title, open_run
 from stage5_ops.automation.jobs.console.pausing import pause_selected, resume_selected
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
-from stage5_ops.automation.jobs.console.schedule import is_paused
 from stage5_ops.automation.jobs.console.step_grid import step_grid
 from stage5_ops.automation.jobs.console.year import slowness
 from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.base.machines import placements_of
 from stage5_ops.console.page_request import PageRoute
 

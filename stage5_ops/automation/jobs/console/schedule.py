@@ -4,7 +4,6 @@ from contextlib import suppress
 
 from common.domain.errors import Unavailable
 from common.features.operations.declarations import Document
-from common.features.schedules.timing import parse_time
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.console.page_request import PageRequest
 
@@ -16,8 +15,3 @@ def schedule_of(visit: PageRequest, job: JobDocument) -> Document | None:
         with suppress(Unavailable):
             return visit.context.service.schedule(job["jobId"])
     return None
-
-
-def is_paused(paused: bool | str | None, now: float) -> bool:
-    """Return whether a schedule is paused now. Its field `paused` keeps the end of a pause after that has passed."""
-    return parse_time(paused) > now if isinstance(paused, str) else bool(paused)

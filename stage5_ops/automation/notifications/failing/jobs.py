@@ -15,6 +15,7 @@ from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds, to_seconds_or_zero
 from common.transports.redis.fields import text_field
+from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.failing.branches import is_schedule, work_of
 from stage5_ops.automation.notifications.failing.series import Series
@@ -168,5 +169,4 @@ def _counts_for_job(store: TaskStore, run: Run) -> bool:
 
 
 def _is_paused(schedule: StoredSchedule | None, now: float) -> bool:
-    paused = schedule.paused if schedule else False
-    return paused if isinstance(paused, bool) else to_seconds_or_zero(paused) > now
+    return schedule is not None and is_paused(schedule.paused, now)
