@@ -208,6 +208,9 @@ const choose = (event) => {
   if (event.target.matches(".statuses input")) event.target.form.requestSubmit();
 };
 
+// The result of a form, like the runs of a backfill, no longer applies once the form is changed.
+const dropResult = ({ target }) => document.getElementById(target.form?.dataset.result ?? "")?.remove();
+
 // A date is either a word like "today", or a day of the calendar.
 const chooseDay = ({ target }) => {
   const days = target.closest(".days");
@@ -270,6 +273,7 @@ document.addEventListener("submit", (event) => {
 document.addEventListener("fresh", tickAll);
 document.addEventListener("change", choose);
 document.addEventListener("input", chooseDay);
+document.addEventListener("input", dropResult);
 document.addEventListener("keydown", moveInMarks);
 document.querySelectorAll("input[data-days]").forEach(useLocalDate);
 for (const button of document.querySelectorAll("[data-tick]")) {

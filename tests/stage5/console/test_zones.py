@@ -163,4 +163,6 @@ def test_a_colleague_in_another_zone_sees_the_same_times(page: Page, backend: Co
     page.open(DECEMBER_28)
     page.shows(".next-times", "2025-12-27 19:30")
     page.shows("footer", "Europe/Berlin")
+    page.type("[name=from]", "11")
+    assert not page.text("#missing")
     assert not page.complaints()
