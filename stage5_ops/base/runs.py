@@ -15,6 +15,7 @@ from common.features.stage5.run_warnings import Warnings
 from common.features.workflows.dependencies import WorkflowTaskState
 from dts_client.run_names import RunId
 from dts_client.status import warning_documents, warnings_of
+from stage5_ops.base.scheduled_ids import without_times
 
 if TYPE_CHECKING:
     from common.store.keys import Keys
@@ -136,8 +137,10 @@ class Run:
 
     @property
     def title(self) -> str:
-        """What people call it: `release #42`, or else its name or id."""
-        return f"{self.job_id} #{self.number}" if self.job_id and self.number else self.name or self.ref.id
+        """What people call it: `release #42`, or else its name, schedule or id."""
+        if self.job_id and self.number:
+            return f"{self.job_id} #{self.number}"
+        return without_times(self.name or self.ref.id)
 
     @property
     def short_id(self) -> str:

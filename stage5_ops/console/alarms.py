@@ -10,6 +10,7 @@ from common.transports.redis.errors import STORE_ERROR, is_disk_full
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.overview import FullOverview, LateDocument
 from stage5_ops.base.problems import ProblemDocument, ProblemKind
+from stage5_ops.base.scheduled_ids import without_times
 from stage5_ops.console.caching_service import SLOW, Stale
 
 LOST_FOR = 3600.0
@@ -57,7 +58,7 @@ def late(found: LateDocument | None) -> list[Alarm]:
     """Return the alarm for an answer of the operation `late_runs`. Runners see it in place of the problems."""
     if not (found and found["runs"]):
         return []
-    names = ", ".join(dict.fromkeys(run["job"] or run["id"] for run in found["runs"]))
+    names = ", ".join(dict.fromkeys(run["job"] or without_times(run["id"]) for run in found["runs"]))
     more = f" + {others}" if (others := found["open"] - len(found["runs"])) > 0 else ""
     return [Alarm("late", "runslate", {"n": found["open"], "names": names + more}, "/late")]
 

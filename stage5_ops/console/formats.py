@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import pairwise
 
@@ -11,6 +12,7 @@ from markupsafe import Markup, escape
 from common.text.formatting import format_size
 from common.text.phrases import Phrase, values_of
 from common.text.timestamps import to_seconds_or_none
+from stage5_ops.base.scheduled_ids import SCHEDULED_ID, name_in, without_times
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.manual_hints import link_hints, spell_hints
 
@@ -101,6 +103,20 @@ def format_time_of_day(then: float) -> Markup:
     )
 
 
+def format_run_ids(text: str) -> Markup:
+    """Return a text as HTML, with the name and time of each scheduled run in place of its id. Internal."""
+    text = str(show_invisible(text))
+    html = Markup()
+    end = 0
+    for found in SCHEDULED_ID.finditer(text):
+        # Anybody can choose an id with a date that does not exist.
+        with suppress(ValueError):
+            time = format_date_time(datetime.fromisoformat(found["time"]).isoformat())
+            html += Markup("{}{} ({})").format(text[end : found.start()], name_in(found), time)
+            end = found.end()
+    return html + text[end:]
+
+
 def format_bytes(count: float | None) -> str:
     """Format a number of bytes with a unit."""
     return format_size(count) if isinstance(count, int | float) else "–"
@@ -120,13 +136,15 @@ def format_json(value: object) -> str:
 
 def format_output(value: object) -> object:
     """Prepare each value that a template prints. Only messages of dts have `code`. Internal."""
-    return format_code(value) if isinstance(value, Phrase) and "`" in value else show_invisible(value)
+    if isinstance(value, Phrase) and ("`" in value or SCHEDULED_ID.search(value)):
+        return format_code(value)
+    return show_invisible(value)
 
 
 def format_code(text: str) -> Markup:
     """Return a message as HTML, with its `commands` as code, and with links to the manual. Internal."""
-    parts = enumerate(map(show_invisible, _split_at_code(text)))
-    html = Markup().join(Markup("<code>{}</code>").format(part) if place % 2 else escape(part) for place, part in parts)
+    parts = enumerate(_split_at_code(text))
+    html = Markup().join(_as_code(part) if place % 2 else format_run_ids(part) for place, part in parts)
     return link_hints(html)
 
 
@@ -141,11 +159,16 @@ def quote_commands(text: str) -> str:
     """Like `quote_code`, but hints to the manual stay, so that a later page can link them. Internal."""
     if not isinstance(text, Phrase):
         return text
-    return "".join(_quote(part) if place % 2 else part for place, part in enumerate(_split_at_code(text)))
+    parts = enumerate(_split_at_code(text))
+    return "".join(_quote(part) if place % 2 else without_times(part) for place, part in parts)
 
 
 def _quote(code: str) -> str:
     return f"`{code}`" if code.startswith("dts docs ") else f"“{code}”"
+
+
+def _as_code(text: str) -> Markup:
+    return Markup("<code>{}</code>").format(show_invisible(text))
 
 
 def _split_at_code(text: str) -> list[str]:

@@ -5,6 +5,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from stage5_ops.base.scheduled_ids import SCHEDULED_ID
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.formats import format_bytes, format_date_time, format_duration, format_json, show_invisible
 
@@ -32,6 +33,9 @@ def _shown(name: str, value: Any, words: Catalogue) -> str:
         return format_bytes(value)
     if name in _CHOICES:
         return words.get(f"choice.{value}", value)
+    if name == "tags":
+        # The tag of a step repeats the id of its run.
+        value = {key: tag for key, tag in value.items() if not (key == "workflow" and SCHEDULED_ID.match(tag))}
     if name in _PAIRS:
         sign = ":" if name == "tags" else "="
         return _as_code(f"{key}{sign}{_value(one, words)}" for key, one in value.items())

@@ -11,6 +11,7 @@ from common.text.timestamps import seconds_between, to_seconds_or_none
 from stage5_ops.base.runs import shown_state
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.formats import format_duration, format_elapsed, format_output
+from stage5_ops.console.names import caller_name
 from stage5_ops.console.translation import translated
 
 
@@ -88,6 +89,6 @@ def event(entry: Mapping[str, Any], words: Catalogue) -> str:
     ends = f".{after}" if verb in ("report", "requeue", "judge", "resolve") else ""
     # A scheduler ends a task whose workflow was rejected while it waited for others.
     by = entry.get("decidedBy") or entry.get("by")
-    values = {"by": by or "–", "agent": entry.get("agent") or "–", "reason": reason(entry, words)}
+    values = {"by": caller_name(by, words) or "–", "agent": entry.get("agent") or "–", "reason": reason(entry, words)}
     text = words.get(f"event.{verb}{ends}")
     return text.format_map(values) if text else f"{verb}: {entry.get('from')} → {after}"

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from common.process.catalogue import read_catalogue
 from common.text.phrases import Phrase
+from stage5_ops.console.names import with_known_names
 
 if TYPE_CHECKING:
     # Task-managers translate notifications, and need no web framework.
@@ -13,14 +14,17 @@ if TYPE_CHECKING:
 
 
 def translated(text: str, words: "Catalogue") -> str:
-    """Return a message in the user's language. Plain text, and messages with an unknown id, stay as they are."""
-    shown = in_language(text, words.language)
+    """Return a message in the user's language. Plain text, and messages with an unknown id, stay English."""
+    if not text:
+        # Templates also pass missing fields.
+        return text
+    shown = with_known_names(in_language(str(text), words.language), text)
     if isinstance(text, Phrase):
         return Phrase(shown, text.id, *text.values)
-    if "`dts docs " in str(text):
+    if "`dts docs " in shown:
         # Pages link the hints of phrases. As the phrase's value, the text keeps its other backticks.
-        return Phrase(text, "", text)
-    return text
+        return Phrase(shown, "", shown)
+    return shown
 
 
 def in_language(text: str, language: str) -> str:

@@ -1,12 +1,13 @@
 """Adds the console to the application of task-api. Every request passes the same checks before its page."""
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import cache
 from math import ceil
 from threading import BoundedSemaphore
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from flask import Blueprint, Response, g, request
@@ -37,6 +38,7 @@ from stage4_api.api.problems import (
 )
 from stage4_api.api.routes import problem_response
 from stage4_api.api.task_watcher import TaskWatcher
+from stage5_ops.automation.jobs.console.lookup import job_title
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.automation.late_runs.overview import NAMED
 from stage5_ops.base.runs import Run, RunRef, shown_state
@@ -56,12 +58,14 @@ from stage5_ops.console.formats import (
     format_number,
     format_output,
     format_relative_time,
+    format_run_ids,
     format_time_of_day,
     quote_code,
 )
 from stage5_ops.console.live import LOOK, SINCE, follow
 from stage5_ops.console.manual_hints import spell_hints
 from stage5_ops.console.menu import Menu
+from stage5_ops.console.names import caller_name
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
@@ -221,12 +225,14 @@ def _templates() -> Environment:
         "number": format_number,
         "read_progress": read_progress,
         "run_ref": RunRef.find,
-        "run_title": lambda document: Run.of(document).title,
+        "run_name": format_run_ids,
+        "run_title": _run_title,
         "shown_state": shown_state,
         "size": format_bytes,
         "span": format_duration,
         "spell_hints": spell_hints,
         "quote_code": quote_code,
+        "who": caller_name,
         "with_code": format_code,
     }
     pages.filters |= {
@@ -251,6 +257,12 @@ def _templates() -> Environment:
     for module in plugin_modules("pages"):
         pages.globals |= getattr(module, "TEMPLATE_GLOBALS", {})
     return pages
+
+
+def _run_title(given: Run | Mapping[str, Any]) -> str:
+    """Return the title of a run or of its document, with the title of its job in place of the job's id."""
+    run = given if isinstance(given, Run) else Run.of(given)
+    return f"{job_title(g.visit, run.job_id)} #{run.number}" if run.job_id and run.number else run.title
 
 
 def _current_url() -> str:

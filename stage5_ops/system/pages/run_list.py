@@ -59,10 +59,9 @@ class Row:
         return self.run.ref
 
     @property
-    def title(self) -> str:
-        """Like `release #42`, or `release #42 / build` for a step."""
-        run = self.run
-        return f"{run.title} / {name_of(run.ref.id, self.step_of)}" if self.step_of and run.number else run.title
+    def step(self) -> str:
+        """The name of a step whose title is that of its run, like `release #42`; otherwise ''."""
+        return name_of(self.ref.id, self.step_of) if self.step_of and self.run.number else ""
 
 
 class RunList:

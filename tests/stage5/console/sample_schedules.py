@@ -38,7 +38,8 @@ def failed(code: int, output: str) -> Result:
 def run_for(backend: ConsoleBackend, schedule_id: str, day: str) -> str:
     """Start the run of a daily schedule for a past day, and return its id."""
     filled = backend.service.backfill_schedule(schedule_id, f"{day}T00:00:00Z", f"{day}T23:59:59Z", "api-1/mia")
-    (run_id,) = (filled.document or {})["taskIds"]
+    document = filled.document or {}
+    (run_id,) = document.get("taskIds") or document["workflowIds"]
     return str(run_id)
 
 

@@ -194,7 +194,7 @@ def test_with_older_task_managers_the_page_does_not_claim_that_all_is_well(
 
     monkeypatch.setattr(day.DayReader, "read", unknown)
     page = browser.get("/").text
-    assert "need newer task-managers" in page
+    assert "need a newer server" in page
     assert "All is well" not in page
 
 

@@ -1,0 +1,44 @@
+"""Replaces the internal names of people and processes by those that users know. Internal."""
+
+import re
+from typing import TYPE_CHECKING
+
+from common.text.phrases import find_phrase
+
+if TYPE_CHECKING:
+    from stage5_ops.console.catalogue import Catalogue
+
+_ALTERNATIVE = re.compile(r" or (?:of )?the task-managers\b")
+"""As in "read the log of the server or of the task-managers"."""
+_MANAGER = re.compile(r"\b(a|all|another|each|its|no|older|the|this) task-manager(?=s?(?![\w-]))", re.IGNORECASE)
+"""Without such a word before it, it may be the name of a job."""
+_REJECTED = re.compile(r"^rejected by [^\s/]+/")
+"""The store writes this error without a phrase id."""
+_ABOUT_A_PERSON = ("approval.rejected", "approval.both", "approval.was-approved", "approval.was-rejected")
+"""The phrases whose first value is a caller."""
+
+
+def caller_name(by: str | None, words: "Catalogue") -> str:
+    """Return `admin` for `vm/admin`, and words for a schedule or a webhook.
+
+    The hash in a name like `alice~3f9a1c0b2d4e5f60` stays, because people may be able to choose the part before it.
+    """
+    name = _without_server(by or "")
+    if name.startswith("schedule:"):
+        return words("caller.schedule", name=name.removeprefix("schedule:"))
+    if name.startswith("hook:"):
+        return words("caller.hook", name=name.removeprefix("hook:"))
+    return name
+
+
+def with_known_names(shown: str, message: str) -> str:
+    """Return `shown`, which is `message` in some language, with people's names and with "server" for "task-manager"."""
+    if (found := find_phrase(message, *_ABOUT_A_PERSON)) and found.values:
+        by = str(found.values[0])
+        shown = shown.replace(by, _without_server(by))
+    shown = _REJECTED.sub("rejected by ", shown)
+    return _MANAGER.sub(r"\1 server", _ALTERNATIVE.sub("", shown))
+
+
+def _without_server(by: str) -> str:
+    return by.partition("/")[2] or by
