@@ -6,9 +6,11 @@ from typing import Any, TypedDict
 from common.domain.ids import name_of
 from common.domain.task import Task
 from common.features.queries.documents import task_document
+from common.features.stage5.manual_waits import seconds_worked
 from common.features.workflows.operations import workflow_document
 from common.features.workflows.steps import step_name
 from common.store.tasks import TaskStore
+from common.text.timestamps import from_seconds, to_seconds
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.runs.recent import Owner, RecentTask
 
@@ -23,7 +25,8 @@ class RunningRow(TypedDict):
     page: str
     number: int
     createdAt: str
-    startedAt: str
+    since: float
+    """Its start in seconds since 1970, moved later by the time that it has waited for people."""
     others: int
     """How many more runs of the owner are running."""
     agents: list[str]
@@ -57,13 +60,20 @@ def read_running(store: TaskStore, tasks: Sequence[RecentTask]) -> Running:
     for members in runs.values():
         owners.setdefault(members[0].owner, []).append(members)
     rows = _rows(store, list(owners.values())[:SHOWN])
-    return Running(rows=sorted(rows, key=lambda row: row["startedAt"]), total=len(runs))
+    return Running(rows=sorted(rows, key=lambda row: row["since"]), total=len(runs))
+
+
+def _working_since(run: Run, now: float) -> float:
+    end = from_seconds(now)
+    worked = seconds_worked(run.manual_waits, run.started_at or run.created_at, end)
+    return round(to_seconds(end) - (worked or 0.0), 3)
 
 
 def _rows(store: TaskStore, groups: Sequence[Sequence[Sequence[RecentTask]]]) -> Iterator[RunningRow]:
     """Yield a row for each group of runs. A run is given as its running tasks."""
     # A step with items has no agent.
     working = [[task for task in runs[0] if task.agent] or runs[0] for runs in groups]
+    now = store.now()
     tasks = store.each([members[0].task_id for members in working])
     for runs, members, task in zip(groups, working, tasks, strict=True):
         if not isinstance(task, Task):
@@ -82,7 +92,7 @@ def _rows(store: TaskStore, groups: Sequence[Sequence[Sequence[RecentTask]]]) ->
             page=ref.page,
             number=run.number if owner.kind == "job" else 0,
             createdAt=run.created_at,
-            startedAt=run.started_at or run.created_at,
+            since=_working_since(run, now),
             others=len(runs) - 1,
             agents=sorted({member.agent for member in members if member.agent}),
             steps=sorted(running_steps),

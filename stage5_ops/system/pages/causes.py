@@ -1,5 +1,6 @@
 """Groups the failures on the start page by their cause. Internal."""
 
+import hashlib
 import re
 from collections.abc import Hashable, Sequence
 
@@ -13,10 +14,15 @@ _OF_THE_MACHINE = (Reason.AGENT_ERROR, Reason.AGENT_STOPPED, Reason.AGENT_LOST, 
 
 def by_cause(failures: Sequence[Failure]) -> list[list[Failure]]:
     """Group failures, keeping their order. Jobs that have recovered don't share a group with those that still fail."""
-    groups: dict[Hashable, list[Failure]] = {}
+    groups: dict[str, list[Failure]] = {}
     for failure in failures:
-        groups.setdefault((failure.get("recovered"), _cause(failure)), []).append(failure)
+        groups.setdefault(cause_key(failure), []).append(failure)
     return list(groups.values())
+
+
+def cause_key(failure: Failure) -> str:
+    """Return the name of a failure's group. By this name, an open group stays open while the page updates itself."""
+    return hashlib.sha256(ascii((failure.get("recovered"), _cause(failure))).encode()).hexdigest()[:16]
 
 
 def _cause(failure: Failure) -> Hashable:

@@ -9,7 +9,6 @@ from flask import Response, request
 from common.domain.errors import DtsError, Rejected
 from common.features.operations.declarations import Document, role_of
 from common.features.schedules.timing import format_time
-from common.text.timestamps import to_seconds
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.approvals.pages import SHOWN
@@ -21,7 +20,7 @@ from stage5_ops.console.task_summary import task_error_line
 from stage5_ops.history.runs.day import ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
 from stage5_ops.system.pages.agenda import Agenda, agenda_of
-from stage5_ops.system.pages.causes import by_cause
+from stage5_ops.system.pages.causes import by_cause, cause_key
 
 _OF_THE_LIST = {"name", "search", "failing", "cursor"}
 """The list of jobs was at this address, and its links still work."""
@@ -85,7 +84,7 @@ def overview(visit: PageRequest) -> Response:
         failing=find_jobs(visit, "", "", failing=True, limit=2 * CAUSES_SHOWN)[0],
         agenda=_agenda(visit),
         usual_seconds=_usual_seconds(visit, day),
-        to_seconds=to_seconds,
+        cause_key=cause_key,
         approvals=approvals,
         page=int(page),
         page_size=ROWS,

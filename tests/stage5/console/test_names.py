@@ -21,7 +21,17 @@ from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, T
 from tests.stage5.console.sample_schedules import STEPS, failed, run_for
 
 INTERNAL = re.compile(r".{0,40}(?:api-1/|\d{8}T\d{6}Z|(?i:task-manager)|任务管理器).{0,20}")
-NOT_FOR_USERS = ("/system", "/bus", "/runbooks", "/manual", "/troubleshooting", "/language", "/login", "/assets", "/api/")
+NOT_FOR_USERS = (
+    "/system",
+    "/bus",
+    "/runbooks",
+    "/manual",
+    "/troubleshooting",
+    "/language",
+    "/login",
+    "/assets",
+    "/api/",
+)
 """The list of processes, the manual, and addresses that are not pages."""
 ENGLISH = load_catalogue("en")
 

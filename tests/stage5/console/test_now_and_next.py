@@ -26,9 +26,9 @@ def daily(hours: int, minutes: str = "0", **more: object) -> dict[str, Any]:
     return PLAIN | {"schedule": {"cron": f"{minutes} {(datetime.now(UTC).hour + hours) % 24} * * *", **more}}
 
 
-def took(backend: ConsoleBackend, task_id: str, seconds: int) -> None:
-    end = int(backend.store.now()) * 1000
-    times = {"startedAt": from_ms(end - seconds * 1000), "finishedAt": from_ms(end)}
+def took(backend: ConsoleBackend, task_id: str, seconds: int, ago: int = 0) -> None:
+    end = int(backend.store.now() - ago) * 1000
+    times = {"startedAt": from_ms(end - seconds * 1000), "finishedAt": from_ms(end), "updatedAt": from_ms(end)}
     backend.redis.hset(f"task:{task_id}", mapping={**times})
 
 
@@ -65,6 +65,19 @@ def test_a_run_with_steps_takes_one_row_with_its_child_runs(browser: Browser, ba
     assert "one #" not in shown
 
 
+def test_the_wait_for_a_retry_does_not_count_as_running(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "release", RELEASE)
+    run = start(backend, "release", version="1")
+    for step, result, minutes in ("build", None, 600), ("ship", failed(1, "no"), 590):
+        backend.ends(backend.run(f"{run}.{step}"), result)
+        backend.store.promote("leader")
+        took(backend, f"{run}.{step}", 600, ago=60 * minutes)
+    backend.service.retry_workflow(run, "mia")
+    backend.store.promote("leader")
+    backend.run(f"{run}.ship")
+    assert "release #1 on agent-1 20 min" in card(browser.get("/").text, "running")
+
+
 def test_many_runs_of_one_job_hide_no_other_job(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -85,7 +98,9 @@ def test_the_night_is_listed_in_order_of_time_beside_jobs_that_run_each_minute(
     put(backend, "resting", daily(5, paused=True))
     backend.service.put_schedule("dump", Schedule.of(PLAIN | daily(6)["schedule"]), "mia")
     shown = card(browser.get("/").text, "next")
-    assert re.search("Sales report .* dump .* crawl and often after that .* backup .* Jobs that run often poll", shown)
+    assert re.search(
+        "Sales report .* dump .* crawl and often after that .* backup .* Jobs that run often .1. poll", shown
+    )
     assert [shown.count(name) for name in ("poll", "crawl", "resting")] == [1, 1, 0]
 
 
@@ -129,7 +144,7 @@ def test_failures_with_one_cause_take_one_row_and_hide_no_other(browser: Browser
     page = browser.get("/").text
     assert "load-10 #1 on agent-1" in card(page, "failures")
     closed = card(re.sub("</summary>.*?</details>", "", page, flags=re.DOTALL), "failures")
-    assert re.search("13 runs, same error .* db1 refused .* other #1 .* mute #1 .* silent #1", closed)
+    assert re.search("13 with the same error .* db1 refused .* other #1 .* mute #1 .* silent #1", closed)
     assert closed.count("exit code 1") == 4
     assert not card(page, "failing")
 
