@@ -130,7 +130,7 @@ def test_without_a_manager_pages_show_an_error_and_recover(browser: Browser, bac
     backend.service.away = "no task-manager answers"
     response = browser.get("/")
     assert (response.status, response.headers["Retry-After"]) == (503, "1")
-    assert "no task-manager answers" in response.text
+    assert "no server answers" in response.text
     backend.service.away = ""
     assert browser.get("/").status == 200
 

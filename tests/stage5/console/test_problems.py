@@ -59,7 +59,7 @@ def test_nothing_is_green_while_nobody_checks(backend: ConsoleBackend, browser: 
     assert (shown.exit_code, shown.stdout.split("\t")[0], shown.stderr) == (1, "check-failing", "")
     assert [problem["kind"] for problem in client.problems()] == ["check-failing"]
     assert "On stages 1 to 4, use `dts doctor`" in shown.stdout
-    assert "No task-manager checks" in browser.get("/problems").text
+    assert "No server checks" in browser.get("/problems").text
     ProblemMetrics(registry := CollectorRegistry(), backend.store).read()
     assert registry.get_sample_value("dts_problems", {"kind": "check-failing", "silenced": "false"}) == 1
 

@@ -95,7 +95,7 @@ def test_the_console_shows_each_person_what_waits_for_them(store: Store, team: T
     assert "Nothing was decided" in ann.followed(ann.post(f"/approvals/{run}/approve", askedAt=asked_at)).text
     assert (bob.post(f"/approvals/{run}/approve").status, store.ready()) == (400, [])
     done = bob.followed(bob.post(f"/approvals/{run}/approve", askedAt=asked_at, comment="<i>ok")).text
-    assert ("Approved by api-1/bob" in done, "&lt;i&gt;ok" in done, store.ready()) == (True, True, [run])
+    assert ("Approved by bob" in done, "&lt;i&gt;ok" in done, store.ready()) == (True, True, [run])
 
 
 def test_the_console_explains_an_expired_request_in_chinese(store: Store, team: Team) -> None:

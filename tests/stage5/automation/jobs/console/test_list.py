@@ -77,7 +77,7 @@ def test_a_runner_starts_its_job_and_follows_only_links_that_it_may_open(
     (key,) = set(re.findall(r'name="form_key" value="([^"]+)"', form))
     sent = {"revision": "1", "day-day": "today", "param-region": "eu", "param-rows": "1"}
     run = runner.followed(runner.post("/jobs/report/run", key, None, **sent)).text
-    assert (listed(start), "api-1/lena" in run, "./report" in form + run) == (["report"], True, False)
+    assert (listed(start), ">lena " in run, "./report" in form + run) == (["report"], True, False)
     links = set(re.findall(r'<a [^>]*href="(/[^"]*)"', runner.get("/").text + start + form + run))
     assert [link for link in links if runner.get(html.unescape(link)).status >= 400] == []
 
