@@ -155,7 +155,7 @@ def _check_session(visit: PageRequest, page: PageRoute) -> None:
             return
         raise NoSession("login.ended" if _cookie(console, "session") in request.cookies and g.new_session else "")
     try:
-        token = _token_of(visit.session, console)
+        token = token_of_session(visit.session, console)
         logged_out = token is not None and _has_logged_out(visit.session, console)
     except Problem as problem:
         # The store can't be asked now. The session goes on afterwards, and logging out still works.
@@ -182,7 +182,7 @@ def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute, 
             console.access.allow_on_server(token, role)
 
 
-def _token_of(session: Session, console: Console) -> Token | None:
+def token_of_session(session: Session, console: Console) -> Token | None:
     """Return the session's token if it is still valid. Raises Problem if no task-manager can check that."""
     proves = partial(session.proves, seal=console.seal)
     try:

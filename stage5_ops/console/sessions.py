@@ -22,6 +22,8 @@ LASTS_BY_LINK = 30 * 86_400.0
 """The same after a login with a link."""
 LINK_PATH = "/login/link"
 """The secret of a link follows a `#`, so that it reaches no access log."""
+DEVICE_MARK = "."
+"""The id of a second device's session is that of the first session, this mark, and a part of its own."""
 
 
 class Signer:
@@ -66,6 +68,11 @@ class Session:
     """Whether the token is in the store. One in the token file can have the same name."""
     secret: str = field(default="", repr=False)
     """That of a person's session in the store. `name` is then the person's."""
+
+    @property
+    def of_second_device(self) -> bool:
+        """Whether it began with the link of another session, and ends with that one."""
+        return DEVICE_MARK in self.id
 
     def sealed(self, seal: Signer) -> str:
         """Return the value for the cookie."""

@@ -154,6 +154,15 @@ GUARDS = (
         ),
     ),
     *tested_by(
+        "stage5/access/tokens/test_device_links.py::test_links_and_their_sessions_end_with_the_first_session",
+        (
+            "token: a second device's session ends with the first",
+            f"{ACCESS}/tokens/store.py",
+            "session.partition(DEVICE_MARK)[0]",
+            "session",
+        ),
+    ),
+    *tested_by(
         "stage5/access/attempts/test_token.py::test_it_ends_with_its_attempt_also_in_an_open_stream",
         (
             "token: that of an attempt ends with a cancel",

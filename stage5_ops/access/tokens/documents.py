@@ -71,3 +71,20 @@ class NewLink(TypedDict):
     name: str
     path: str
     expiresAt: str
+
+
+class DeviceLogin(TypedDict):
+    """The fields of the Session that has made a link for a second device. Without a signature, they are no cookie."""
+
+    id: str
+    until: float
+    name: str
+    proof: str
+    stored: bool
+
+
+class DeviceLinkUse(TypedDict):
+    """`login` is None if the answer is NOT_FOUND."""
+
+    answer: str
+    login: DeviceLogin | None

@@ -10,6 +10,7 @@ KEYS = {
         "name of a token → JSON with the hash of its newest login link, its creator and expiry",
     ),
     "tokens:sessions": ("hash", "session of a login link → JSON with its token's hash, its creator and its times"),
+    "tokens:device:<id>": ("hash", "the link for a second device, by its hash: the session that made it; expires"),
     "tokens:revoked:<id>": (
         "string",
         "the hash of a revoked token, so that a late call can't create it again; expires",
@@ -30,6 +31,9 @@ class TokenKeys:
 
     def revoked(self, digest: str) -> str:
         return f"{self.tokens}:revoked:{digest}"
+
+    def device_link(self, digest: str) -> str:
+        return f"{self.tokens}:device:{digest}"
 
     def logout(self, session: str) -> str:
         return f"{self.tokens}:logout:{session}"

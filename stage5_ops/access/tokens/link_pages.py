@@ -1,4 +1,4 @@
-"""Internal. Login links in the console: an admin creates one, and a colleague logs in with it.
+"""Internal. Login links in the console: for a colleague, or for one's own second device.
 
 The secret is the fragment of the address, which browsers send neither to servers nor as a referrer.
 """
@@ -13,10 +13,11 @@ from flask import Response, request
 from common.domain.errors import DtsError, Unavailable, UnknownMethod
 from common.domain.status import Answer
 from common.features.operations.declarations import retry_once, role_of
-from common.process.tokens import hash_secret
+from common.process.tokens import Role, hash_secret
 from stage4_api.api.access import is_local
 from stage4_api.api.problems import UNAUTHENTICATED, Problem
 from stage5_ops.access.tokens.access import MAX_CALLS
+from stage5_ops.access.tokens.device_links import DEVICE_SECRET, device_session, issue_device_link, why_no_device_link
 from stage5_ops.access.tokens.operations import StoreTokens, issue_link
 from stage5_ops.access.tokens.places import STORED_NAME
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -32,12 +33,28 @@ def create_link(visit: PageRequest) -> Response:
     """Create a link, and show it once."""
     if visit.console.access.open:
         return visit.then("/tokens", FlashMessage("tokens.open", "note"))
-    name = request.form.get("name", "")[:200]
+    return new_link_page(visit, request.form.get("name", "")[:200])
+
+
+def new_link_page(visit: PageRequest, name: str, warning: str = "") -> Response:
+    """Create a link for the token with this name, and show it with the warning about that token."""
     if not (link := issue_link(visit.context.service, name, visit.by)):
         return visit.then("/tokens", FlashMessage("link.no-token", "note", {"name": name}))
+    return _created_page(visit, "link-created.html", link=link, warning=warning)
+
+
+def create_device_link(visit: PageRequest) -> Response:
+    """Create a link for the visitor's second device, and show it once."""
+    if why_no_device_link(visit.session):
+        # That page has the reason.
+        return visit.then("/me")
+    return _created_page(visit, "device-link.html", path=issue_device_link(visit))
+
+
+def _created_page(visit: PageRequest, template: str, **values: object) -> Response:
     address = visit.console.settings.console_url.rstrip("/") or origin()
     local = is_local(urlsplit(address).hostname or "")
-    return visit.page("link-created.html", 201, live=False, link=link, address=address, local=local)
+    return visit.page(template, 201, live=False, address=address, local=local, **values)
 
 
 def show_link(visit: PageRequest) -> Response:
@@ -46,7 +63,7 @@ def show_link(visit: PageRequest) -> Response:
 
 
 def use_link(visit: PageRequest) -> Response:
-    """Use the link up, and start a long session."""
+    """Use the link up, and start a session."""
     secret = request.form.get("link", "").strip().rpartition("#")[2]
     try:
         session = _session_for(visit, secret)
@@ -62,22 +79,26 @@ def use_link(visit: PageRequest) -> Response:
 
 def _session_for(visit: PageRequest, secret: str) -> Session | None:
     """Raises Problem if the link's token or its creator's is not valid, and DtsError."""
-    if not (found := _SECRET.fullmatch(secret)):
-        return None
-    console, now = visit.console, visit.context.clock.time()
-    token = console.access.stored(found[1], lambda _: True)
     # A browser that sends the form twice gets the same session, so one logout ends it.
-    session_id = console.seal.proof("link", f"{visit.session.id} {secret}")[:24]
-    tokens, by = StoreTokens.on(console.context.service), f"{console.settings.api}/{token.name}"
+    session_id = visit.console.seal.proof("link", f"{visit.session.id} {secret}")[:24]
     if not _CALLS.acquire(blocking=False):
         raise Unavailable("too many login links wait for a task-manager")
     try:
-        _check_creator(visit, tokens, token.name, hash_secret(secret))
-        answer = retry_once(
-            lambda: tokens.use_login_link(token.name, token.digest, hash_secret(secret), session_id, by)
-        )
+        if found := DEVICE_SECRET.fullmatch(secret):
+            return device_session(visit, found[1], secret, session_id)
+        if found := _SECRET.fullmatch(secret):
+            return _long_session(visit, found[1], secret, session_id)
+        return None
     finally:
         _CALLS.release()
+
+
+def _long_session(visit: PageRequest, name: str, secret: str, session_id: str) -> Session | None:
+    console, now = visit.console, visit.context.clock.time()
+    token = console.access.stored(name, lambda _: True)
+    tokens, by = StoreTokens.on(console.context.service), f"{console.settings.api}/{token.name}"
+    _check_creator(visit, tokens, token.name, hash_secret(secret))
+    answer = retry_once(lambda: tokens.use_login_link(token.name, token.digest, hash_secret(secret), session_id, by))
     if answer not in (Answer.OK, Answer.SAME):
         return None
     return replace(new_session(console.seal, now, token), id=session_id, until=now + LASTS_BY_LINK)
@@ -101,6 +122,7 @@ def _page(visit: PageRequest, status: int, wrong: str = "", link: str = "") -> R
 
 LINK_PAGES = [
     PageRoute("POST", "/tokens/link", role_of(StoreTokens.create_login_link), create_link),
+    PageRoute("POST", "/me/link", Role.VIEWER, create_device_link),
     PageRoute("GET", LINK_PATH, None, show_link),
     PageRoute("POST", LINK_PATH, None, use_link),
 ]

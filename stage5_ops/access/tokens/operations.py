@@ -18,6 +18,8 @@ from common.process.tokens import NAME, Role, hash_secret, jobs_of_role
 from common.service.tasks import TaskService
 from stage5_ops.access.exposure import ExposureWarning, exposure_warning
 from stage5_ops.access.tokens.documents import (
+    DeviceLinkUse,
+    DeviceLogin,
     LinkCreation,
     NewLink,
     PublicToken,
@@ -42,6 +44,7 @@ from stage5_ops.console.sessions import LINK_PATH
 REVOKED = "token.revoke"
 _CREATED = Audited(CREATED, lambda _, result: [result["token"]["name"]] if result["answer"] == Answer.OK else [])
 _LINKED = Audited("token.link", changed=lambda name, result: [name] if result["answer"] == Answer.OK else [])
+_LOGGED_IN = Audited("token.login", changed=lambda name, result: [name] if result["answer"] == Answer.OK else [])
 
 
 class StoreTokens(Operations):
@@ -158,6 +161,19 @@ class StoreTokens(Operations):
         if answer is not Answer.NOT_FOUND:
             self._store.await_replicas()
         return answer
+
+    @changes("token.link", None, result=ANSWER)
+    def create_device_link(self, name: str, link: str, login: DeviceLogin, by: str) -> Answer:
+        """Store the hash of a link for a second device. `login` is a session of the token with this name."""
+        return TokenStore(self._store).create_device_link(link, login)
+
+    @changes(_LOGGED_IN, None)
+    def use_device_link(self, name: str, link: str, browser: str, by: str) -> DeviceLinkUse:
+        """Use up the link for a second device that has this hash."""
+        use = TokenStore(self._store).use_device_link(link, browser)
+        if use["login"]:
+            self._store.await_replicas()
+        return use
 
     @changes(None, None)
     def record_token_use(self, name: str, digest: str) -> None:

@@ -11,7 +11,8 @@ from common.features.operations.declarations import role_of
 from common.process.tokens import NAME, Role
 from common.text.name_patterns import MAX_PATTERNS, PATTERN
 from stage5_ops.access.exposure import exposure_warning
-from stage5_ops.access.tokens.link_pages import LINK_PAGES
+from stage5_ops.access.tokens.device_links import why_no_device_link
+from stage5_ops.access.tokens.link_pages import LINK_PAGES, new_link_page
 from stage5_ops.access.tokens.operations import StoreTokens, TokenRefused, issue, revoke
 from stage5_ops.access.tokens.store import MAX_DAYS
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -19,11 +20,11 @@ from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
 def show_tokens(visit: PageRequest) -> Response:
     """Show the tokens, and a form for a new one."""
-    return _page(visit, 200, {"name": "", "role": Role.OPERATOR, "days": "", "jobs": "", "owner": visit.project}, "")
+    return _page(visit, 200, {"name": "", "role": Role.VIEWER, "days": "", "jobs": "", "owner": visit.project}, "")
 
 
 def create_token(visit: PageRequest) -> Response:
-    """Create a token. Its secret is only in this response: never in a redirect, a cookie or a cache."""
+    """Create a token, and show its secret or a login link. Neither is ever in a redirect, a cookie or a cache."""
     form = {field: request.form.get(field, "").strip()[:200] for field in ("name", "role", "days", "owner")}
     form["jobs"] = request.form.get("jobs", "").strip()
     if visit.console.access.open:
@@ -38,6 +39,8 @@ def create_token(visit: PageRequest) -> Response:
         return _page(visit, 409, form, "tokens.full" if error.answer is Answer.FULL else "tokens.taken")
     except Rejected as error:
         return _page(visit, 422, {**form, "refusal": str(error)}, "")
+    if request.form.get("link"):
+        return new_link_page(visit, created["name"], created.get("warning", ""))
     return visit.page("token-created.html", 201, live=False, created=created)
 
 
@@ -85,7 +88,7 @@ def _page(visit: PageRequest, status: int, form: Mapping[str, str], wrong: str) 
     return visit.page("tokens.html", status, live=False, tokens=tokens, form=form, wrong=wrong, limits=limits)
 
 
-TEMPLATE_GLOBALS = {"exposure": exposure}
+TEMPLATE_GLOBALS = {"exposure": exposure, "why_no_device_link": why_no_device_link}
 PAGES = [
     PageRoute("GET", "/tokens", role_of(StoreTokens.list_tokens), show_tokens, menu="tokens", menu_group="access"),
     PageRoute("POST", "/tokens", role_of(StoreTokens.create_token), create_token),

@@ -19,9 +19,9 @@ from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from common.transports.redis.client import redis_errors
-from stage5_ops.access.tokens.documents import PublicLink, TokenRecord
+from stage5_ops.access.tokens.documents import DeviceLinkUse, DeviceLogin, PublicLink, TokenRecord
 from stage5_ops.access.tokens.keys import TokenKeys
-from stage5_ops.console.sessions import LASTS_BY_LINK
+from stage5_ops.console.sessions import DEVICE_MARK, LASTS_BY_LINK
 
 SECRET = re.compile(r"dts_st_[A-Za-z0-9_-]{43}")
 """The form of a stored token's secret. Secrets in token files are shorter, so the API never asks the store for them."""
@@ -38,6 +38,8 @@ _REVOKED_FOR = 86_400
 """For how many seconds the hash of a revoked token is remembered."""
 _LINK_VALID, _LINK_REPEATABLE = 7 * 86_400, 300
 """For how many seconds a login link can be used, and used again by the browser whose answer was lost."""
+_DEVICE_LINK_VALID = 600
+"""For how many seconds the link for a second device can be used."""
 _CLOCK_ERROR = 3600
 """By how many seconds the clocks of two APIs may differ."""
 _LOGOUT_FOR = int(LASTS_BY_LINK) + _CLOCK_ERROR
@@ -113,6 +115,16 @@ class TokenStore:
         times = (_LINK_REPEATABLE, int(LASTS_BY_LINK))
         return Answer(self._call("use_link", "", digest, name, digest, link, session, *times))
 
+    def create_device_link(self, link: str, login: DeviceLogin) -> Answer:
+        """Store the hash of a link for a second device of this session. Returns OK or SAME."""
+        keys = [self._keys.device_link(link)]
+        return Answer(self._scripts.call("create_device_link", "", keys, [json.dumps(login), _DEVICE_LINK_VALID]))
+
+    def use_device_link(self, link: str, browser: str) -> DeviceLinkUse:
+        """Give the link with this hash to a browser. The answer is OK, SAME or NOT_FOUND."""
+        answer, *login = self._scripts.call("use_device_link", "", [self._keys.device_link(link)], [browser])
+        return {"answer": answer, "login": json.loads(login[0]) if login else None}
+
     def link_creator(self, name: str, link: str) -> str:
         """Return who has created the token's login link with this hash; '' if that is unknown."""
         with redis_errors():
@@ -141,8 +153,10 @@ class TokenStore:
         self._call("log_out", "", "", session, _LOGOUT_FOR)
 
     def has_logged_out(self, session: str) -> bool:
+        """Return whether this session has ended. That of a second device also ends with the first device's."""
+        first = session.partition(DEVICE_MARK)[0]
         with redis_errors():
-            return bool(self._redis.exists(self._keys.logout(session)))
+            return bool(self._redis.exists(self._keys.logout(session), self._keys.logout(first)))
 
     def _call(self, script: str, by: str, digest: str, *arguments: str | int) -> Any:
         keys = [self._keys.tokens, self._keys.used, self._keys.revoked(digest), self._keys.links, self._keys.sessions]

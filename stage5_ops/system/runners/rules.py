@@ -59,5 +59,6 @@ PAGES = frozenset(
         "POST /workflows/<workflow_id>/cancel",
         "GET /me",
         "POST /me/end",
+        "POST /me/link",
     }
 )

@@ -33,7 +33,8 @@ def test_an_admin_creates_copies_and_revokes_a_token(
     for path in (f"/language?to={language}", "/tasks", "/schedules", "/tokens"):
         page.open(path)
         assert page.run(FAULTS) == [], path
-    page.type("input[name=name]", NAME, Keys.ENTER)
+    page.type("input[name=name]", NAME)
+    page.click("#create")
     page.shows("#secret", "dts_st_")
     secret = page.text("#secret")
     page.click("[data-copy]")
@@ -63,8 +64,6 @@ def test_a_link_in_a_mail_logs_a_colleague_in_once(chrome: Chrome, api: ConsoleA
     page = log_in(chrome, api, admin)
     page.open("/tokens")
     page.type("input[name=name]", "maria", Keys.ENTER)
-    page.shows("#make-link", "Login link")
-    page.click("#make-link")
     page.shows("#secret", "/login/link#")
     link = page.text("#secret")
     for where, result in ((".who .name", "maria"), (".wrong", "已被使用")):

@@ -19,6 +19,11 @@ from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
 PAGE, DAY = "/login/link", 86_400
 
 
+def link_in(text: str) -> str:
+    (found,) = re.findall(r"/login/link#[\w.@-]+", text)
+    return str(found)
+
+
 @pytest.fixture
 def link(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> str:
     issue(backend.service, "sales.eu", "runner", None, "cli", jobs=["report"])
@@ -40,6 +45,19 @@ def test_a_link_logs_one_browser_in_until_its_token_is_revoked(
     revoke(backend.service, "sales.eu", "cli")
     until(lambda: browser.get("/tokens").status == 303)
     assert not backend.redis.exists("tokens:links")
+
+
+def test_one_form_adds_a_colleague_and_ends_in_a_link(api: ConsoleApp, admin: str) -> None:
+    browser, colleague = api.browser(), api.browser()
+    browser.log_in(admin)
+    form = browser.get("/tokens").text
+    assert "<option selected>viewer<" in form
+    assert re.search("operator: [^<]*delete jobs", form)
+    page = browser.post("/tokens", name="maria", role="viewer", link="1").text
+    assert "dts_st_" not in page
+    colleague.post(PAGE, link=link_in(page))
+    assert "logged in as maria, with the role viewer" in colleague.get("/me").text
+    assert browser.post("/tokens", name="maria", role="admin", link="1").status == 409
 
 
 def test_the_session_and_its_logout_last_30_days(api: ConsoleApp, link: str, backend: ConsoleBackend) -> None:
