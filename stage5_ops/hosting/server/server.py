@@ -15,7 +15,7 @@ from typing import Any
 
 from common.domain.errors import BadSetting, Unavailable
 from common.features.stage5.trust import RUN
-from common.process import logs, memory, running
+from common.process import memory, running
 from common.process.release import release
 from common.process.settings import Settings
 from common.startup.limits import limits_of
@@ -52,6 +52,7 @@ from stage5_ops.hosting.server.reserve import DiskReserve
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
+from stage5_ops.hosting.server.welcome import print_welcome
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 
 log = logging.getLogger("dts.server")
@@ -59,7 +60,6 @@ log = logging.getLogger("dts.server")
 STOP_WITHIN = 15.0
 """How many seconds a part gets to stop, beyond the time that its settings let it wait."""
 RENEW_INTERVAL = 3600.0
-FIRST_COMMANDS = ("dts submit --wait 'echo hello'", "dts schedule add hello --every 1h 'echo hello'")
 
 
 @dataclass(frozen=True, slots=True)
@@ -325,14 +325,7 @@ class Server:
             log.info("%s", KEPT_AGENT)
         if directory.state().welcomed:
             return
-        commands = (endpoint.login_command, *FIRST_COMMANDS)
-        if logs.is_json_format():
-            log.info("the admin token is in %s; next: %s", directory.admin_token, " && ".join(commands))
-        else:
-            lines = [f"Console:      {endpoint.url}", f"Admin token:  {directory.admin_token}", ""]
-            lines += ["Next, in another terminal:", *(f"  {command}" for command in commands)]
-            with suppress(OSError):
-                os.write(sys.stdout.fileno(), os.fsencode("\n" + "\n".join(lines) + "\n\n"))
+        print_welcome(directory, endpoint, self._settings)
         with suppress(OSError):
             directory.update(welcomed=True)
 

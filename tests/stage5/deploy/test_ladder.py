@@ -50,8 +50,8 @@ def test_schedules_history_and_tokens_move_to_an_external_redis(own_redis: OwnRe
 
 @pytest.mark.needs("root", "ip", "redis-server")
 def test_the_first_lines_of_the_readme_create_a_schedule_that_runs(there: Site) -> None:
-    (block,) = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), flags=re.MULTILINE | re.DOTALL)
-    install, server, *rest = (line.partition(" #")[0].strip() for line in block.splitlines())
+    blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), flags=re.MULTILINE | re.DOTALL)
+    install, server, *rest = (line.partition(" #")[0].strip() for line in "".join(blocks).splitlines())
     assert install == "pipx install ."
     run_in_background(there, server, "dts login")
     for line in rest:
