@@ -223,7 +223,7 @@ def compose_manager(
         *first,
         tasks.wakes(MetricsRecorder(store), 0, alone=16),
         tasks.wakes(keyring, 0, alone=2),
-        *([StoreWatchdog(store, settings, resources.clock)] if watchdog and settings.notify_url else []),
+        *([StoreWatchdog(store, settings, resources.clock)] if watchdog else []),
         SystemCollector(metrics, store, resources.bus, resources.clock),
         tasks.wakes(LogWriter(resources.bus.logs(name), store, name), 0),
         tasks.wakes(

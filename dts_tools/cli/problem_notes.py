@@ -10,7 +10,7 @@ from dts_tools.output.console import print_note
 
 _NOBODY = "warning: if a machine is lost or a job stops running, nobody is notified, except by a job's own `notify`. "
 NO_RECEIVER = _NOBODY + (
-    "Set DTS_NOTIFY_URL for the server, restart it, and run `dts notify test`. `dts docs notifications` lists the URLs."
+    "Save your chat on the console's page Notifications, or set DTS_NOTIFY_URL: `dts docs notifications`."
 )
 
 

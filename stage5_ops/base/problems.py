@@ -188,7 +188,7 @@ class ProblemList:
     checked_at: str
     """'' if no task-manager has ever checked. Then `has_receiver` is unknown."""
     has_receiver: bool
-    """Whether DTS_NOTIFY_URL of the task-managers has a receiver that gets problems."""
+    """Whether the team's chat or a receiver in DTS_NOTIFY_URL gets problems."""
     silences: Sequence[SilenceDocument] = ()
     without_receiver: Sequence[str] = ()
     """In the list of some projects, those whose problems are sent to nobody."""

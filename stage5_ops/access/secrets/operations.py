@@ -26,6 +26,7 @@ from stage5_ops.access.secrets.rotation import Rotation
 from stage5_ops.access.secrets.store import SecretError, SecretStore
 from stage5_ops.access.secrets.users import foreign_jobs, losses, notified_projects, users_of
 from stage5_ops.access.secrets.vault import Vault
+from stage5_ops.base.settings.chat import CHAT_SECRET
 from stage5_ops.base.store.leases import has_joined
 
 CHANGE = Codec(SecretChange.document, SecretChange.of)
@@ -95,6 +96,9 @@ class StoreSecrets(Operations):
         stored = Vault(self._store).put(name, secret_change, by)
         if stored is None:
             return None
+        if name == CHAT_SECRET:
+            # For the very next run. SettingsSync takes a few seconds to do this in all processes.
+            self._store.change_limits(notified=True)
         masked = None if secret_change.value is None else is_masked(secret_change.value)
         document = cast(
             StoredSecret, {**secret_document(name, stored[0]), **project, "created": stored[1], "masked": masked}

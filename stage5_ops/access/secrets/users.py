@@ -7,7 +7,7 @@ from contextlib import suppress
 from common.domain.batches import batches
 from common.features.notifications.receivers import secrets_of_receivers
 from common.features.stage5.teams.names import Names
-from common.features.stage5.teams.projects import project_of_name
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.store import read_projects
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
@@ -15,6 +15,8 @@ from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.store import Record
 from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.settings.chat import CHAT_SECRET
+from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.base.store.jobs import JobHash, read_jobs
 
 BATCH = 200
@@ -35,6 +37,8 @@ def users_of(store: TaskStore, name: str) -> dict[str, list[str]]:
 
 def notified_projects(store: TaskStore, name: str) -> list[str]:
     """Return the secret's project if it is a receiver of that project. Raises Unavailable."""
+    if name == CHAT_SECRET and not SharedSettings(store).has_notify_url:
+        return [DEFAULT_PROJECT]
     projects = read_projects(store.redis, store.keys)
     own = projects[project_of_name(name, projects)]
     return [own.id] if own.notify and name in secrets_of_receivers(own.notify) else []

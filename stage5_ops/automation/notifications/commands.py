@@ -40,7 +40,7 @@ def notify() -> None:
 @tasks_option
 @click.pass_context
 def test(ctx: click.Context, url: str, lines: Sequence[str], as_json: bool, redis_url: str | None) -> None:
-    """Send a test to URL, and show the answer. Without URL it goes to DTS_NOTIFY_URL, or to your project's receivers.
+    """Send a test to URL, and show the answer. Without URL it goes to the server's receiver, or to your project's.
 
     A task-manager sends it, with the same settings as other notifications.
 

@@ -12,6 +12,7 @@ from stage5_ops.access.secrets.store import Secret, SecretStore
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.record import Address
 from stage5_ops.automation.notifications.streaks import digest
+from stage5_ops.base.settings.chat import CHAT
 
 
 class DefaultReceivers:
@@ -37,7 +38,7 @@ class DefaultReceivers:
         return self._own[project]
 
     def of(self, project: str) -> list[Notify]:
-        """Return the project's own receivers; without any, those of DTS_NOTIFY_URL."""
+        """Return the project's own receivers; without any, those of the server."""
         return self.own(project) or self.of_server
 
     def address_of(self, receiver: Notify) -> Address:
@@ -49,7 +50,7 @@ class DefaultReceivers:
     def may_use(self, receiver: Notify, job_id: str, project: str) -> bool:
         """Return whether a message about this job alone could be sent to the receiver."""
         name = secret_of(receiver.url)
-        if not name or any(receiver is own for own in self.own(project)):
+        if not name or receiver is CHAT or any(receiver is own for own in self.own(project)):
             return True
         return not why_refused([name], self._secret_of(receiver), job_id)
 

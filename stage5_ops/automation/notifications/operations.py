@@ -22,6 +22,8 @@ from common.text.phrases import phrase
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, StoredNotification, notification
 from stage5_ops.automation.notifications.streaks import TEST, webhook_body
+from stage5_ops.base.settings.chat import CHAT
+from stage5_ops.base.settings.store import SharedSettings
 
 PATH = "/api/v1/notifications"
 DEFAULT = "DTS_NOTIFY_URL"
@@ -45,7 +47,8 @@ class StoreNotifications(Operations):
             known = read_projects(self._store.redis, self._store.keys)
             candidates = store.of_projects(projects, cursor if self.notification(cursor) else "", max(limit + 1, 100))
             found = list(islice((stored for stored in candidates if _is_visible(stored, known)), limit + 1))
-        shown = list(map(_shown, found[:limit]))
+        default = self.default_receiver()
+        shown = [_shown(stored, default) for stored in found[:limit]]
         return shown, shown[-1]["notificationId"] if len(found) > limit else ""
 
     @reads(Role.VIEWER, f"GET {PATH}/{{notificationId}}", project=From.SCOPE, first="id")
@@ -63,7 +66,15 @@ class StoreNotifications(Operations):
         # A test of several receivers ends with the last of them, and fails if one does.
         tests = [stored, *(StoredNotification(store.notification(name)) for name in stored.further.split())]
         worst = min(tests, key=lambda test: (test.state != "waiting", test.state != "failed"))
-        return _shown(worst) | {"notificationId": notification_id}
+        return _shown(worst, self.default_receiver()) | {"notificationId": notification_id}
+
+    @reads(Role.VIEWER, project=From.NOWHERE)
+    def default_receiver(self) -> str:
+        """Return where the server's receiver is set: DTS_NOTIFY_URL, secret:dts.chat, or '' for nowhere. Internal."""
+        shared = SharedSettings(self._store)
+        if shared.has_notify_url:
+            return DEFAULT
+        return CHAT.url if shared.uses_chat else ""
 
     # It is audited as `test_receiver`.
     @changes(None, Role.OPERATOR, project=From.SCOPE, first="id")
@@ -139,8 +150,10 @@ def _is_visible(stored: StoredNotification, projects: Mapping[str, Project]) -> 
     return not of_server and stored.created_at > projects[stored.project].since
 
 
-def _shown(stored: StoredNotification) -> Document:
+def _shown(stored: StoredNotification, default: str) -> Document:
     document = notification_document(stored.fields)
+    if default and document["to"] == DEFAULT:
+        document["to"] = default
     if stored.error and stored.project_text and not stored.url and scope() is not None:
         # The error can name the server's host or secret.
         document["error"] = "the server's receiver has not accepted it; ask an admin of the server"

@@ -5,6 +5,8 @@ from flask import Response, request
 from common.domain.errors import Rejected
 from common.features.operations.declarations import role_of
 from stage4_api.api.routes import retry_once
+from stage5_ops.access.secrets.transport import is_confidential
+from stage5_ops.automation.notifications.chat_pages import CHAT_PAGES, chat_state
 from stage5_ops.automation.notifications.operations import StoreNotifications, receiver_for_test
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
@@ -12,10 +14,12 @@ SHOWN = 50
 
 
 def list_notifications(visit: PageRequest) -> Response:
-    """Show notifications, newest first."""
+    """Show the team's chat with the result of its `test`, and the notifications, newest first."""
     service = StoreNotifications.on(visit.context.service)
     found, cursor = service.notifications(SHOWN, request.args.get("cursor", "")[:100])
-    return visit.page("notifications.html", live=True, notifications=found, cursor=cursor)
+    test = next((shown for shown in found if shown["notificationId"] == request.args.get("test")), None)
+    chat = {"state": chat_state(visit), "test": test, "confidential": is_confidential(request.environ)}
+    return visit.page("notifications.html", live=True, notifications=found, cursor=cursor, chat=chat)
 
 
 def send_test(visit: PageRequest) -> Response:
@@ -38,4 +42,5 @@ PAGES = [
         "GET", "/notifications", role_of(StoreNotifications.notifications), list_notifications, menu="notifications"
     ),
     PageRoute("POST", "/notifications/test", role_of(StoreNotifications.test_receiver), send_test),
+    *CHAT_PAGES,
 ]

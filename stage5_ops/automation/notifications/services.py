@@ -36,6 +36,7 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     def takes_turn() -> bool:
         shared = SharedSettings(store, f"manager {by}", record)
         planner.use_defaults(shared.receivers(own))
+        sender.use_chat(saved=shared.uses_chat)
         return not shared.has_better_sender()
 
     service.takes_turn = takes_turn

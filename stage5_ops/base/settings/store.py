@@ -4,7 +4,7 @@ import json
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 from common.domain.errors import Unavailable
@@ -13,12 +13,14 @@ from common.features.notifications.receivers import Notify
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.settings.chat import CHAT, CHAT_SECRET
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.store.when_full import write_when_full
 
 log = logging.getLogger("dts.settings")
 
 RECORDS, REMEMBERED, SERVERS = "settings:processes", "settings:remembered", "problems:servers"
+SECRETS = "secrets"
 UNKNOWN = 10**12 + 1
 """The retention of a store that has older data than the default allows, and remembers no value. Nothing is so old."""
 MARGIN = 86_400
@@ -75,6 +77,19 @@ class SharedSettings:
         """Return the value of one of IN_STORE for a store without an archive."""
         return self.retention(name, partial(self._has_older, name))
 
+    @property
+    def has_notify_url(self) -> bool:
+        """Whether a server has a receiver in DTS_NOTIFY_URL."""
+        return any(record.receivers for record in self.records.values())
+
+    @cached_property
+    def uses_chat(self) -> bool:
+        """Whether the team's chat is the default receiver. The first use reads the store."""
+        if self.has_notify_url:
+            return False
+        with redis_errors():
+            return bool(self._store.redis.hexists(self._store.keys.namespace + SECRETS, CHAT_SECRET))
+
     def receiver_rules(self) -> list[dict[str, Any]]:
         """Return the `receivers` of the server with the most, or the remembered ones if none has DTS_NOTIFY_URL."""
         given = [record for _, record in sorted(self.records.items()) if record.receivers is not None]
@@ -82,7 +97,9 @@ class SharedSettings:
         return rules or []
 
     def receivers(self, own: Sequence[Notify]) -> list[Notify]:
-        """Add a placeholder for each default receiver that this process lacks. Its messages wait for another one."""
+        """Return the default receivers. One that this process lacks gets a placeholder, whose messages wait."""
+        if not own and self.uses_chat:
+            return [CHAT]
         missing = list(enumerate(self.receiver_rules(), 1))[len(own) :]
         return [*own, *(Notify.model_construct(url=f"secret:receiver-{number}", **rule) for number, rule in missing)]
 
@@ -100,6 +117,9 @@ class SharedSettings:
                 self.remember(name, self._chosen(name))
             if own.receivers is not None:
                 self.remember("notify_url", self.receiver_rules())
+            elif own.digests and self.uses_chat:
+                # The chat has replaced the setting, so removing the chat is like emptying the setting.
+                self.remember("notify_url", [])
         for name in self._stored.keys() - self.records.keys():
             self._put(RECORDS, name, "")
 

@@ -22,7 +22,7 @@ class SettingsSync(Service):
         shared = SharedSettings(self._store, self._process, self._own)
         rules, given = shared.receiver_rules(), self._given
         self._store.change_limits(
-            notified=given.notified or bool(rules),
+            notified=given.notified or bool(rules) or shared.uses_chat,
             notified_of_success=given.notified_of_success or any("succeeded" in rule["on"] for rule in rules),
         )
         if self._process in shared.records and self._process.startswith("scheduler "):

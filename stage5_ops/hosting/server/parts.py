@@ -74,7 +74,7 @@ def roles(
     if host.rests:
         settings = settings.model_copy(update={"session": SESSION})
     return {
-        "manager": partial(_run_manager_and_scheduler, with_console(settings, url), client, host),
+        "manager": partial(_run_manager_and_scheduler, with_console(settings, url), valkey, host),
         "api": partial(_run_api, settings, client, data, host),
     }
 
@@ -84,10 +84,14 @@ def with_console(settings: Settings, url: str) -> Settings:
     return with_default(settings, "console_url", url)
 
 
-def _run_manager_and_scheduler(settings: Settings, client: Client, host: Host) -> None:
+def _run_manager_and_scheduler(settings: Settings, valkey: Valkey | None, host: Host) -> None:
     """They share a process, because each fork takes about 20 MiB (benchmarks/server.py). If one fails, both end."""
     signals = running.start(settings, logging.getLogger("dts.manager"), "manager")
     directory, rest = host.directory, Rest()
+    client = _client(settings, valkey)
+    if not settings.notify_url:
+        # For the team's chat, which can be saved at any time. It is outside of the boots, which an outage ends.
+        _start_watchdog(settings, valkey, directory)
     members = partial(KeyExchange, directory.keys) if directory.state().private_address else None
     beside: list[Callable[[Resources], Service]] = [partial(FormatMarker, directory)]
     if host.rests:
@@ -163,13 +167,17 @@ def run_watchdog(settings: Settings, valkey: Valkey | None, directory: DataDirec
     running.setup_logging(settings, "server")
     if "manager" not in settings.model_fields_set:
         settings = settings.model_copy(update={"manager": socket.gethostname()})
+    _start_watchdog(settings, valkey, directory)
+    threading.Event().wait()
+
+
+def _start_watchdog(settings: Settings, valkey: Valkey | None, directory: DataDirectory) -> None:
     resources = Resources(settings, _client(settings, valkey), settings.manager)
     store, key_file = resources.store(), settings.secret_keys or directory.keys / SECRET_KEYS
     store.secret_gate = SecretGate(store, Keyring(store, key_file, settings.manager))
     file = OutageFile(directory.path / "outage.json")
     watchdog = StoreWatchdog(store, settings, resources.clock, file, directory.path if valkey else None)
     ServiceHost([watchdog, FailureReporter(resources, "server")], resources.clock, resources.health).start()
-    threading.Event().wait()
 
 
 def _client(settings: Settings, valkey: Valkey | None) -> Client:

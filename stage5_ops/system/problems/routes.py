@@ -40,7 +40,7 @@ class ProblemsShown(ApiModel):
 
     problems: list[ProblemShown]
     checked_at: str | None
-    has_receiver: bool = Field(description="whether DTS_NOTIFY_URL or the project has a receiver for problems")
+    has_receiver: bool = Field(description="whether the server or the project has a receiver for problems")
     silences: list[SilenceShown]
     without_receiver: list[str] = Field([], description="the caller's projects whose problems are sent to nobody")
 

@@ -22,6 +22,7 @@ from common.features.notifications.receivers import (
     list_receivers,
     secret_of,
 )
+from common.features.stage5.teams.projects import OF_PROJECT
 from common.process.settings import Settings
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
 from stage5_ops.automation.notifications.delivery.formats import chat_error, render_body, with_link
@@ -34,6 +35,7 @@ from stage5_ops.automation.notifications.delivery.signing import parse_secrets, 
 from stage5_ops.automation.notifications.delivery.webhooks import InvalidMessage, NotSent, Reply, WebhookClient
 from stage5_ops.automation.notifications.store import project_in
 from stage5_ops.automation.notifications.streaks import TEST
+from stage5_ops.base.settings.chat import CHAT
 
 WITHIN = 15.0
 """Seconds in which a receiver must answer."""
@@ -66,6 +68,7 @@ class NotificationSender:
         self._admit = admit
         self._reveal, self._console, self._language = reveal, settings.console_url, settings.notify_language
         self._clock, self._within, self._defaults = clock, within, default_receivers(settings)
+        self._of_settings = self._defaults
         try:
             self._secrets = parse_secrets(settings.notify_secret)
         except ValueError as error:
@@ -82,6 +85,10 @@ class NotificationSender:
             self._mail = MailServer.of(url, settings.smtp_from, settings.smtp_ca) if url else None
         except ValueError as error:
             raise BadSetting(f"DTS_SMTP_URL: {error}") from None
+
+    def use_chat(self, *, saved: bool) -> None:
+        """Say whether the team's chat is saved. It is the default receiver if the settings have none. Internal."""
+        self._defaults = self._of_settings or ([CHAT] if saved else [])
 
     def send(
         self,
@@ -101,13 +108,18 @@ class NotificationSender:
         """
         if url:
             return self._send(webhook_id, Receiver(url, headers or {}, project=project_in(body)), body, job)
-        if not self._defaults:
-            raise NotSent("there is no default receiver: DTS_NOTIFY_URL is not set on this server")
-        if body["type"] == TEST and len(self._defaults) > 1:
+        # Another thread may call `use_chat`.
+        defaults = self._defaults
+        if not defaults:
+            raise NotSent("there is no default receiver: DTS_NOTIFY_URL is not set on this server, and no chat is used")
+        if body["type"] == TEST and len(defaults) > 1:
             return self._test_defaults(webhook_id, body)
-        if default >= len(self._defaults):
+        if default >= len(defaults):
             raise NotSent(f"DTS_NOTIFY_URL has no receiver {default + 1}")
-        return self._send(webhook_id, Receiver(self._defaults[default].url, self._defaults[default].headers), body, job)
+        receiver = defaults[default]
+        if receiver is CHAT:
+            job = OF_PROJECT
+        return self._send(webhook_id, Receiver(receiver.url, receiver.headers), body, job)
 
     def refusal(self, url: str, *, look_up: bool = False) -> str:
         """Return why nothing will be sent to this receiver; '' if no reason is known. Sends nothing. Internal.

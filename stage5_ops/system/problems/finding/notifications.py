@@ -12,6 +12,7 @@ from stage5_ops.automation.notifications.delivery.sender import default_receiver
 from stage5_ops.automation.notifications.operations import redact_url
 from stage5_ops.automation.notifications.streaks import TEST
 from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.base.settings.chat import CHAT
 from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.system.problems.finding.store import Delivery, SurveyStore
 from stage5_ops.system.problems.finding.survey import DAY, Survey, in_project
@@ -42,6 +43,8 @@ def receiver_name(url: str) -> str:
 def _is_set(survey: Survey, default: str) -> bool:
     """Return False if the default receiver with this index was removed on purpose, or is reported as missing."""
     shared = SharedSettings(survey.store)
+    if shared.uses_chat:
+        return int(default or 0) == 0
     removed = "notify_url" in shared.remembered and int(default or 0) >= len(shared.receiver_rules())
     return not removed and f"{ProblemKind.SETTING_MISSING}:DTS_NOTIFY_URL" not in survey.found
 
@@ -66,11 +69,14 @@ class NotificationCheck:
                 receiver.explained_at = survey.now
             created, error = receiver.refused
             if created > max(receiver.accepted_at, receiver.explained_at) and (url or _is_set(survey, default)):
-                summary = phrase("found.notify", "Notifications to {} are not delivered: {}.", receiver.name, error)
+                name = receiver.name
+                if not url and SharedSettings(survey.store).uses_chat:
+                    name = CHAT.url
+                summary = phrase("found.notify", "Notifications to {} are not delivered: {}.", name, error)
                 text = "Repair the receiver, then run `{}`. For an old address, this ends a day after the last try."
                 command = in_project("dts notify test URL" if url else "dts notify test", project)
                 advice = phrase("found.notify-do", text, command)
-                yield Problem(ProblemKind.NOTIFICATIONS_FAILING, receiver.name, summary, advice, page="/notifications")
+                yield Problem(ProblemKind.NOTIFICATIONS_FAILING, name, summary, advice, page="/notifications")
 
     def _read(self) -> None:
         ids = self._store.notification_ids(NEWEST)

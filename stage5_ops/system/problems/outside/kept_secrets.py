@@ -1,4 +1,4 @@
-"""KeptSecrets: the secrets that DTS_NOTIFY_URL names, in memory, for the time in which the store is down. Internal."""
+"""KeptSecrets: the secrets of the default receivers, in memory, for the time in which the store is down. Internal."""
 
 from collections.abc import Mapping, Sequence
 
@@ -10,7 +10,9 @@ from stage5_ops.access.secrets.vault import Vault
 class KeptSecrets:
     """Decrypts each version of a secret once, so the audit log gets one entry for it."""
 
-    def __init__(self, store: TaskStore, names: Sequence[str], by: str) -> None:
+    def __init__(self, store: TaskStore, names: Sequence[str], by: str, job: str = "") -> None:
+        """`job` decides which secrets may be used; see Vault.reveal."""
+        self._job = job
         self._secrets, self._vault, self._names, self._by = SecretStore(store), Vault(store), names, by
         self._versions: dict[str, str] = {}
         self._values: dict[str, str] = {}
@@ -24,7 +26,7 @@ class KeptSecrets:
             if name in self._values and version == self._versions[name]:
                 continue
             try:
-                self._values[name] = self._vault.receivers([name], "", by=self._by)[name]
+                self._values[name] = self._vault.receivers([name], self._job, by=self._by)[name]
                 self._versions[name] = version
             except SecretError as error:
                 self._values.pop(name, None)

@@ -3,6 +3,7 @@
 import hashlib
 import logging
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from math import inf
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 from common.clock import Clock
 from common.domain.errors import Unavailable
 from common.features.notifications.receivers import secret_of
+from common.features.stage5.teams.projects import OF_PROJECT
 from common.process.service import Service
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
@@ -19,6 +21,8 @@ from stage5_ops.automation.notifications.delivery.sender import NotificationSend
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
 from stage5_ops.automation.notifications.store import TRIED_FOR
 from stage5_ops.base.problems import ProblemKind
+from stage5_ops.base.settings.chat import CHAT_SECRET
+from stage5_ops.base.settings.store import SharedSettings
 from stage5_ops.system.problems.messages import PROBLEM, REMIND_AFTER, RESOLVED, problem_body, receivers_of
 from stage5_ops.system.problems.outside.kept_secrets import KeptSecrets
 from stage5_ops.system.problems.outside.outage import LONGEST_ERROR, Outage, OutageFile
@@ -57,7 +61,11 @@ class StoreWatchdog(Service):
         defaults = default_receivers(settings)
         self._events = {defaults.index(receiver): events for receiver, events in receivers_of([defaults])}
         names = [name for index in self._events if (name := secret_of(defaults[index].url))]
-        self._secrets = KeptSecrets(store, names, self._server)
+        self._follows_chat = not defaults
+        if self._follows_chat:
+            self._secrets = KeptSecrets(store, [CHAT_SECRET], self._server, OF_PROJECT)
+        else:
+            self._secrets = KeptSecrets(store, names, self._server)
         self._sender = NotificationSender(settings, clock, reveal=self._secrets.reveal)
         self._reporting = ReportingWatch(store, clock)
         self._outage = file.load() if file else None
@@ -71,6 +79,8 @@ class StoreWatchdog(Service):
         """When each receiver first accepted a connection during this outage."""
 
     def step(self) -> float:
+        if self._follows_chat and not self._find_chat():
+            return self._interval
         try:
             check_writable(self._store)
             self._secrets.refresh()
@@ -89,6 +99,14 @@ class StoreWatchdog(Service):
             if self._outage and self._clock.monotonic() >= self._next_tries.get(receiver, -inf):
                 self._notify(self._outage, receiver, events, down=down)
         return min(self._interval, INTERVAL_WHILE_DOWN) if down else self._interval
+
+    def _find_chat(self) -> bool:
+        """Return whether the team's chat is the receiver. While the store is down, the last answer holds."""
+        with suppress(Unavailable):
+            saved = SharedSettings(self._store).uses_chat
+            self._sender.use_chat(saved=saved)
+            self._events = {0: [PROBLEM, RESOLVED]} if saved else {}
+        return bool(self._events)
 
     def _may_be_cut_off(self, receiver: int) -> bool:
         """Return True until the network to this receiver has worked for long enough to find the store again."""
@@ -162,13 +180,16 @@ class StoreWatchdog(Service):
             self._next_tries[receiver] = self._clock.monotonic() + pause
             return error.final
         self._send_errors.pop(receiver, None)
-        log.info("sent `%s` for %s to receiver %d of DTS_NOTIFY_URL", event, problem.id, receiver + 1)
+        log.info("sent `%s` for %s to %s", event, problem.id, self._name_of(receiver))
         return True
 
     def _log_failure(self, receiver: int, what: str, error: NotSent) -> None:
         if self._send_errors.get(receiver) != str(error):
-            log.warning("can't report %s to receiver %d of DTS_NOTIFY_URL: %s", what, receiver + 1, error)
+            log.warning("can't report %s to %s: %s", what, self._name_of(receiver), error)
         self._send_errors[receiver] = str(error)
+
+    def _name_of(self, receiver: int) -> str:
+        return "the team's chat" if self._follows_chat else f"receiver {receiver + 1} of DTS_NOTIFY_URL"
 
     def _record(self, outage: Outage | None) -> None:
         self._outage = outage

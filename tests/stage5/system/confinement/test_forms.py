@@ -65,6 +65,15 @@ def test_the_form_for_a_machine_asks_for_its_project(teams: Teams) -> None:
     assert 'name="project"' not in teams.visitor("ann").page("/join").text
 
 
+def test_the_admin_of_a_project_can_link_a_device_but_not_change_the_servers_chat(teams: Teams) -> None:
+    root, ann = teams.visitor("root"), teams.visitor("ann")
+    pages = root.page("/notifications"), root.page("/notifications?project=billing"), ann.page("/notifications")
+    assert ["save-chat" in page.text for page in pages] == [True, False, False]
+    paths = "/notifications/chat", "/notifications/chat/remove", "/me/link"
+    assert [ann.page(path, "POST", {}).status for path in paths] == [403, 403, 201]
+    assert "link#eve@billing." in ann.page("/tokens", "POST", {"name": "eve", "role": "viewer", "link": "1"}).text
+
+
 def test_only_people_with_several_projects_read_about_them(teams: Teams) -> None:
     root, ann = teams.visitor("root"), teams.visitor("ann")
     runs = root.page("/runs").text

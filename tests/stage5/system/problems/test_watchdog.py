@@ -145,6 +145,13 @@ def test_the_newest_value_of_a_secret_is_kept_while_it_may_be_used(watched: Watc
     assert watched.down(400) == []
 
 
+def test_a_chat_that_is_saved_later_gets_the_next_outage(watched: Watched) -> None:
+    watched.restart(notify_url="")
+    assert watched.down(400) + watched.up(200) == []
+    Vault(watched.store).put("dts.chat", SecretChange.of({"value": watched.receiver.url}), "ann")
+    assert watched.up(60) + watched.down(400) + watched.up(200) == [PROBLEM, RESOLVED]
+
+
 def test_a_server_refuses_an_invalid_receiver_before_it_starts_anything(tmp_path: Path) -> None:
     with pytest.raises(BadSetting, match="DTS_NOTIFY_URL: is not valid"):
         Server(DataDirectory(tmp_path), Settings.load({"DTS_NOTIFY_URL": "nonsense"}), Options())

@@ -1,0 +1,71 @@
+"""The team's chat in the console: an admin saves, tests and removes it. No page shows its URL. Internal."""
+
+from flask import Response, request
+
+from common.domain.errors import Rejected, UnknownMethod
+from common.features.operations.declarations import retry_once, role_of
+from stage5_ops.access.secrets.models import SecretChange
+from stage5_ops.access.secrets.operations import StoreSecrets
+from stage5_ops.access.secrets.transport import is_confidential
+from stage5_ops.automation.notifications.delivery.secret_receivers import parse_receiver
+from stage5_ops.automation.notifications.operations import DEFAULT, StoreNotifications
+from stage5_ops.base.settings.chat import CHAT, CHAT_SECRET
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.translation import translated
+
+_PAGE = "/notifications"
+
+
+def chat_state(visit: PageRequest) -> str:
+    """Return "saved" or "none"; or "setting" or "old" if no chat can be used. Each has the text `chat.<state>`."""
+    try:
+        default = StoreNotifications.on(visit.context.service).default_receiver()
+    except UnknownMethod:
+        return "old"
+    return {DEFAULT: "setting", CHAT.url: "saved"}.get(default, "none")
+
+
+def save_chat(visit: PageRequest) -> Response:
+    """Save the chat's URL, and send a test there. Without a URL, only test the saved one."""
+    url = request.form.get("url", "").strip()
+    state = chat_state(visit)
+    if state in ("setting", "old"):
+        return visit.then(_PAGE, FlashMessage(f"chat.{state}", "note"))
+    if (url or state == "none") and (refusal := _save(visit, url)):
+        return visit.then(_PAGE, refusal)
+    test_id = visit.context.ids.new()
+    retry_once(lambda: StoreNotifications.on(visit.context.service).test_notification(test_id, "", visit.by))
+    return visit.then(f"{_PAGE}?project=&test={test_id}")
+
+
+def _save(visit: PageRequest, url: str) -> FlashMessage | None:
+    """Returns the reason if the URL was not saved."""
+    if not is_confidential(request.environ):
+        return FlashMessage("secrets.no-tls", "note")
+    try:
+        parse_receiver(url)
+    except ValueError:
+        return FlashMessage("chat.invalid", "note")
+    try:
+        # With labels, only agents could read it.
+        change = SecretChange.of({"value": url, "labels": {}})
+        StoreSecrets.on(visit.context.service).put_secret(CHAT_SECRET, change, visit.by)
+    except Rejected as error:
+        return FlashMessage("chat.refused", "note", {"why": translated(str(error), visit.words)})
+    return None
+
+
+def remove_chat(visit: PageRequest) -> Response:
+    """Remove the chat's secret. If jobs or schedules name it, first show them."""
+    secrets = StoreSecrets.on(visit.context.service)
+    used = secrets.remove_secret(CHAT_SECRET, force=False, by=visit.by)
+    if used and (used["jobs"] or used["schedules"]):
+        return visit.page("secret-in-use.html", 409, live=False, used=used)
+    secrets.remove_secret(CHAT_SECRET, force=True, by=visit.by)
+    return visit.then(_PAGE, FlashMessage("chat.removed"))
+
+
+CHAT_PAGES = [
+    PageRoute("POST", f"{_PAGE}/chat", role_of(StoreSecrets.put_secret), save_chat, server=True),
+    PageRoute("POST", f"{_PAGE}/chat/remove", role_of(StoreSecrets.remove_secret), remove_chat, server=True),
+]
