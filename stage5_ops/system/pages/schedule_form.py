@@ -97,7 +97,7 @@ def preview(visit: PageRequest) -> Response:
     except InvalidSchedule as error:
         return visit.page("preview.html", wrong=str(error), found=None)
     notes = [*form.conversions(), *as_warnings(mistakes_of_schedule(timetable))]
-    return visit.page("preview.html", wrong="", found=with_warnings(found, notes))
+    return visit.page("preview.html", wrong="", found=with_warnings(found, notes), zone=timetable.timezone)
 
 
 def _form(

@@ -15,6 +15,7 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import allow_jobs
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.test_alarms import banner
+from tests.stage5.console.test_zones import BACKFILL, DECEMBER_28, hidden_fields, put_nightly
 
 JOB = "jobId: report\ntask: {content: 'true'}\n"
 
@@ -111,6 +112,17 @@ def test_a_slow_page_does_not_deny_the_change_before_it(browser: Browser, networ
     assert page.status == 503
     assert "It opens by itself" in page.text
     assert "Nothing was" not in page.text
+
+
+def test_a_slow_backfill_lists_what_is_still_missing(
+    browser: Browser, backend: ConsoleBackend, network: Network
+) -> None:
+    put_nightly(backend)
+    form = hidden_fields(browser.get(DECEMBER_28).text)
+    network.slow = "backfill_schedule"
+    page = browser.followed(browser.post(BACKFILL, **form)).text
+    assert "the runs may have been created" in page
+    assert "No run is missing" in page
 
 
 def test_the_banner_calls_a_slow_answer_slow(browser: Browser, network: Network) -> None:

@@ -14,6 +14,7 @@ from common.domain.task import Task
 from common.features.audit.entry import AuditQuery
 from common.features.schedules.schedule import Schedule
 from stage5_ops.console.zones import with_zone
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, put
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 
@@ -91,6 +92,17 @@ def test_a_task_starts_at_the_time_of_the_form(browser: Browser) -> None:
     day = datetime.now(ZoneInfo(SHANGHAI)).date() + timedelta(days=2)
     sent = browser.post("/tasks/new", content="true", startAt=f"{day} 09:00", zone=SHANGHAI)
     assert f'class="dated" datetime="{day}T01:00:00' in browser.followed(sent).text
+
+
+def test_a_job_names_the_zones_of_its_times_and_days(browser: Browser, backend: ConsoleBackend) -> None:
+    allow_jobs(backend)
+    put(backend, "report", PLAIN | {"schedule": {"cron": "30 2 * * *", "timezone": SHANGHAI}})
+    backend.service.pause_schedule("report", "tester", "2150-01-01T00:00:00Z")
+    page = browser.get("/jobs/report").text
+    assert 'class="dated" datetime="2150-01-01T00:00:00' in page
+    assert f">{SHANGHAI}</th>" in page
+    assert "data-zone=" not in page
+    assert f'data-zone="{SHANGHAI}"' in browser.get("/jobs/report?day=2025-12-28").text
 
 
 def test_a_backfill_starts_the_listed_runs_once(browser: Browser, backend: ConsoleBackend) -> None:
