@@ -60,7 +60,6 @@ def list_jobs(visit: PageRequest) -> Response:
         few=FEW,
         marks=MARKS,
         example=EXAMPLE,
-        counts=visit.overview()["counts"] if not found["total"] and visit.may("viewer") else {},
     )
 
 
