@@ -141,6 +141,9 @@ def test_each_conversion_has_a_case() -> None:
 def test_a_renamed_field_is_accepted_where_the_advice_puts_it(field: str) -> None:
     name = RENAMED[field].split()[-1]
     places = [(model, place) for model in (Job, Schedule) for place in ("", "task", "workflow", STEP)]
+    if name == "title":
+        # A job has this field itself.
+        places.remove((Job, ""))
 
     results = [follow(*place, name, VALUES.get(field, 2), function=True) for place in (*places, (Job, "schedule"))]
 
