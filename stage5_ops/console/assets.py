@@ -12,7 +12,6 @@ KINDS: Mapping[str, str] = {
     "console.css": "text/css; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
     "editor.js": "text/javascript; charset=utf-8",
-    "unsaved.js": "text/javascript; charset=utf-8",
     "first-steps.js": "text/javascript; charset=utf-8",
     "icon.svg": "image/svg+xml",
     "job-list.js": "text/javascript; charset=utf-8",
@@ -23,6 +22,7 @@ KINDS: Mapping[str, str] = {
     "log-terminal.js": "text/javascript; charset=utf-8",
     "log-view.js": "text/javascript; charset=utf-8",
     "login-link.js": "text/javascript; charset=utf-8",
+    "unsaved.js": "text/javascript; charset=utf-8",
     "zones.js": "text/javascript; charset=utf-8",
 }
 

@@ -84,7 +84,7 @@ class JobForm:
 
     def _work(self) -> dict[str, Any]:
         if self._text("start") == "url":
-            if error := error_of_call(self.sent, self._words):
+            if error := error_of_call(self.sent, self._parameters(), self._words):
                 self.errors["command"] = error
             return {"type": "PYTHON", "content": script_of_call(self.sent)}
         content = with_unix_lines(self.sent.get("command", ""))

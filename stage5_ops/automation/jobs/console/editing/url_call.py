@@ -5,10 +5,11 @@ Every machine runs Python tasks, but not every one has curl.
 
 import ast
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from common.text.decoding import trimmed, with_unix_lines
+from stage5_ops.automation.jobs.values import variable_of
 from stage5_ops.console.catalogue import Catalogue
 
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
@@ -71,8 +72,8 @@ def texts_of_call(script: str) -> dict[str, str]:
     return {}
 
 
-def error_of_call(sent: Mapping[str, str], words: Catalogue) -> str:
-    """Return what is wrong with the fields, or ''. It quotes nothing, because they may contain a password."""
+def error_of_call(sent: Mapping[str, str], parameters: Iterable[str], words: Catalogue) -> str:
+    """Return what is wrong with the fields, or ''. It quotes no value, because they may contain a password."""
     texts = _texts(sent)
     if not re.fullmatch(r"https?://[^\s/?#@]+([/?#].*)?", texts["url"], re.IGNORECASE):
         return words("editor.no-url")
@@ -81,6 +82,9 @@ def error_of_call(sent: Mapping[str, str], words: Catalogue) -> str:
         return words("editor.no-header")
     if texts["body"] and texts["method"] == "GET":
         return words("editor.no-body")
+    used = set(re.findall(r"\$\{?(PARAM_\w+)", " ".join(texts.values()), re.ASCII))
+    if unset := used - set(map(variable_of, parameters)):
+        return words("editor.no-parameter", variable=min(unset))
     return ""
 
 

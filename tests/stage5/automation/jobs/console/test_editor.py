@@ -189,9 +189,12 @@ def test_a_run_that_would_wait_and_a_lost_comment_get_a_warning(
     assert warning in browser.followed(browser.post("/new-job", text=text)).text
 
 
-def test_the_type_of_a_plug_in_gets_no_warning(browser: Browser, backend: ConsoleBackend) -> None:
+def test_the_type_of_a_plug_in_and_a_label_from_a_parameter_get_no_warning(
+    browser: Browser, backend: ConsoleBackend
+) -> None:
     assert backend.leases.take("web", "boot", 600, {"slots": 1, "types": "HTTP"})
-    text = "jobId: a\ntask: {type: HTTP, content: x, labels: {dts.agent: web}}"
+    text = "jobId: a\nparams: {b: {choices: [c]}}\n"
+    text += "task: {type: HTTP, content: x, labels: {dts.agent: web, b: {from: b}}}"
     assert "No errors" in browser.post("/new-job/preview", text=text).text
 
 

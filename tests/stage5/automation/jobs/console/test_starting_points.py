@@ -87,7 +87,14 @@ def test_a_call_that_was_changed_by_hand_is_a_plain_script() -> None:
 
 
 @pytest.mark.parametrize(
-    "wrong", [{"url": ""}, {"url": "http://a:b@example.org"}, {"header_lines": "a b"}, {"body": "a"}]
+    "wrong",
+    [
+        {"url": ""},
+        {"url": "http://a:b@example.org"},
+        {"header_lines": "a b"},
+        {"body": "a"},
+        {"header_lines": "A: $PARAM_A"},
+    ],
 )
 def test_a_call_that_cannot_work_is_refused(browser: Browser, wrong: dict[str, str]) -> None:
     refused = browser.post("/new-job", **{"name": "call", "start": "url", "url": "http://example.org"} | wrong)
