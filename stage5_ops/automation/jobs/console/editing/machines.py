@@ -12,6 +12,7 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.workflows.function_names import tasks_by_path
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.parameter_uses import Placeholder
 from stage5_ops.console.page_request import PageRequest
 
 
@@ -44,8 +45,7 @@ def unplaceable_steps(visit: PageRequest, job: Job) -> Iterator[Mistake]:
         if task.type not in machines.types:
             why = visit.words("editor.unknown-type", type=task.type, types=", ".join(sorted(machines.types)))
             yield Mistake((*path, "type"), "", why)
-        # The other values come from parameters.
-        wanted = {name: value for name, value in task.labels.items() if isinstance(value, str)}
+        wanted = {name: value for name, value in task.labels.items() if not isinstance(value, Placeholder)}
         if offered and not any(wanted.items() <= labels.items() for labels in offered):
             why = visit.words("editor.unknown-labels", labels=", ".join(map("=".join, wanted.items())))
             yield Mistake((*path, "labels"), "", why)
