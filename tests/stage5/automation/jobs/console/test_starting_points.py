@@ -120,7 +120,8 @@ def test_a_copy_asks_for_the_hidden_headers_of_a_receiver(browser: Browser, back
 def test_the_copy_of_a_schedule_is_a_job(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "report", REPORT)
     step = {"job": "report", "params": {"day": "yesterday"}}
-    for name, work in {"plain": {"task": {"content": "date"}}, "named": step}.items():
+    works: dict[str, dict[str, Any]] = {"plain": {"task": {"content": "date"}}, "named": step}
+    for name, work in works.items():
         backend.service.put_schedule(name, Schedule.of(TIMES | work), "tester")
         save(browser, f"/new-job?schedule={name}")
         assert stored(backend, f"{name}-copy")["schedule"] == TIMES
