@@ -87,6 +87,17 @@ def test_a_schedule_without_a_job_has_the_same_buttons(browser: Browser, backend
     assert "/schedules/tidy" not in browser.get("/jobs/tidy").text
 
 
+@pytest.mark.parametrize("path", ["/jobs/tidy", "/schedules/line"])
+def test_edit_copy_and_backfill_open_their_forms(browser: Browser, backend: ConsoleBackend, path: str) -> None:
+    sweep = {"task": {"content": "sweep"}}
+    put(backend, "tidy", SCHEDULED | sweep)
+    backend.service.put_schedule("line", Schedule.of(NIGHTLY | sweep), "ann")
+    page = browser.get(path).text
+    for label, text in (("Edit", "sweep"), ("Copy", "sweep"), ("Backfill", "Asia/Shanghai")):
+        (link,) = re.findall(f'href="([^"]+)">{label}<', page)
+        assert text in browser.get(link).text
+
+
 def test_the_schedule_of_an_unreadable_job_can_be_paused(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", SCHEDULED)
     backend.redis.hset("job:tidy", "spec", '{"newer": 1}')
