@@ -104,7 +104,8 @@ def test_each_revision_shows_what_it_changed(browser: Browser, backend: ConsoleB
         put(backend, "tidy", {"task": {"content": content}})
     page = browser.get("/jobs/tidy/definition?revision=2").text
     changed = re.findall(r'class="(added|removed)">. +content: ([^<]*)', page)
-    assert changed == [("removed", "first"), ("added", "&lt;b&gt;second&lt;/b&gt;")]
+    by_restore = [("removed", "third"), ("added", "&lt;b&gt;second&lt;/b&gt;")]
+    assert changed == [*by_restore, ("removed", "first"), ("added", "&lt;b&gt;second&lt;/b&gt;")]
     assert browser.get("/jobs/tidy/definition?revision=9").status == 404
 
 

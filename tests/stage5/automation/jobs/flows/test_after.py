@@ -43,7 +43,8 @@ def test_each_follower_starts_once_at_the_first_end_that_matches(office: Nesting
     office.finish(f"{run}.b")
     assert counts() == [1, 1, 1]
     assert office.get("jobs/success")["runs"][0]["startedBy"] == "api-1/bob"
-    assert 'It runs after the job <a href="/jobs/load">' in office.browser("ann").get("/jobs/success").text
+    page = office.browser("ann").get("/jobs/success").text
+    assert 'It runs after the job <a class="text" href="/jobs/load">' in page
 
 
 @pytest.mark.long
