@@ -1,6 +1,7 @@
 """The form for a crontab. It imports only what its preview has shown. Internal."""
 
 import re
+from typing import cast
 from zoneinfo import available_timezones
 
 from flask import Response, request
@@ -73,7 +74,7 @@ def _stored_schedules(visit: PageRequest) -> list[Document]:
     while cursor:
         page, cursor = visit.context.service.schedules(PAGE, cursor)
         stored = [*stored, *page]
-    return stored
+    return cast(list[Document], stored)
 
 
 def _import(visit: PageRequest, pasted: PastedCrontab, preview: Preview) -> Response:

@@ -20,7 +20,7 @@ def test_every_page_works_without_any_data(browser: Browser, path: str, language
 
 
 def test_without_tasks_the_page_shows_how_to_submit_one(browser: Browser) -> None:
-    for path in ("/", "/tasks"):
+    for path in ("/runs", "/tasks"):
         text = browser.get(path).text
         assert "No tasks yet." in text
         assert "dts submit --wait" in text

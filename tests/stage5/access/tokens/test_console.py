@@ -114,8 +114,9 @@ def test_an_empty_console_shows_the_first_steps_with_its_own_address(
     api: ConsoleApp, admin: str, backend: ConsoleBackend
 ) -> None:
     browser = logged_in(api, admin)
-    page = browser.get("/", **{"X-Forwarded-Proto": "https"}).text
-    for step in ('href="/tasks/new?', 'href="/new-job"', "dts login https://localhost\n", "dts schedule import"):
+    assert "First steps" in browser.get("/").text
+    page = browser.get("/jobs", **{"X-Forwarded-Proto": "https"}).text
+    for step in ('href="/new-job"', 'href="/crontab"', "dts login https://localhost\n"):
         assert step in page
     for path in ("/tasks", "/schedules", "/runs"):
         assert "dts login http://localhost\n" in browser.get(path).text
