@@ -142,11 +142,15 @@ def _set(settings: _Settings, setting: re.Match[str], number: int) -> tuple[_Set
             # Every task has this value already.
             del env[name]
     if name == "RANDOM_DELAY":
-        if re.fullmatch(r"[0-9]{1,4}", value) and int(value) <= _LONGEST_DELAY:
-            return replace(settings, env=env, jitter=60 * int(value)), ""
-        note = phrase("crontab.bad-delay", "RANDOM_DELAY has no effect: write 0 to {} minutes", _LONGEST_DELAY)
-        return replace(settings, env=env, jitter=0), note
+        return _set_delay(replace(settings, env=env), value)
     return replace(settings, env=env), _note_on(name, text, exported=bool(setting[1]))
+
+
+def _set_delay(settings: _Settings, minutes: str) -> tuple[_Settings, str]:
+    if re.fullmatch(r"[0-9]{1,4}", minutes) and int(minutes) <= _LONGEST_DELAY:
+        return replace(settings, jitter=60 * int(minutes)), ""
+    note = phrase("crontab.bad-delay", "RANDOM_DELAY has no effect: write 0 to {} minutes", _LONGEST_DELAY)
+    return replace(settings, jitter=0), note
 
 
 def _value(name: str, text: str, number: int) -> str:
