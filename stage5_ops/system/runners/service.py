@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import cache
-from typing import Any
+from typing import Any, cast
 
 from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow, UnknownMethod
 from common.domain.ids import name_of
@@ -27,7 +27,7 @@ from common.service.tasks import ServiceProxy, TaskService
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
-from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, Started
+from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
@@ -74,7 +74,9 @@ class RunnerService(ServiceProxy):
 
     def job_list(self, *given: Any) -> Listing:
         page = StoreJobListing.on(self._service).job_list(*given)
-        return page | {"jobs": [views.job_view(job) for job in page["jobs"]]}
+        # With `patterns`, no row is a schedule.
+        jobs = cast(Sequence[BriefJobDocument], page["jobs"])
+        return page | {"jobs": [views.job_view(job) for job in jobs]}
 
     def job(self, job_id: str, revision: int) -> JobDocument | None:
         with self._without_reasons(job_id):

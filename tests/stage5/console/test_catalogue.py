@@ -52,6 +52,7 @@ MADE = (
     "save.",
     "pause.",
     "unpause.",
+    *("jobs.paused-", "jobs.resumed-"),
     "run.",
     "notifications.",
     "board.",

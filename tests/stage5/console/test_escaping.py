@@ -63,7 +63,9 @@ def test_no_page_has_inline_scripts_styles_or_handlers(hostile: Browser) -> None
         assert {attrs.get("src", "") for tag, attrs in found if tag == "script"} <= {
             attrs["src"]
             for _, attrs in found
-            if re.match(r"/assets/(console|editor|first-steps|unsaved|zones|log-\w+)\.js\?v=", attrs.get("src") or "")
+            if re.match(
+                r"/assets/(console|editor|first-steps|job-list|unsaved|zones|log-\w+)\.js\?v=", attrs.get("src") or ""
+            )
         }
         assert not [tag for tag, _ in found if tag in ("style", "img", "iframe", "object", "base")], path
         assert not [name for _, attrs in found for name in attrs if name.startswith("on") or name == "style"], path

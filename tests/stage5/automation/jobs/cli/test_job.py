@@ -42,6 +42,12 @@ def test_an_old_revision_is_printed_as_a_file_that_restores_it(dts: Dts, client:
     assert (missing.exit_code, "has no revision 9" in missing.stderr) == (ExitCode.NOT_FOUND, True)
 
 
+def test_a_title_is_found_and_printed_in_the_file(dts: Dts, client: Client) -> None:
+    client.put_job("report", title="每日对账", task={"content": "true"})
+    assert [row[-1] for row in rows(dts, "job", "list", "对账")] == ["每日对账"]
+    assert "title: 每日对账" in dts("job", "show", "report", "--yaml").stdout
+
+
 def test_the_history_outlasts_its_job(dts: Dts, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     runs = [client.run_job("report", {**DAY, "title": title}) for title in ("first", "a\tb\x1b[2J")]
     lose_answers(monkeypatch, "DELETE", 1)
