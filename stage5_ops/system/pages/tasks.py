@@ -21,10 +21,11 @@ from stage4_api.api import requests
 from stage4_api.api.problems import Problem
 from stage4_api.api.requests import parse_query
 from stage4_api.api.routes import retry_once
+from stage5_ops.automation.jobs.console.lookup import jobs_titled
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.console.caching_service import reset_deadline
-from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
 from stage5_ops.console.task_summary import reason, task_error_line
 from stage5_ops.console.zones import named_zone, with_zone
@@ -82,6 +83,11 @@ def list_tasks(visit: PageRequest) -> Response:
                 total = _count(visit, listing) if steps else (len(rows), False)
     except (InvalidTask, Problem) as error:
         wrong = str(error)
+    titled = _links_by_title(visit, asked)
+    # The field Job may have the id of a job without runs.
+    has_failed = not rows and (wrong or "job" not in asked)
+    if len(titled) == 1 and has_failed and LIVE not in request.headers:
+        return visit.then(titled.popitem()[1])
     trail = [one for one in asked.get("trail", "").split(" ") if one]
     return visit.page(
         "runs.html",
@@ -95,6 +101,7 @@ def list_tasks(visit: PageRequest) -> Response:
         asked=asked,
         page_zone=named_zone(asked) if "from" in asked or "to" in asked else "",
         wrong=wrong,
+        titled=titled,
         rows=rows,
         path=path,
         steps=steps,
@@ -113,6 +120,16 @@ def list_tasks(visit: PageRequest) -> Response:
         filtered=any(name in asked for name in FILTERS),
         more=any(name in asked for name in ("name", "job", "type", "agent", "tag", "from", "to")),
     )
+
+
+def _links_by_title(visit: PageRequest, asked: MultiDict[str, str]) -> dict[str, str]:
+    """Return the address of this filter for each job whose title was typed. The store finds runs only by ids."""
+    others = asked.copy()
+    text = others.pop("job", "") or others.pop("search", "")
+    title, _, number = text.rpartition("#")
+    if title and number.isdecimal():
+        return {job_id: f"/jobs/{job_id}/runs/{number}" for job_id in jobs_titled(visit, title.strip())}
+    return {job_id: f"{request.path}?{_query(others, job=job_id)}" for job_id in jobs_titled(visit, text)}
 
 
 def _page(visit: PageRequest, query: Query, limit: int, cursor: str, *, steps: bool) -> tuple[list[Row], str]:

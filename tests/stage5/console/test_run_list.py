@@ -8,6 +8,7 @@ import pytest
 
 from common.domain.result import Reason, failure
 from common.features.workflows.workflow import Workflow
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
 from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.test_tasks import listed
@@ -75,3 +76,12 @@ def test_a_workflow_whose_only_step_was_skipped_is_among_the_successes(office: n
         key for page in pages(office.browser("ann"), f"/runs?status=SUCCESS&limit=1&order={order}") for key in page
     ]
     assert found == ["first", f"workflow:{run}", "last"][:: 1 if order == "oldest" else -1]
+
+
+def test_runs_are_found_by_the_title_of_their_job(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "daily", PLAIN | {"title": "每日对账"})
+    put(backend, "monthly", PLAIN | {"title": "每月对账"})
+    assert browser.get("/runs?job=每日对账&status=FAILED").headers["Location"] == "/runs?status=FAILED&job=daily"
+    assert browser.get("/runs?search=每月").headers["Location"] == "/runs?job=monthly"
+    assert browser.get("/runs?search=每月对账 %2342").headers["Location"] == "/jobs/monthly/runs/42"
+    assert re.findall(r'href="/runs\?job=(\w+)"', browser.get("/runs?search=对账").text) == ["daily", "monthly"]

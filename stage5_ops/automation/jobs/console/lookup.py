@@ -40,13 +40,28 @@ def find_job(visit: PageRequest) -> JobDocument:
 
 
 def job_title(visit: PageRequest, job_id: str) -> str:
-    """Return the title of a job, or else its id. A page reads the titles of all jobs in one call."""
+    """Return the title of a job, or else its id."""
+    return _titles(visit).get(job_id, job_id)
+
+
+def jobs_titled(visit: PageRequest, text: str) -> list[str]:
+    """Return the ids of the jobs with this title or, without any, with a title that contains the text."""
+    if not text:
+        return []
+    wanted = text.casefold()
+    titles = {job_id: title.casefold() for job_id, title in _titles(visit).items() if job_id != text}
+    equal = [job_id for job_id, title in titles.items() if title == wanted]
+    return equal or [job_id for job_id, title in titles.items() if wanted in title]
+
+
+def _titles(visit: PageRequest) -> dict[str, str]:
+    """A page reads the titles of all jobs in one call."""
     if "job_titles" not in g:
         g.job_titles = {}
         with suppress(DtsError):
             g.job_titles = StoreJobListing.on(visit.context.service).job_titles()
     titles: dict[str, str] = g.job_titles
-    return titles.get(job_id, job_id)
+    return titles
 
 
 def open_run(visit: PageRequest) -> Response:
