@@ -224,6 +224,7 @@ def _brief(
     summary = stored.summary
     brief: documents.BriefJobDocument = {
         "jobId": stored.job_id,
+        "title": stored.title,
         **names.field(stored.job_id),
         "kind": summary.get("kind", "task"),
         "description": summary.get("description", ""),
@@ -232,8 +233,8 @@ def _brief(
         **timetable,
         "runs": [run.brief() for run in runs],
     }
-    if title := stored.title:
-        brief["title"] = title
+    if not brief["title"]:
+        del brief["title"]
     return brief
 
 
