@@ -8,7 +8,7 @@ from typing import TypedDict
 from common.domain.errors import InvalidSchedule
 from common.features.schedules import stage5
 from common.features.schedules.store import StoredSchedule
-from common.features.schedules.timing import WorkingDays, parse_time
+from common.features.schedules.timing import WorkingDays, format_time, parse_time
 from common.store.tasks import TaskStore
 from stage5_ops.base.store.schedules import read_schedules
 from stage5_ops.history.runs.recent import Owner
@@ -42,14 +42,15 @@ def read_planned(store: TaskStore, owners: Mapping[Owner, Sequence[str]], now: i
     owner_of = {schedule_id: owner for owner, schedule_ids in owners.items() for schedule_id in schedule_ids}
     fields = StoredSchedule.schedule_id, StoredSchedule.next, StoredSchedule.spec_json
     found = read_schedules(store, list(owner_of), *fields, strict=False)
-    due = [stored for stored in found if stored.next and parse_time(stored.next) < now + DAY]
+    end = format_time(now + DAY)
+    due = [stored for stored in found if stored.next and stored.next < end]
     due.sort(key=lambda stored: (stored.next, stored.schedule_id))
     calendars = stage5.stored_calendars(store.redis, store.keys)
     rows = []
     for stored in due[:MOST_SCHEDULES]:
         owner = owner_of[stored.schedule_id]
         # A schedule that can't be read is listed as failing.
-        with suppress(InvalidSchedule):
+        with suppress(InvalidSchedule, ValueError):
             later = [] if only_next else _later_times(stored, calendars, now)
             frequent = len(later) >= MOST_TIMES
             times = [parse_time(stored.next), *([] if frequent else later)]

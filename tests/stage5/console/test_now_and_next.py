@@ -28,8 +28,8 @@ def daily(hours: int, minutes: str = "0", **more: object) -> dict[str, Any]:
 
 def took(backend: ConsoleBackend, task_id: str, seconds: int, ago: int = 0) -> None:
     end = int(backend.store.now() - ago) * 1000
-    times = {"startedAt": from_ms(end - seconds * 1000), "finishedAt": from_ms(end), "updatedAt": from_ms(end)}
-    backend.redis.hset(f"task:{task_id}", mapping={**times})
+    times: dict[Any, str] = {"startedAt": from_ms(end - seconds * 1000), "finishedAt": from_ms(end), "updatedAt": from_ms(end)}
+    backend.redis.hset(f"task:{task_id}", mapping=times)
 
 
 def test_a_running_job_has_its_progress_and_usual_duration(browser: Browser, backend: ConsoleBackend) -> None:
