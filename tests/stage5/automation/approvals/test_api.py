@@ -13,7 +13,7 @@ import pytest
 from common.service.client import Client
 from dts_tools.cli.connection import Backend, Connection
 from stage5_ops.automation.approvals.routes import ApprovalPage, ApprovalRequest
-from tests.stage5.automation.approvals.conftest import ANN, DEPLOY, Store, Team, steps
+from tests.stage5.automation.approvals.conftest import DEPLOY, Store, Team, steps
 from tests.tools.cli.conftest import Dts, SteppedClock, skip_waits_at_the_api
 
 GATED = steps(build={}, ship={"needs": ["build"], "approval": {}})
