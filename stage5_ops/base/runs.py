@@ -5,7 +5,7 @@ Quick commands import this, so it loads neither pydantic nor redis. stage5_ops.h
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, NotRequired, Self, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
 
 from common.domain.status import Status
 from common.features.stage5.jobs.approval_reports import waits_for_approval
@@ -34,8 +34,8 @@ class BriefRunDocument(RunId, TypedDict):
     createdAt: str | None
     startedAt: str | None
     finishedAt: str | None
-    manualWaits: NotRequired[list[ManualWait]]
-    retried: NotRequired[bool]
+    manualWaits: list[ManualWait]
+    retried: bool
     deleted: bool
     late: bool
     warnings: list[dict[str, str]]
@@ -189,8 +189,8 @@ class Run:
             "createdAt": self.created_at or None,
             "startedAt": self.started_at or None,
             "finishedAt": self.finished_at or None,
-            **({"manualWaits": list(self.manual_waits)} if self.manual_waits else {}),
-            **({"retried": True} if self.retried else {}),
+            "manualWaits": list(self.manual_waits),
+            "retried": self.retried,
             "deleted": self.deleted,
             "late": self.late,
             "warnings": warning_documents(self.warnings),

@@ -62,6 +62,7 @@ def test_a_run_records_its_job_also_after_a_retry(api: ApiClient, backend: ApiBa
         "revision": 1,
         "params": DAY | {"region": "eu"},
         "startedBy": "api-1",
+        "retried": True,
     }
     assert (task["name"], task["content"], task["onAgentLost"]) == ("job", REPORT["task"]["content"], "wait")
     assert [(run["status"], run["finishedAt"], run["reason"]) for run in _runs(api)] == [("PENDING", None, None)]
