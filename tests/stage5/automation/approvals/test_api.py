@@ -89,7 +89,8 @@ def test_the_console_shows_each_person_what_waits_for_them(store: Store, team: T
     assert ("another person must decide" in own, 'id="approve"' in own) == (True, False)
     assert "<b>2" not in page
     assert all(
-        text in html.unescape(page) for text in ("<b>2</b>", DEPLOY["task"]["content"], ">ann<", "up to 2", "revision=1")
+        text in html.unescape(page)
+        for text in ("<b>2</b>", DEPLOY["task"]["content"], ">ann<", "up to 2", "revision=1")
     )
     (asked_at,) = re.findall(r'name="askedAt" value="([^"]+)"', page)
     assert "Nothing was decided" in ann.followed(ann.post(f"/approvals/{run}/approve", askedAt=asked_at)).text
