@@ -274,7 +274,7 @@ class _Planner:
             return ImportStep(entry.line, schedule_id, schedule, "refuse", str(error))
         action, message = self._action(schedule, stored) if stored else ("create", "")
         if stored and action != "keep" and (files := stored.document.get("source")):
-            why = phrase(
+            why: str = phrase(
                 "crontab.applied", "{} is now defined in {}; change it there, and run `dts apply`", schedule_id, files
             )
             return ImportStep(entry.line, schedule_id, schedule, "refuse", why)

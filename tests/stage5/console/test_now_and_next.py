@@ -28,7 +28,11 @@ def daily(hours: int, minutes: str = "0", **more: object) -> dict[str, Any]:
 
 def took(backend: ConsoleBackend, task_id: str, seconds: int, ago: int = 0) -> None:
     end = int(backend.store.now() - ago) * 1000
-    times: dict[Any, str] = {"startedAt": from_ms(end - seconds * 1000), "finishedAt": from_ms(end), "updatedAt": from_ms(end)}
+    times: dict[Any, str] = {
+        "startedAt": from_ms(end - seconds * 1000),
+        "finishedAt": from_ms(end),
+        "updatedAt": from_ms(end),
+    }
     backend.redis.hset(f"task:{task_id}", mapping=times)
 
 
