@@ -8,7 +8,7 @@ from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.transport import is_confidential
 from stage5_ops.automation.notifications.delivery.secret_receivers import parse_receiver
-from stage5_ops.automation.notifications.operations import DEFAULT, StoreNotifications
+from stage5_ops.automation.notifications.operations import DEFAULT, StoreNotifications, StoreReceivers
 from stage5_ops.base.settings.chat import CHAT, CHAT_SECRET
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.translation import translated
@@ -19,7 +19,7 @@ _PAGE = "/notifications"
 def chat_state(visit: PageRequest) -> str:
     """Return "saved" or "none"; or "setting" or "old" if no chat can be used. Each has the text `chat.<state>`."""
     try:
-        default = StoreNotifications.on(visit.context.service).default_receiver()
+        default = StoreReceivers.on(visit.context.service).default_receiver()
     except UnknownMethod:
         return "old"
     return {DEFAULT: "setting", CHAT.url: "saved"}.get(default, "none")

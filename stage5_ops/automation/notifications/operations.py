@@ -47,7 +47,7 @@ class StoreNotifications(Operations):
             known = read_projects(self._store.redis, self._store.keys)
             candidates = store.of_projects(projects, cursor if self.notification(cursor) else "", max(limit + 1, 100))
             found = list(islice((stored for stored in candidates if _is_visible(stored, known)), limit + 1))
-        default = self.default_receiver()
+        default = StoreReceivers(self._store).default_receiver()
         shown = [_shown(stored, default) for stored in found[:limit]]
         return shown, shown[-1]["notificationId"] if len(found) > limit else ""
 
@@ -66,15 +66,7 @@ class StoreNotifications(Operations):
         # A test of several receivers ends with the last of them, and fails if one does.
         tests = [stored, *(StoredNotification(store.notification(name)) for name in stored.further.split())]
         worst = min(tests, key=lambda test: (test.state != "waiting", test.state != "failed"))
-        return _shown(worst, self.default_receiver()) | {"notificationId": notification_id}
-
-    @reads(Role.VIEWER, project=From.NOWHERE)
-    def default_receiver(self) -> str:
-        """Return where the server's receiver is set: DTS_NOTIFY_URL, secret:dts.chat, or '' for nowhere. Internal."""
-        shared = SharedSettings(self._store)
-        if shared.has_notify_url:
-            return DEFAULT
-        return CHAT.url if shared.uses_chat else ""
+        return _shown(worst, StoreReceivers(self._store).default_receiver()) | {"notificationId": notification_id}
 
     # It is audited as `test_receiver`.
     @changes(None, Role.OPERATOR, project=From.SCOPE, first="id")
@@ -123,7 +115,7 @@ class StoreNotifications(Operations):
 
 
 class StoreReceivers(Operations):
-    """Checks the receivers of definitions for the API, and has no route. Internal."""
+    """Describes and checks receivers for the API and the console, and has no route. Internal."""
 
     def __init__(
         self, store: TaskStore, recorder: AuditRecorder | None = None, *, refusal: Callable[[str], str] = lambda _: ""
@@ -131,6 +123,14 @@ class StoreReceivers(Operations):
         """`refusal` is NotificationSender.refusal. Only task-managers have the settings for it."""
         super().__init__(store, recorder)
         self._refusal = refusal
+
+    @reads(Role.VIEWER, project=From.NOWHERE)
+    def default_receiver(self) -> str:
+        """Return where the server's receiver is set: DTS_NOTIFY_URL, secret:dts.chat, or '' for nowhere. Internal."""
+        shared = SharedSettings(self._store)
+        if shared.has_notify_url:
+            return DEFAULT
+        return CHAT.url if shared.uses_chat else ""
 
     @reads(Role.OPERATOR, project=From.NOWHERE)
     def receiver_warnings(self, urls: Sequence[str]) -> list[str]:

@@ -50,6 +50,8 @@ def test_the_printed_link_leads_to_a_chat_that_gets_problems_and_outages(tmp_pat
         assert ">admin</a>" in post("/login/link", link=secret)
         assert secret not in server.errors
         assert "A chat is saved" in post("/notifications/chat", url=chat.url)
+        server.env |= {"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}
+        assert "secret:dts.chat accepted the test" in server.succeeds("notify", "test")
         with server.client() as client:
             client.submit("true")
         until(kinds, within=60, what="the message that no machine can run the task")
