@@ -10,7 +10,7 @@ from stage5_ops.console import catalogue
 from stage5_ops.console.catalogue import LANGUAGES, load_catalogue
 
 PACKAGE = Path(catalogue.__file__).parent
-LITERAL = re.compile(r"""["']([a-z]+(?:\.[A-Za-z_-]+)+)["']""")
+LITERAL = re.compile(r"""["']([a-z-]+(?:\.[A-Za-z_-]+)+)["']""")
 MADE = (
     *("chat.", "device.sso", "device.second"),
     "step-count.",
