@@ -11,6 +11,7 @@ from common.domain.errors import Unanswered
 from common.domain.result import Reason, failure
 from dts_tools.lab.until import until
 from stage5_ops.console import live
+from stage5_ops.console.render_cache import SPACING
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 
 
@@ -120,3 +121,8 @@ def test_pages_are_updated_by_task_managers_without_an_audit_log(
         next(received)
         backend.submit("second")
         assert any("second" in text for text in received)
+
+
+def test_a_long_page_is_sent_less_often_up_to_a_limit() -> None:
+    sizes = (1000, 500_000, 5_000_000)
+    assert [live._spacing_after(bytes(size)) for size in sizes] == [SPACING, 2, live.LONGEST_SPACING]
