@@ -7,8 +7,16 @@ from collections.abc import Hashable, Sequence
 from common.domain.result import Reason
 from stage5_ops.history.runs.recent import Failure
 
-_LOG_PREFIX = re.compile(r"\d{4}[-/]\d\d[-/]\d\d|\d\d:\d\d:\d\d(?:[.,]\d+)?|\[\d+\]")
-"""Dates, times and process ids. Other numbers tell causes apart, like 404 and 503, or db1 and db2."""
+_VARYING = re.compile(
+    r"""
+    \d{4}[-/]\d\d[-/]\d\d | \d\d:\d\d:\d\d(?:[.,]\d+)?     # a date or a time
+    | \b\d+(?:\.\d+)?\ ?(?:ms|s|(?:milli)?seconds)\b       # a duration
+    | \[\d+\] | \b(?:pid|process|thread|line)[\ =:]+\d+    # a process, or a line of its script
+    | \b[\da-f]{8}-[\da-f-]{27}\b | \b(?:0x)?[\da-f]{12,}\b  # a generated id, or an address in memory
+    """,
+    re.VERBOSE | re.IGNORECASE | re.ASCII,
+)
+"""What differs between the errors of one cause. Other numbers tell causes apart, like 404 and 503, or db1 and db2."""
 _OF_THE_MACHINE = (Reason.AGENT_ERROR, Reason.AGENT_STOPPED, Reason.AGENT_LOST, Reason.FENCED)
 
 
@@ -31,6 +39,6 @@ def _cause(failure: Failure) -> Hashable:
     if failure["reason"] == Reason.EXPIRED:
         return Reason.EXPIRED
     if line := failure["result"] or failure.get("error"):
-        return failure["reason"], failure["exitCode"], _LOG_PREFIX.sub("", line)
+        return failure["reason"], failure["exitCode"], _VARYING.sub("", line)
     # An exit code alone says nothing about the cause.
     return failure["taskId"]

@@ -140,8 +140,9 @@ def test_a_runner_sees_only_its_jobs_their_next_time_and_no_paths(backend: Conso
 
 
 def test_failures_with_one_cause_take_one_row_and_hide_no_other(browser: Browser, backend: ConsoleBackend) -> None:
-    outputs = {"silent": "", "mute": "", "other": "2027-01-01 02:00:00 [7] db2 refused"}
-    outputs |= {f"load-{n}": f"2027-01-01 02:00:{n} [{n}] db1 refused" for n in range(10, 23)}
+    outputs = {"silent": "", "mute": "", "other": "2027-01-01 02:00:00 [7] db2 refused (pid 7, 7 ms, 00000000000a)"}
+    for n in range(10, 23):
+        outputs[f"load-{n}"] = f"2027-01-01 02:00:{n} [{n}] db1 refused (pid {n}, {n} ms, {n:012x})"
     for job_id, output in outputs.items():
         put(backend, job_id, PLAIN)
         backend.ends(backend.run(start(backend, job_id)), failed(1, output))
@@ -163,4 +164,4 @@ def test_a_server_that_does_not_report_what_runs_is_not_called_idle(
     monkeypatch.setattr(day.DayReader, "read", lambda *_: older)
     page = browser.get("/").text
     assert "release #1 · Running" in card(page, "timeline")
-    assert "Nothing is running" not in page
+    assert "No task is running" not in page
