@@ -215,7 +215,9 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
     request.max_form_memory_size = request.max_content_length
     if not _is_same_origin():
         raise Problem(
-            FORBIDDEN, phrase("page.other-site", "the request was refused, because it came from a page of another site")
+            FORBIDDEN,
+            phrase("page.other-site", "the request was refused, because it came from a page of another site"),
+            advised=True,
         )
     sent = request.form.get("form_key", "")
     if (g.new_session or sent == NEW_KEY) and not visit.console.access.open:
@@ -227,6 +229,7 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
                 "page.old-form",
                 "the session of this form has ended, so nothing was done. Go back, reload the page and try again",
             ),
+            advised=True,
         )
 
 

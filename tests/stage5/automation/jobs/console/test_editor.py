@@ -133,7 +133,8 @@ def test_a_job_from_a_file_is_marked_and_stays_as_it_is(browser: Browser, backen
     for path in ("/jobs", "/jobs/tidy", "/jobs/tidy/definition"):
         page = browser.get(path).text
         assert ("From a file: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
-    assert browser.get("/jobs/tidy/edit").status == 403
+    refused = browser.get("/jobs/tidy/edit")
+    assert (refused.status, "another role" in refused.text, "Try again" in refused.text) == (403, False, False)
     text = "jobId: tidy\ntask: {content: mine}"
     answers = [browser.post(path, text=text, revision="1") for path in ("/jobs/tidy/edit", "/jobs/tidy/delete")]
     assert [(one.status, "dts apply" in one.text) for one in answers] == [(403, True)] * 2
