@@ -1,6 +1,6 @@
 """The banner of all pages: the problems that the task-managers found, or that they don't answer."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from common.features.queries.overview import Agent
@@ -54,11 +54,12 @@ def outage(why: str) -> Alarm:
     return Alarm("no-answer", "nomanagers", {"why": why}, kind=ProblemKind.SERVER_DOWN)
 
 
-def late(found: LateDocument | None) -> list[Alarm]:
+def late(found: LateDocument | None, title_of: Callable[[str], str] = str) -> list[Alarm]:
     """Return the alarm for an answer of the operation `late_runs`. Runners see it in place of the problems."""
     if not (found and found["runs"]):
         return []
-    names = ", ".join(dict.fromkeys(run["job"] or without_times(run["id"]) for run in found["runs"]))
+    titles = (title_of(run["job"]) if run["job"] else without_times(run["id"]) for run in found["runs"])
+    names = ", ".join(dict.fromkeys(titles))
     more = f" + {others}" if (others := found["open"] - len(found["runs"])) > 0 else ""
     return [Alarm("late", "runslate", {"n": found["open"], "names": names + more}, "/late")]
 

@@ -1,9 +1,10 @@
 """Replaces the internal names of people and processes by those that users know. Internal."""
 
 import re
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
-from common.text.phrases import find_phrase
+from common.text.phrases import Phrase, find_phrase, values_of
 
 if TYPE_CHECKING:
     from stage5_ops.console.catalogue import Catalogue
@@ -16,6 +17,8 @@ _REJECTED = re.compile(r"^rejected by [^\s/]+/")
 """The store writes this error without a phrase id."""
 _ABOUT_A_PERSON = ("approval.rejected", "approval.both", "approval.was-approved", "approval.was-rejected")
 """The phrases whose first value is a caller."""
+_ABOUT_A_JOB = ("found.late-job", "found.follower", "found.hook")
+"""The summaries of problems whose first value is a job's id."""
 
 
 def caller_name(by: str | None, words: "Catalogue") -> str:
@@ -36,8 +39,32 @@ def with_known_names(shown: str, message: str) -> str:
     if (found := find_phrase(message, *_ABOUT_A_PERSON)) and found.values:
         by = str(found.values[0])
         shown = shown.replace(by, _without_server(by))
-    shown = _REJECTED.sub("rejected by ", shown)
-    return _MANAGER.sub(r"\1 server", _ALTERNATIVE.sub("", shown))
+    if any(map(_MANAGER.search, _plain_values(message))):
+        # Values may come from users, whose words must stay.
+        return shown
+    return _MANAGER.sub(r"\1 server", _ALTERNATIVE.sub("", with_known_rejecter(shown)))
+
+
+def with_known_rejecter(error: str) -> str:
+    """Return "rejected by admin" for "rejected by vm/admin", and any other error unchanged."""
+    return _REJECTED.sub("rejected by ", error)
+
+
+def with_job_title(summary: str, title_of: Callable[[str], str]) -> str:
+    """Return the summary of a problem with the title of its job in place of the id."""
+    if not (isinstance(summary, Phrase) and summary.id in _ABOUT_A_JOB and summary.values):
+        return summary
+    job_id, *others = summary.values
+    title = title_of(job_id)
+    return Phrase(summary.replace(f"job {job_id}", f"job {title}", 1), summary.id, title, *others)
+
+
+def _plain_values(message: str) -> Iterator[str]:
+    for value in values_of(message):
+        if isinstance(value, Phrase):
+            yield from _plain_values(value)
+        else:
+            yield str(value)
 
 
 def _without_server(by: str) -> str:

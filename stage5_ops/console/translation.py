@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from common.process.catalogue import read_catalogue
 from common.text.phrases import Phrase
-from stage5_ops.console.names import with_known_names
+from stage5_ops.console.names import with_known_names, with_known_rejecter
 
 if TYPE_CHECKING:
     # Task-managers translate notifications, and need no web framework.
@@ -25,6 +25,16 @@ def translated(text: str, words: "Catalogue") -> str:
         # Pages link the hints of phrases. As the phrase's value, the text keeps its other backticks.
         return Phrase(shown, "", shown)
     return shown
+
+
+def translated_error(error: str, words: "Catalogue") -> str:
+    """Like `translated`, for the error of a task. A plain one may be the task's own text, so it stays. Internal."""
+    if isinstance(error, Phrase) and error.id == "nested.failed" and error.values:
+        # Pages link to the child run, so they need no command with its id.
+        return words("runpage.child-failed", steps=in_language(error.values[0], words.language))
+    if error and not isinstance(error, Phrase) and "`dts docs " not in error:
+        return with_known_rejecter(error)
+    return translated(error, words)
 
 
 def in_language(text: str, language: str) -> str:

@@ -65,7 +65,7 @@ from stage5_ops.console.formats import (
 from stage5_ops.console.live import LOOK, SINCE, follow
 from stage5_ops.console.manual_hints import spell_hints
 from stage5_ops.console.menu import Menu
-from stage5_ops.console.names import caller_name
+from stage5_ops.console.names import caller_name, with_job_title
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
@@ -82,7 +82,7 @@ from stage5_ops.console.security import (
 from stage5_ops.console.sessions import LINK_PATH, Signer, new_session
 from stage5_ops.console.setting_rows import setting_row
 from stage5_ops.console.task_summary import reason
-from stage5_ops.console.translation import translated
+from stage5_ops.console.translation import translated, translated_error
 from stage5_ops.system.confinement import console as projects
 from stage5_ops.system.pages import (
     agents,
@@ -160,7 +160,7 @@ def add_to(app: Api, settings: Settings) -> Console:
 
 def _late_runs(service: TaskService) -> list[Alarm]:
     try:
-        return late(StoreLateRuns.on(service).late_runs(NAMED).document())
+        return late(StoreLateRuns.on(service).late_runs(NAMED).document(), _job_title)
     except DtsError:
         return []
 
@@ -241,6 +241,8 @@ def _templates() -> Environment:
         "shorten_value": shorten_value,
         "elapsed": format_elapsed,
         "translated": translated,
+        "translated_error": translated_error,
+        "with_job_title": lambda summary: with_job_title(summary, _job_title),
     }
     pages.globals |= {
         "languages": LANGUAGES,
@@ -259,10 +261,14 @@ def _templates() -> Environment:
     return pages
 
 
+def _job_title(job_id: str) -> str:
+    return job_title(g.visit, job_id)
+
+
 def _run_title(given: Run | Mapping[str, Any]) -> str:
     """Return the title of a run or of its document, with the title of its job in place of the job's id."""
     run = given if isinstance(given, Run) else Run.of(given)
-    return f"{job_title(g.visit, run.job_id)} #{run.number}" if run.job_id and run.number else run.title
+    return f"{_job_title(run.job_id)} #{run.number}" if run.job_id and run.number else run.title
 
 
 def _current_url() -> str:

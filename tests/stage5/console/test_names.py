@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from common.domain.result import Reason, failure
 from common.features.schedules.schedule import Schedule
 from common.rpc.client import NoProvider
 from common.text.phrases import phrase
@@ -14,7 +15,7 @@ from stage5_ops.automation.calendars.store import CalendarStore
 from stage5_ops.console.catalogue import LANGUAGES, load_catalogue
 from stage5_ops.console.formats import format_code, format_run_ids
 from stage5_ops.console.names import caller_name
-from stage5_ops.console.translation import load_messages, translated
+from stage5_ops.console.translation import load_messages, translated, translated_error
 from stage5_ops.system.pages.blueprint import PAGES
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put, start
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
@@ -105,6 +106,21 @@ def test_only_the_list_of_processes_has_texts_about_task_managers(language: str)
 )
 def test_messages_name_servers_and_people(message: str, shown: str) -> None:
     assert translated(message, ENGLISH) == shown
+
+
+def test_the_error_of_a_task_keeps_its_words(browser: Browser, backend: ConsoleBackend) -> None:
+    error = "ValueError: the task-manager is on leave"
+    put(backend, "hello", PLAIN)
+    run = start(backend, "hello")
+    backend.ends(backend.run(run), failure(Reason.SPAWN_ERROR, error))
+    assert error in browser.get("/").text
+    assert error in visible(browser.get(f"/tasks/{run}").text)
+    assert error in translated(phrase("noted", "{}; {}", error, "see the output"), ENGLISH)
+
+
+def test_a_failed_child_run_is_not_named_by_its_id() -> None:
+    error = phrase("nested.failed", "failed in its child run: {}. See `{}`", "b", "dts get flaky-5bc7")
+    assert translated_error(error, ENGLISH) == "failed in its child run: b"
 
 
 def test_a_person_cannot_pass_for_a_token() -> None:

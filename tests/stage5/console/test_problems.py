@@ -11,6 +11,7 @@ from prometheus_client import CollectorRegistry
 
 from common.clock import SystemClock
 from common.process.settings import Settings
+from common.text.phrases import phrase
 from dts_client import Client
 from dts_client.errors import Rejected
 from dts_tools.cli.connection import Backend
@@ -20,7 +21,7 @@ from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.metrics import ProblemMetrics
 from stage5_ops.system.problems.scan import ProblemScan
 from tests.stage5.automation.approvals.conftest import Store
-from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.test_alarms import banner
 from tests.stage5.projects import add_projects
 
@@ -203,3 +204,19 @@ def test_a_problem_names_its_project_only_if_there_are_several(
         add_projects(backend.store, project)
     finds(backend, Problem(ProblemKind.NO_AGENT_FITS, "a=b", "No agent is running.", "", project=project))
     assert (f"Project {project}: No agent is running." in browser.get(path).text) == (project == "hr")
+
+
+def test_a_late_job_is_named_by_its_title(backend: ConsoleBackend, browser: Browser) -> None:
+    Store(backend.redis).put("mrdz", title="<每日对账>", task={"content": "x"})
+    summary = phrase("found.late-job", "The job {} is late: {} should have ended by now.", "mrdz", "r1")
+    finds(backend, Problem(ProblemKind.RUN_LATE, "mrdz", summary, "Wait."))
+    for path in ("/runs", "/problems"):
+        assert "The job &lt;每日对账&gt; is late" in browser.get(path).text
+
+
+def test_only_an_admin_is_led_to_the_chat(backend: ConsoleBackend, guarded: ConsoleApp, tokens: Tokens) -> None:
+    finds(backend)
+    for token, hint in ((tokens.admin, 'href="/notifications#chat"'), (tokens.viewer, "Ask an admin")):
+        browser = guarded.browser()
+        browser.log_in(token)
+        assert hint in browser.get("/problems").text
