@@ -1,5 +1,6 @@
 """The order of the list of jobs, and which of its rows are paused. Internal."""
 
+import re
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -10,6 +11,8 @@ from stage5_ops.automation.jobs.store import StoredJob
 BY_NEXT_RUN = "next"
 _NEVER = "~"
 """It sorts after all timestamps."""
+_IDEOGRAPHS = 0x20000
+"""The start of a plane of Unicode that has room for all two-byte codes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +34,13 @@ class Entry:
         """Return a unique text by which the list is sorted. It is also the cursor for the rows after this one."""
         name = (self.job and self.job.title) or self.id
         # A job and a schedule can have the same id. A tab sorts before all characters of names.
-        parts = [name.casefold(), self.id, "job" if self.job else "schedule"]
+        parts = [_sort_text(name), self.id, "job" if self.job else "schedule"]
         if sort == BY_NEXT_RUN:
             parts.insert(0, self.schedule.next or _NEVER)
         return "\t".join(parts)
+
+
+def _sort_text(name: str) -> str:
+    """Return a text that sorts 2 before 10, and the common Chinese characters by pinyin, as GB 2312 does."""
+    text = re.sub("0*([0-9]{1,9})", lambda number: f"{len(number[1])}{number[1]}", name.casefold())
+    return re.sub("[一-龥]", lambda character: chr(_IDEOGRAPHS + int.from_bytes(character[0].encode("gbk"))), text)

@@ -93,3 +93,10 @@ def test_with_older_task_managers_it_says_that_it_is_incomplete(
         monkeypatch.setattr(backend.service, method, unknown, raising=False)
         page = browser.get(f"/jobs?cursor={method}").text
         assert (listed(page), "list is incomplete" in page) == (left, True)
+
+
+def test_names_are_sorted_by_pinyin_and_by_their_numbers(browser: Browser, backend: ConsoleBackend) -> None:
+    titles = ["Zip files", "报表", "对账 2", "对账 10", "人事"]
+    for number, title in enumerate(reversed(titles)):
+        put(backend, f"job-{number}", {"title": title, "task": {"content": "date"}})
+    assert sorted(titles, key=browser.get("/jobs").text.index) == titles
