@@ -85,10 +85,23 @@ def _count(words: list[str]) -> str:
             words[0][:20],
         )
     if len(words) > len(FIELDS):
-        return unsupported_day(words[3].upper()) or _surplus(words)
+        return unsupported_day(words[3].upper()) or _out_of_range(words) or _surplus(words)
     return Phrase(
         f"{len(words)} field{'' if len(words) == 1 else 's'}; {FIVE}, like `30 2 * * *`", "cron.few", len(words)
     )
+
+
+def _out_of_range(words: list[str]) -> str:
+    """Return the error message for a wrong number in an expression of Quartz; '' for other expressions."""
+    if "?" not in (words[3], words[5]):
+        return ""
+    try:
+        for field, word in zip((SECOND, *FIELDS), words, strict=False):
+            for number in re.findall(r"(?<![#/0-9])[0-9]+", word):
+                field.number(number)
+    except ValueError as error:
+        return str(error)
+    return ""
 
 
 def _surplus(words: list[str]) -> str:

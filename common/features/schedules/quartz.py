@@ -3,8 +3,9 @@
 import re
 
 from common.features.schedules.cron_fields import DAYS, FIELDS, CronField, normalize_fields
+from common.text.phrases import phrase
 
-SECOND = CronField("second", 0, 59)
+SECOND = CronField(phrase("cron.second", "second"), 0, 59)
 _HOUR = 3600
 _ZONE_STEP = 900
 """The offsets of all time zones are multiples of this, so an interval that divides it has the same times in all."""

@@ -1,6 +1,7 @@
 """Converts between a schedule's times and the fields that the forms for jobs and schedules share. Internal."""
 
 import re
+import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
@@ -60,7 +61,9 @@ class TimesForm:
         return {name: self._texts[name] for name in names if self._texts[name]}
 
     def _lines(self) -> list[str]:
-        return [trimmed(line) for line in self._texts["cron"].splitlines() if trimmed(line)]
+        # Chinese input methods write wide question marks and commas.
+        text = unicodedata.normalize("NFKC", self._texts["cron"])
+        return [trimmed(line) for line in text.splitlines() if trimmed(line)]
 
     def _from_quartz(self, line: str) -> dict[str, str]:
         if len(self._texts["cron"]) > LONGEST:
