@@ -9,6 +9,7 @@ from itertools import pairwise
 
 from markupsafe import Markup, escape
 
+from common.features.schedules.cron_fields import DAYS
 from common.text.formatting import format_size
 from common.text.phrases import Phrase, values_of
 from common.text.timestamps import to_seconds_or_none
@@ -93,6 +94,11 @@ def format_elapsed(since: float | None, now: float, words: Catalogue) -> Markup:
     stamp = datetime.fromtimestamp(begun, UTC).isoformat(timespec="milliseconds")
     text = format_duration(now - begun if now - begun < 1 else int(now - begun), words)
     return Markup('<time class="lasts" datetime="{}">{}</time>').format(stamp, text)
+
+
+def format_weekday(timestamp: str, words: Catalogue) -> str:
+    """Return the day of the week, in the timestamp's own time zone."""
+    return words("weekday." + DAYS[datetime.fromisoformat(timestamp).isoweekday() % 7])
 
 
 def format_time_of_day(then: float) -> Markup:

@@ -16,7 +16,7 @@ from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.zones import with_zone
 from stage5_ops.system.pages.schedules import id_of, unknown
 
-ENDS = ("from", "until")
+ENDS = {"from": "T00:00", "until": "T23:59"}
 Times = Sequence[Mapping[str, str]]
 
 
@@ -64,12 +64,17 @@ def backfill(visit: PageRequest) -> Response:
 
 
 def _period(fields: Mapping[str, str]) -> dict[str, str]:
-    return {name: fields.get(name, "")[:64] for name in ENDS}
+    """Return both ends as the form shows them. A date without a time includes its whole day."""
+    period = {name: fields.get(name, "")[:64] for name in ENDS}
+    for name, time in ENDS.items():
+        if re.fullmatch(r"\d{4}-\d\d-\d\d", period[name]):
+            period[name] += time
+    return period
 
 
 def _yesterday(visit: PageRequest, zone: str) -> dict[str, str]:
     day = datetime.fromtimestamp(visit.context.clock.time(), load_zone(zone).info).date() - timedelta(days=1)
-    return {"from": f"{day}T00:00", "until": f"{day}T23:59"}
+    return {name: f"{day}{time}" for name, time in ENDS.items()}
 
 
 def _end_of(minute: str) -> str:

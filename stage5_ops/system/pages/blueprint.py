@@ -60,6 +60,7 @@ from stage5_ops.console.formats import (
     format_relative_time,
     format_run_ids,
     format_time_of_day,
+    format_weekday,
     quote_code,
 )
 from stage5_ops.console.live import LOOK, SINCE, follow
@@ -232,6 +233,7 @@ def _templates() -> Environment:
         "span": format_duration,
         "spell_hints": spell_hints,
         "quote_code": quote_code,
+        "weekday": format_weekday,
         "who": caller_name,
         "with_code": format_code,
     }

@@ -132,6 +132,7 @@ def test_a_backfill_has_all_past_hours_of_a_day(
 ) -> None:
     put_nightly(backend, cron="0 * * * *", timezone="Europe/Berlin")
     assert len(listed(browser.get(f"{BACKFILL}?from={day}T00:00&until={day}T23:59").text)) == hours
+    assert len(listed(browser.get(f"{BACKFILL}?from={day}&until={day}").text)) == hours
 
 
 def test_a_backfill_needs_a_schedule_and_a_period(browser: Browser, backend: ConsoleBackend) -> None:
@@ -157,7 +158,7 @@ def page(chrome: Chrome, make_api: MakeApi) -> Iterator[Page]:
 def test_a_colleague_in_another_zone_sees_the_same_times(page: Page, backend: ConsoleBackend) -> None:
     put_nightly(backend)
     page.open(DECEMBER_28)
-    assert page.text(".next-times").split() == [SHANGHAI, "2025-12-28", "02:30", "+08:00"]
+    assert page.text(".next-times").split() == [SHANGHAI, "2025-12-28", "02:30", "+08:00", "Sun"]
     page.open("/runs?type=SHELL")
     created = local(task_of(backend, backend.submit("t")).created_at)
     page.shows("td.time", f"{created:%H:%M}")

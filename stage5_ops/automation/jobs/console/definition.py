@@ -56,6 +56,7 @@ def as_yaml(visit: PageRequest, job: JobDocument) -> str:
     definition: dict[str, Any] = {
         name: deepcopy(value) for name, value in written.items() if name not in RESPONSE_FIELDS
     }
+    definition = {name: definition[name] for name in ("jobId", "title") if name in definition} | definition
     if "schedule" in definition:
         definition["schedule"].setdefault("timezone", "UTC")
     parts = [definition, *(definition.get(name, {}) for name in ("task", "workflow", "schedule"))]

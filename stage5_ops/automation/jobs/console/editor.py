@@ -9,6 +9,7 @@ from flask import Response, request
 from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable
 from common.domain.status import Answer
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
+from common.features.stage5.teams.projects import project_of_name
 from common.text.decoding import with_unix_lines
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.copies import copy_of_job, copy_of_schedule
@@ -60,9 +61,11 @@ def new(visit: PageRequest) -> Response:
 
 def _copied(visit: PageRequest, copy: JobDocument) -> Response:
     form = filled_form(copy, visit.words)
+    schedule = copy.get("schedule")
+    note = visit.words("editor.copy-runs") if schedule and not schedule.get("paused") else ""
     if isinstance(form, JobForm):
-        return _previewed(visit, JobForm(form.sent, visit.words))
-    return _previewed(visit, Draft(as_yaml(visit, copy)), why_yaml=form)
+        return _previewed(visit, JobForm(form.sent, visit.words), copy_note=note)
+    return _previewed(visit, Draft(as_yaml(visit, copy)), why_yaml=form, copy_note=note)
 
 
 def edit(visit: PageRequest) -> Response:
@@ -210,6 +213,7 @@ def _page(
     if isinstance(sent, Draft):
         return visit.page("job-editor.html", status, draft=sent, findings=findings, **values)
     values |= choices_of(visit, sent)
+    values["owner"] = project_of_name(sent.document["jobId"], visit.projects)
     return visit.page(
         "new-job.html", status, draft=sent.draft, sent=sent.sent, findings=sent.by_section(findings), **values
     )

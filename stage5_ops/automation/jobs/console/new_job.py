@@ -136,7 +136,8 @@ class JobForm:
             elif default:
                 parameter["default"] = typed_value(parameter, default)
             elif self._text("repeat"):
-                self.errors["params"] = self._words("editor.needs-default", name=name)
+                text = "editor.needs-date" if parameter["type"] == "date" else "editor.needs-default"
+                self.errors["params"] = self._words(text, name=name)
             parameters[name] = parameter
         return parameters
 

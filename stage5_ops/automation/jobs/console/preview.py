@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import chain, islice
 
 from common.domain.errors import InvalidSchedule
 from common.features.admission.checks import MOST
@@ -11,6 +11,7 @@ from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.draft import Draft, Finding, about_id
 from stage5_ops.automation.jobs.console.editing.comments import first_comment_line
 from stage5_ops.automation.jobs.console.editing.machines import unplaceable_steps
+from stage5_ops.automation.jobs.console.editing.secret_uses import missing_secrets
 from stage5_ops.automation.jobs.console.form import RunForm, filled_fields
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.automation.jobs.documents import JobParameters
@@ -40,14 +41,18 @@ def preview_job(visit: PageRequest, draft: Draft) -> Preview:
     form = RunForm(filled_fields(JobParameters(params=document.get("params", {}), allowedAgents=agents), {}))
     tasks = job.workflow.tasks if job.workflow else {}
     steps = [{"name": name, "needs": task.needs} for name, task in tasks.items()]
-    return Preview(document, form, steps, _times(visit, job), warnings_of(visit, draft, job))
+    warnings = warnings_of(visit, draft, job)
+    if not draft.job_id and visit.context.service.schedule(job_id):
+        warnings.append(Finding(visit.words("editor.schedule-exists", id=job_id), draft.line("jobId"), is_warning=True))
+    return Preview(document, form, steps, _times(visit, job), warnings)
 
 
 def warnings_of(visit: PageRequest, draft: Draft, job: Job) -> list[Finding]:
     """Return the draft's own warnings, after those about runs that can't start, and before one about comments."""
+    mistakes = chain(unplaceable_steps(visit, job), missing_secrets(visit, job.job_id or draft.job_id, job))
     warnings = [
         Finding(mistake.message, draft.line(".".join(mistake.path)), is_warning=True)
-        for mistake in islice(unplaceable_steps(visit, job), MOST)
+        for mistake in islice(mistakes, MOST)
     ]
     warnings += draft.warnings(job)
     if line := first_comment_line(draft.text):

@@ -35,6 +35,24 @@ def test_a_new_job_and_a_copy_stay_in_the_project(teams: Teams, monkeypatch: pyt
     assert [ann.page(path).status for path in foreign] == [403, 403]
 
 
+def test_the_project_that_a_name_leads_to_is_shown(teams: Teams) -> None:
+    root = teams.visitor("root")
+    form = {"title": "Billing summary", "command": "date"}
+    assert "belongs to the project billing" in root.page("/new-job/preview", "POST", form).text
+    root.page("/new-job", "POST", form)
+    assert "<dt>Project</dt><dd>billing</dd>" in root.page("/jobs/billing-summary").text
+
+
+def test_the_form_warns_about_a_secret_until_it_allows_the_job(teams: Teams) -> None:
+    ann = teams.visitor("ann")
+    form = {"name": "billing-sync", "command": "date", "secrets": "KEY=billing-key"}
+    warning = "The secret for KEY"
+    assert warning in ann.page("/new-job/preview", "POST", form).text
+    ann.page("/secrets", "POST", {"name": "billing-key", "value": "a long value", "jobs": "billing-s*"})
+    assert warning not in ann.page("/new-job/preview", "POST", form).text
+    assert warning in ann.page("/new-job/preview", "POST", form | {"name": "billing-other"}).text
+
+
 def test_a_pasted_crontab_goes_into_the_project_of_its_user(teams: Teams) -> None:
     teams.token("bob", "operator", "billing", "lender")
     form = {"text": "@daily /opt/tidy", "machine": "*"}

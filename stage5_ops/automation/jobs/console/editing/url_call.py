@@ -64,12 +64,25 @@ def script_of_call(sent: Mapping[str, str]) -> str:
 
 def texts_of_call(script: str) -> dict[str, str]:
     """Return the fields from which `script_of_call` gets exactly this script; none for any other script."""
+    if not script.endswith(_SCRIPT):
+        return {}
     literals = re.findall(r"""^[A-Z_]+ = ('(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+")$""", script, re.MULTILINE)
     with suppress(SyntaxError, ValueError):
         texts = dict(zip(_FIELDS, map(ast.literal_eval, literals), strict=True))
         if script_of_call(texts) == script and texts["method"] in METHODS:
             return texts
     return {}
+
+
+def as_request(script: str) -> str:
+    """Return the request that the script sends, for people to read. Any other script is returned as it is."""
+    texts = texts_of_call(script)
+    return "{method} {url}\n{header_lines}\n\n{body}".format_map(texts).strip() if texts else script
+
+
+def variables_of_call(script: str) -> set[str]:
+    """Return the variables that the script puts into its request; none for any other script."""
+    return set(re.findall(r"\$\{?([A-Z]\w*)", " ".join(texts_of_call(script).values()), re.ASCII))
 
 
 def error_of_call(sent: Mapping[str, str], parameters: Iterable[str], words: Catalogue) -> str:

@@ -70,7 +70,10 @@ def test_a_call_sends_parameters_and_secrets_as_values(browser: Browser, backend
     call |= {"method": "PUT", "name-0": "q"}
     save(browser, "/new-job?start=url", name="call", **call)
     page = browser.get("/jobs/call/edit").text
-    assert (sent_by(page).items() >= call.items(), findings(page)) == (True, [])
+    assert sent_by(page).items() >= call.items()
+    (warning,) = findings(page)
+    assert "No secret sets KEY" in warning
+    assert f"PUT {shop}/200" in browser.get("/jobs/call").text
     done = run_python(stored(backend, "call")["task"]["content"], PARAM_Q='a&b="$KEY"', KEY="k\n")
     expected = ["PUT", '账a&b="$KEY"', "k", {"$ref": 'a&b="$KEY"\''}]
     assert (done.returncode, done.stdout.splitlines()[0]) == (0, repr(expected))
@@ -109,6 +112,31 @@ def test_a_copy_is_whole_and_belongs_to_no_file(browser: Browser, backend: Conso
         copy = stored(backend, copy_id)
         assert Job.of_document(copy).document() == Job.of(job | {"title": "对账 (copy)"}).document()
         assert not copy["source"]
+
+
+@pytest.mark.parametrize(
+    ("typed", "expected"),
+    [
+        ({"cron": "0 0 25 * * ?"}, "it goes from 0 to 23"),
+        ({"cron": "0 0 2，4 * * ？"}, "0 2,4 * * *"),
+        ({"name-0": "day", "type-0": "date"}, "or a date like"),
+        ({"name": "taken", "repeat": ""}, "A schedule already has the id taken"),
+    ],
+)
+def test_the_form_says_what_to_write(
+    browser: Browser, backend: ConsoleBackend, typed: dict[str, str], expected: str
+) -> None:
+    backend.service.put_schedule("taken", Schedule.of(TIMES | {"task": {"content": "date"}}), "tester")
+    assert expected in browser.post("/new-job/preview", **{"repeat": "cron", "cron": "@daily"} | typed).text
+
+
+def test_the_pages_show_retries_weekdays_and_when_a_copy_runs(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "one", {"title": "One", "task": {"content": "date", "retries": 2}, "schedule": TIMES})
+    page = browser.get("/jobs/one").text
+    assert '<dt>Retries</dt><dd class="text">2</dd>' in page
+    assert "+08:00 Mon" in page
+    assert "jobId: one\ntitle: One\n" in browser.get("/jobs/one/definition").text
+    assert "as soon as you create it" in browser.get("/new-job?from=one").text
 
 
 def test_a_copy_asks_for_the_hidden_headers_of_a_receiver(browser: Browser, backend: ConsoleBackend) -> None:
