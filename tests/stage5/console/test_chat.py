@@ -79,6 +79,11 @@ def test_a_saved_chat_gets_a_test_and_failures_until_it_is_removed(
     assert [body["type"] for body in chat.said] == ["test", "task.failed", "task.failed"]
 
 
+def test_it_is_edited_where_its_url_is_checked(browser: Browser, chat: WebhookReceiver) -> None:
+    browser.post(PAGE, url=chat.url)
+    assert 'href="/notifications#chat" aria-label="Edit: dts.chat"' in browser.get("/secrets").text
+
+
 def test_tasks_can_not_read_it(backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver) -> None:
     browser.post(PAGE, url=chat.url)
     task = TaskSpec.model_validate({"content": "true", "secrets": {"URL": "dts.chat"}})
