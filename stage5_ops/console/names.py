@@ -17,6 +17,8 @@ _REJECTED = re.compile(r"^rejected by [^\s/]+/")
 """The store writes this error without a phrase id."""
 _ABOUT_A_PERSON = ("approval.rejected", "approval.both", "approval.was-approved", "approval.was-rejected")
 """The phrases whose first value is a caller."""
+_ABOUT_AN_OUTAGE = ("access.unchecked", "no-manager")
+"""The phrases whose value is another error of dts."""
 _ABOUT_A_JOB = ("found.late-job", "found.follower", "found.hook")
 """The summaries of problems whose first value is a job's id."""
 
@@ -39,7 +41,7 @@ def with_known_names(shown: str, message: str) -> str:
     if (found := find_phrase(message, *_ABOUT_A_PERSON)) and found.values:
         by = str(found.values[0])
         shown = shown.replace(by, _without_server(by))
-    if any(map(_MANAGER.search, _plain_values(message))):
+    if any(map(_MANAGER.search, _plain_values(message))) and not find_phrase(message, *_ABOUT_AN_OUTAGE):
         # Values may come from users, whose words must stay.
         return shown
     return _MANAGER.sub(r"\1 server", _ALTERNATIVE.sub("", with_known_rejecter(shown)))

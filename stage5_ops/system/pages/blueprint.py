@@ -344,6 +344,9 @@ def error_page(console: Console, problem: Problem, text_id: str = "") -> Respons
     live = "again" if again and problem.kind in (UNAVAILABLE, UNANSWERED) else ""
     if live:
         text_id = "unloaded"
+        if isinstance(problem.__cause__, Unavailable):
+            # The check of a token adds "Nothing was done", which may be false for the form that led here.
+            problem.detail = str(problem.__cause__)
     response = visit.page("problem.html", problem.kind.status, problem=problem, code=text_id, live=live, again=again)
     if problem.retry_after is not None:
         response.headers["Retry-After"] = str(max(1, ceil(problem.retry_after)))

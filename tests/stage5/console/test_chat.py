@@ -15,11 +15,13 @@ from dts_tools.lab.until import until
 from stage5_ops.access.secrets.checks import check_secrets
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.automation.notifications.services import manager_services
+from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.settings.sync import SettingsSync
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.stage5.console.conftest import Browser, ConsoleBackend
+from tests.stage5.console.test_problems import finds
 
 PAGE = "/notifications/chat"
 
@@ -138,3 +140,9 @@ def test_a_wrong_url_or_a_connection_without_tls_saves_nothing(browser: Browser,
         assert ("The chat was not saved" in page, "hunter2" in page) == (True, False)
     page = browser.followed(browser.post(PAGE, headers={"X-Forwarded-Proto": "http"}, url=chat.url)).text
     assert ("without TLS" in page, "No chat is saved" in page) == (True, True)
+
+
+def test_a_test_says_that_it_waits_for_a_hold(browser: Browser, backend: ConsoleBackend, chat: WebhookReceiver) -> None:
+    finds(backend, Problem(ProblemKind.ON_HOLD, "", "On hold.", "Resume it."))
+    Manager(backend)
+    assert "The test waits" in browser.followed(browser.post(PAGE, url=chat.url)).text

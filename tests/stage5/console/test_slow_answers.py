@@ -111,6 +111,7 @@ def test_a_slow_page_does_not_deny_the_change_before_it(browser: Browser, networ
     page = browser.followed(saved)
     assert page.status == 503
     assert "It opens by itself" in page.text
+    assert "UNAVAILABLE" not in page.text
     assert "Nothing was" not in page.text
 
 

@@ -165,7 +165,9 @@ def _request_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]
 def _titled(name: str, data: Mapping[str, Any]) -> str:
     """Return the name of a run or schedule, after the title of its job. Commands need the name."""
     title = data.get("jobTitle")
-    return _plain(f"{title} ({name})" if title else name)
+    if not title or title == name.partition(" #")[0]:
+        return _plain(name)
+    return _plain(f"{title} ({name})")
 
 
 def _run_title(data: Mapping[str, Any]) -> str:

@@ -182,6 +182,17 @@ def test_a_session_that_can_not_be_checked_changes_nothing(
     until(lambda: "be checked now" in browser.post("/tasks/t/cancel", key).text, within=60)
 
 
+def test_a_page_whose_token_can_not_be_checked_denies_no_change(
+    make_api: MakeApi, managers: Managers, admin: str, tokens: Tokens
+) -> None:
+    api, other = (make_api(managers, api_tokens=tokens.path, rpc_secret="shared") for _ in range(2))
+    browser = logged_in(api, admin)
+    managers.away = "no task-manager answers"
+    page = copy_of(browser, other).get("/jobs").text
+    assert "no server answers" in page
+    assert "Nothing was" not in page
+
+
 def test_sessions_work_with_a_task_manager_that_records_no_logouts(
     api: ConsoleApp, admin: str, managers: Managers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
