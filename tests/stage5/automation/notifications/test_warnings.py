@@ -209,7 +209,8 @@ def test_all_pages_show_it_and_runners_see_no_names(company: Company, tmp_path: 
     with closing(team.api):
         viewer, runner = team.browser("vera"), team.browser("rita")
         own = ["jobs", "jobs/release", "tasks", f"tasks/{run}.deploy.0", f"workflows/{run}"]
-        for path in (*own, "workflows", "schedules", "schedules/release"):
+        assert viewer.get("/schedules/release").headers["Location"] == "/jobs/release"
+        for path in (*own, "workflows", "schedules"):
             assert "Success with warnings" in viewer.get(f"/{path}").text, path
         assert LEFT_OUT in viewer.get(f"/workflows/{run}").text
         assert "a machine was left out" in runner.get(f"/workflows/{run}").text
