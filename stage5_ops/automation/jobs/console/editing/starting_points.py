@@ -6,7 +6,8 @@ from stage5_ops.automation.jobs.console.editing.times import DEFAULTS, FIELDS, w
 
 _BASH = """\
 #!/usr/bin/env bash
-set -euo pipefail
+set -Eeuo pipefail
+trap 'echo "Stopped at line $LINENO: $BASH_COMMAND" >&2' ERR
 
 echo "Started on $HOSTNAME"
 """

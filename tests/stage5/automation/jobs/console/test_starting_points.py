@@ -11,6 +11,8 @@ from werkzeug import Request, Response
 from werkzeug.serving import make_server
 
 from common.features.schedules.schedule import Schedule
+from common.text.error_line import error_line
+from stage5_ops.automation.jobs.console.editing.starting_points import first_texts
 from stage5_ops.automation.jobs.console.editing.url_call import script_of_call, texts_of_call
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
@@ -63,6 +65,13 @@ def test_each_starting_point_is_a_job_without_warnings(browser: Browser, backend
     assert ('name="url"' in browser.get(edit).text) == (start == "url")
     save(browser, edit, edit, revision="1")
     assert stored(backend, "several-steps")["revision"] == 1
+
+
+@pytest.mark.parametrize(("line", "error"), [("test -d /nope", "line 6: test -d /nope"), ("cd /nope", "No such file")])
+def test_the_bash_script_names_its_error_or_else_its_line(line: str, error: str) -> None:
+    command = ["bash", "-c", first_texts({"start": "bash"})["command"] + line]
+    done = subprocess.run(command, env={}, capture_output=True, text=True, check=False)
+    assert error in error_line(done.stdout + done.stderr)
 
 
 def test_a_call_sends_parameters_and_secrets_as_values(browser: Browser, backend: ConsoleBackend, shop: str) -> None:
