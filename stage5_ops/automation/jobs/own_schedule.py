@@ -31,7 +31,7 @@ def why_id_is_taken(store: TaskStore, job_id: str, job: Job) -> str:
         return ""
     return (
         f"job {job_id!r}: schedule: it would get the job's id, but another schedule has that. "
-        f"Delete that one (`dts schedule remove {job_id}`), or rename the job"
+        f"Delete that one (`dts schedule remove {job_id}`), or create the job with another id"
     )
 
 

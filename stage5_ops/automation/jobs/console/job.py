@@ -28,7 +28,7 @@ from stage5_ops.automation.jobs.console.form import RunForm, filled_fields, rela
 from stage5_ops.automation.jobs.console.lookup import find_job, id_of, is_editable, jobs_of, unknown
 from stage5_ops.automation.jobs.console.operations import JobYear, StoreJobYear, cursor_before, start_of
 from stage5_ops.automation.jobs.console.run_statistics import statistics_of
-from stage5_ops.automation.jobs.console.schedule import schedule_of
+from stage5_ops.automation.jobs.console.schedule import schedule_of, still_starting
 from stage5_ops.automation.jobs.console.year import chart_of, months_of
 from stage5_ops.automation.jobs.documents import JobDocument, Started
 from stage5_ops.base.runs import Run, RunRef
@@ -133,6 +133,7 @@ def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, sta
         name=job_id,
         job=job,
         schedule=job and schedule_of(visit, job),
+        still_starting=job and still_starting(visit, job),
         form=form,
         dates=(form and form.dates) or (relative_dates(year["lastDay"]) if year else {}),
         editable=job and is_editable(visit, job),

@@ -121,3 +121,11 @@ def test_viewers_and_runners_filter_but_have_no_switch(
     assert f"Paused <small>{paused}<" in page
     assert "每日对账" in page
     assert "pausing" not in page
+
+
+def test_a_paused_job_names_the_schedules_that_still_start_it(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "twice", {"task": {"content": "date"}, "schedule": {"cron": "@daily"}})
+    backend.service.put_schedule("extra", Schedule.of({"cron": "@daily", "job": "twice"}), "tester")
+    backend.service.put_schedule("off", Schedule.of({"cron": "@daily", "job": "twice", "paused": True}), "tester")
+    browser.post("/jobs/pause", one="twice")
+    assert 'still start it: <a href="/schedules/extra">extra</a></p>' in browser.get("/jobs/twice").text
