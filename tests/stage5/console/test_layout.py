@@ -55,10 +55,10 @@ def fill(backend: ConsoleBackend) -> list[str]:
         "traffic": [{"name": f"task-dispatch-topic.{AGENT}", "waiting": 3, "sent": 48_210}],
     }
     runs = {one["scheduleId"]: one["lastResult"] for one in backend.service.schedules(100)[0]}
-    put(backend, LONG, REPORT | {"description": LONG * 9})
+    put(backend, LONG, REPORT | {"title": "W" * 100, "description": LONG * 9})
     (of_job,) = play(backend, LONG, "-", day="today", note=LONG * 9)
     return [
-        *("/", f"/jobs/{LONG}", f"/jobs/{LONG}/definition", f"/tasks/{of_job}"),
+        *("/jobs", f"/jobs/{LONG}", f"/jobs/{LONG}/definition", f"/tasks/{of_job}"),
         *("/", "/tasks", "/tasks/new", f"/tasks/{runs[LONG]['taskId']}", f"/jobs?name={LONG}"),
         *("/schedules", f"/schedules/{LONG}", "/schedules/nightly-etl", f"/schedules/{LONG}/edit"),
         *("/workflows", f"/workflows/{runs['nightly-etl']['workflowId']}", "/notifications"),
