@@ -5,7 +5,7 @@ common/store/scripts/hooks.lua does the same for the scripts.
 
 import json
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
@@ -15,17 +15,20 @@ from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_t
 from common.features.stage5.flows.shared_values import FOR_READERS, add_shared
 from common.features.stage5.jobs.approval import waiting_text
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, encode_job
-from common.features.stage5.rate_waits import add_rate_reasons
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, written_limit
 from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, USES_PROGRESS, Trust, callers_trust, gives
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
 
+if TYPE_CHECKING:
+    from redis import Redis
+
+    from common.store.keys import Keys
+
 __all__ = [
     "FOR_READERS",
     "SHARED",
-    "add_rate_reasons",
     "add_shared",
     "decode_job",
     "encode_job",
@@ -103,3 +106,11 @@ def waiting_reason(fields: dict[str, str]) -> str:
     if "unapproved" in fields:
         return waiting_text(json.loads(fields["approval"])["role"])
     return ""
+
+
+def add_reasons(redis: "Redis", keys: "Keys", parked: list[dict[str, str]]) -> None:
+    """Add why they wait to the hashes of tasks that a feature has parked. Raises Unavailable."""
+    # Joined agents decode tasks without loading the library redis.
+    from common.features.stage5.rate_waits import add_rate_reasons
+
+    add_rate_reasons(redis, keys, parked)

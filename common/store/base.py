@@ -178,7 +178,7 @@ class BaseReader:
         reasons = dict(zip(lines, map(decode_line_reason, stored), strict=True))
         for task in parked:
             task.update(reasons[task["parkedIn"]])
-        store_hooks.add_rate_reasons(self._redis, self.keys, parked)
+        store_hooks.add_reasons(self._redis, self.keys, parked)
 
 
 class BaseWriter(BaseReader):
