@@ -75,8 +75,8 @@ def _time_reads(server: ServerProcess, runs: int) -> Rows:
     cookie, items = log_in(server.url.removeprefix("http://"), server.token), SIZES[runs]
     env = without_settings(server.env) | {"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}
 
-    def page(query: str = "") -> str:
-        answer = urllib3.request("GET", f"{server.url}/runs?{query}", headers={"Cookie": cookie}, timeout=60)
+    def page(query: str = "", path: str = "/runs") -> str:
+        answer = urllib3.request("GET", f"{server.url}{path}?{query}", headers={"Cookie": cookie}, timeout=60)
         assert answer.status == 200, answer.status
         return answer.data.decode()
 
@@ -86,6 +86,8 @@ def _time_reads(server: ServerProcess, runs: int) -> Rows:
     # The archive is opened after the start.
     until(lambda: "resize-image" in page(), within=60, every=CACHED)
     yield f"{runs:,} runs: dts job list", _milliseconds(list_jobs, 0)
+    yield f"{runs:,} runs: the start page", _milliseconds(partial(page, path="/"))
+    yield f"{runs:,} runs: the page Jobs", _milliseconds(partial(page, path="/jobs"))
     for name, query in SEARCHES.items():
         yield f"{runs:,} runs: no match in {name}", _milliseconds(partial(page, query))
     with server.client() as client, server.store() as store:
