@@ -22,7 +22,8 @@ class ProjectLines:
         """Return the lines with the prefix of the caller's project, if they need it. Raises NeedsProject."""
         if DEFAULT_PROJECT in self.projects or DEFAULT_PROJECT not in self._owners():
             return self
-        own, ids = f"{only_project(self.projects)}-", self._ids()
+        own = f"{only_project(self.projects)}-"
+        ids = self._ids()
         # An id that has the prefix does not get it twice, unless it would then be the id of another line.
         bare = {name: name.removeprefix(own) for name in ids if name.removeprefix(own) not in ids}
         entries = [replace(line, schedule_id=bare.get(line.schedule_id, line.schedule_id)) for line in self.entries]
@@ -30,12 +31,14 @@ class ProjectLines:
 
     def secret_prefix(self, source: str) -> str:
         """Return how the names of the lines' secrets begin."""
-        name, project = source or self.prefix, self._project() or DEFAULT_PROJECT
+        name = source or self.prefix
+        project = self._project() or DEFAULT_PROJECT
         return name if project in (DEFAULT_PROJECT, project_of_name(name, self.projects)) else f"{project}-{name}"
 
     def own(self, stored: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
         """Return the schedules of the lines' project, and those of single lines that another project has adopted."""
-        project, ids = self._project(), self._ids()
+        project = self._project()
+        ids = self._ids()
         return [
             schedule
             for schedule in stored
@@ -51,4 +54,6 @@ class ProjectLines:
 
     def _project(self) -> str:
         owners = self._owners()
-        return DEFAULT_PROJECT if DEFAULT_PROJECT in owners else min(owners) if len(owners) == 1 else ""
+        if DEFAULT_PROJECT in owners:
+            return DEFAULT_PROJECT
+        return min(owners) if len(owners) == 1 else ""

@@ -94,9 +94,11 @@ def _session_for(visit: PageRequest, secret: str) -> Session | None:
 
 
 def _long_session(visit: PageRequest, name: str, secret: str, session_id: str) -> Session | None:
-    console, now = visit.console, visit.context.clock.time()
+    console = visit.console
+    now = visit.context.clock.time()
     token = console.access.stored(name, lambda _: True)
-    tokens, by = StoreTokens.on(console.context.service), f"{console.settings.api}/{token.name}"
+    tokens = StoreTokens.on(console.context.service)
+    by = f"{console.settings.api}/{token.name}"
     _check_creator(visit, tokens, token.name, hash_secret(secret))
     answer = retry_once(lambda: tokens.use_login_link(token.name, token.digest, hash_secret(secret), session_id, by))
     if answer not in (Answer.OK, Answer.SAME):
