@@ -64,6 +64,6 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
     if stored.phase and not stored.waits_for:
         return "no task-manager has resolved it"
     room = agents.project_rooms.get(stored.project, 0) if stored.project else agents.room
-    # A history does not say when a limit or a rate has woken its task. That may have been a moment ago.
-    may_wait = stored.waiting or stored.waits_for or stored.limits or stored.rates
+    # A history does not say when a rate has woken its task. That may have been a moment ago.
+    may_wait = stored.waiting or stored.waits_for or stored.rates
     return f"{room} slots are free" if room > 0 and not may_wait else ""

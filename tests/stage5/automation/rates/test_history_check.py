@@ -63,6 +63,7 @@ def test_a_start_is_compared_with_an_earlier_part_of_the_archive() -> None:
 def test_tasks_that_move_during_the_check_are_no_violation() -> None:
     woken = task(SUBMIT, rates={"bank": Rate.parse("1/h")})
     assert not violations_of(woken, now=DAWN + 3600, agents=AvailableAgents({}, 3))
+    assert violations_of(task(SUBMIT, limits={"db": 1}), now=DAWN + 3600, agents=AvailableAgents({}, 3))
     read_early = task(SUBMIT, RUN[0], task_id="a", limits={"db": 1})
     read_late = task(SUBMIT, "6 assign PENDING SCHEDULED 1", task_id="b", limits={"db": 1})
     assert not violations_of(read_early, read_late, now=DAWN + 5)
