@@ -83,6 +83,23 @@ class MemberSnapshot:
 
 
 @dataclass(frozen=True, slots=True)
+class ElectionNode:
+    """A scheduler's node below /scheduler/election in ZooKeeper."""
+
+    name: str
+    """Like scheduler-1-<token>-0000000003."""
+    owner: str
+    """The scheduler that created it. The node outlives a dead or frozen scheduler until its session expires."""
+    watches: Sequence[str] = ()
+    """The names of all nodes before it, lowest first. Each scheduler also watches its own node and the list."""
+
+    @property
+    def number(self) -> str:
+        """The ten digits that ZooKeeper appended."""
+        return self.name.rpartition("-")[2]
+
+
+@dataclass(frozen=True, slots=True)
 class RegistrySnapshot:
     """The registered processes, and the leading scheduler."""
 
@@ -98,6 +115,34 @@ class RegistrySnapshot:
 
 
 @dataclass(frozen=True, slots=True)
+class MessageSnapshot:
+    """A message in Kafka."""
+
+    offset: int
+    summary: str
+    """One short line, like "agent-1: hello#1 SUCCESS". It has no command, output or control character."""
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionSnapshot:
+    """A partition of a topic in Kafka."""
+
+    number: int
+    end: int
+    """The offset that the next message will get."""
+    committed: int | None = None
+    """The offset at which the group continues; None without a group, and before its first commit."""
+    lag: int | None = None
+    """How many messages the group has not committed; None without a group."""
+    messages: Sequence[MessageSnapshot] = ()
+    """The first uncommitted message and the last three, by offset."""
+
+    def is_uncommitted(self, message: MessageSnapshot) -> bool:
+        """Return whether the group has yet to commit this message. Always False without a group."""
+        return message.offset >= self.end - (self.lag or 0)
+
+
+@dataclass(frozen=True, slots=True)
 class TopicSnapshot:
     """A topic in Kafka, or the key that replaces it in Redis. `kind` is orders, heartbeats, status or logs."""
 
@@ -110,6 +155,10 @@ class TopicSnapshot:
     readers: Sequence[str] = ()
     """The agent whose orders it has, or the task-managers to which the bus delivers it now."""
     dead_letters: int = 0
+    group: str = ""
+    """Its consumer group in Kafka. Orders and heartbeats are read without one, so nobody commits their offsets."""
+    partitions: Sequence[PartitionSnapshot] = ()
+    """Empty in Redis, and if the topic does not exist yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +201,8 @@ class SystemSnapshot:
     read_topics: Callable[[], Sequence[TopicSnapshot]] = tuple
     epochs: Sequence[int] = ()
     """The numbers of all leaders' terms that the observer has seen so far, lowest first."""
+    election: Sequence[ElectionNode] = ()
+    """The nodes by number: the first leads, and the second leads next. Empty unless ZooKeeper answers."""
 
     def term(self, epoch: int) -> int:
         """Count a term from the first one that was seen: in the store, its number has up to 16 digits."""
@@ -166,6 +217,11 @@ class SystemSnapshot:
     def traffic(self) -> Sequence[Traffic]:
         """The messages on the bus, if the stage has one. They are counted when somebody first asks."""
         return self.read_traffic()
+
+    @property
+    def topics(self) -> Sequence[TopicSnapshot]:
+        """The topics of the bus; empty while its server does not answer. They are read when somebody first asks."""
+        return self.read_topics()
 
     @property
     def said(self) -> Mapping[str, Sequence[str]]:
