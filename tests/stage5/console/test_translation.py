@@ -126,7 +126,7 @@ def test_a_waiting_task_says_why_in_the_users_language(browser: Browser, backend
     (task,) = backend.service.find(Query(), 1).tasks
     backend.store.defer([Deferral("t", explain_no_agent(task, AGENTS[:1], placeable=False))], "leader", 1)
     for path in ("/tasks", "/tasks/t"):
-        assert "无法调度：1 个 Agent 没有标签 gpu=yes" in browser.get(path, **CHINESE).text
+        assert "无法调度：1 个执行节点没有标签 gpu=yes" in browser.get(path, **CHINESE).text
         assert "can&#39;t be placed: 1 agent has no gpu=yes" in browser.get(path).text
     assert "agent-1 没有标签 gpu" in browser.get("/tasks/t", **CHINESE).text
 
@@ -142,7 +142,7 @@ def test_the_reason_of_an_older_scheduler_is_shown_in_english(browser: Browser, 
     for path in ("/tasks", "/tasks/t"):
         page = browser.get(path, **CHINESE).text
         assert "no agent can take it now: 1 are full" in page
-        assert "没有在线的 Agent</" not in page
+        assert "没有在线的执行节点</" not in page
 
 
 def test_a_task_says_why_it_got_its_agent(browser: Browser, backend: ConsoleBackend) -> None:

@@ -50,9 +50,9 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         _click(chrome, "#next")
         _shows(chrome, "#key", "Kill the agent. What will happen?")
         _click(chrome, "#language")
-        _shows(chrome, "#key", "杀掉 Agent，会发生什么？")
+        _shows(chrome, "#key", "杀掉执行节点，会发生什么？")
         chrome.find_element(By.TAG_NAME, "body").send_keys(Keys.PAGE_DOWN)
-        _shows(chrome, "#key", "死掉的进程无法善后")
+        _shows(chrome, "#key", "宕机的进程无法善后")
         _shows(chrome, ".node.agent.dead", "agent-1")
         # A menu that opens before the demo waits has disabled buttons.
         _shows(chrome, "#next:enabled", "下一步")
@@ -98,7 +98,7 @@ def test_a_recording_plays_from_a_file_and_its_slider_goes_both_ways(dts: Dts, t
     with _browser(f"{file.as_uri()}?lang=zh-CN") as chrome:
         _shows(chrome, "#next", "开始")
         _click(chrome, "#next")
-        _shows(chrome, "#key", "杀掉 Agent，会发生什么？")
+        _shows(chrome, "#key", "杀掉执行节点，会发生什么？")
         chrome.find_element(By.ID, "time").send_keys(Keys.END)
         _shows(chrome, "#key", "演示结束")
         _click(chrome, "#again")
