@@ -10,7 +10,7 @@ from collections.abc import Callable
 from common.clock import Clock
 from common.registries.campaign import Leadership
 from common.registries.polling import unique_token
-from common.registries.zookeeper.client import ZooKeeperClient
+from common.registries.zookeeper.client import Node, ZooKeeperClient
 
 TRUSTED = 2 / 3
 """The part of a session for which leadership is certain: as long as kazoo takes to notice a lost server."""
@@ -61,9 +61,16 @@ class Election:
 
 
 def leader_of(link: ZooKeeperClient, office: str) -> tuple[str, int] | None:
-    """Return the first candidate and its epoch. Nodes that were created by hand are ignored."""
-    first = next((node for node in link.nodes(_candidates(link, office)) if node and node.owner), None)
+    """Return the first candidate and its epoch."""
+    first = next(iter(election_nodes(link, office).values()), None)
     return (first.text.decode(errors="replace"), first.made) if first else None
+
+
+def election_nodes(link: ZooKeeperClient, office: str) -> dict[str, Node]:
+    """Return the candidates' nodes by name, lowest first. Nodes that were created by hand are ignored. Internal."""
+    paths = _candidates(link, office)
+    nodes = zip(paths, link.nodes(paths), strict=True)
+    return {path.rpartition("/")[2]: node for path, node in nodes if node and node.owner}
 
 
 def _candidates(link: ZooKeeperClient, office: str, woken: Callable[[object], None] | None = None) -> list[str]:

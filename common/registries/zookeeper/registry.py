@@ -24,7 +24,7 @@ from common.registries.polling import PollingRegistry
 from common.registries.presence import RegistryEntry
 from common.registries.watching import GroupView
 from common.registries.zookeeper.client import ANSWER_WITHIN, Node, Session, Watch, ZooKeeperClient
-from common.registries.zookeeper.election import Election, leader_of
+from common.registries.zookeeper.election import Election, election_nodes, leader_of
 
 REREAD_EVERY = 60.0
 """Seconds after which all members are read again without a notification, because watches can be missed."""
@@ -51,6 +51,11 @@ class ZooKeeperRegistry(PollingRegistry):
     def leader(self, office: str) -> tuple[str, int] | None:
         self._link.session(within=ANSWER_WITHIN)
         return leader_of(self._link, office)
+
+    def election(self, office: str) -> Mapping[str, Node]:
+        """Return the candidates' nodes by name, lowest first. Raises Unavailable. Internal."""
+        self._link.session(within=ANSWER_WITHIN)
+        return election_nodes(self._link, office)
 
     def members(self, group: str) -> Mapping[str, Info]:
         self._link.session(within=ANSWER_WITHIN)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Any
 
+from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.domain.status import Status
 from common.rpc.providers import TASK_MANAGER, provider_group
@@ -13,6 +14,7 @@ from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.metrics import METRICS, scrape
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.snapshot import (
+    ElectionNode,
     LeaseSnapshot,
     MemberSnapshot,
     QueueSnapshot,
@@ -23,6 +25,7 @@ from dts_tools.demo.engine.snapshot import (
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.demo.engine.topics import read_topics
 from dts_tools.demo.engine.worlds import World
+from dts_tools.lab.circuit_breaker import CircuitBreaker
 
 NEWEST = 8
 """How many tasks to show in addition to those of the scenario."""
@@ -55,11 +58,14 @@ class Observer:
         self._agents: set[str] = set()
         self._cursor = 0
         self._epochs: set[int] = set()
+        self._store_breaker = CircuitBreaker()
+        self._registry_breaker = CircuitBreaker()
 
     def look(self) -> SystemSnapshot:
-        """Return the current state. Takes a second at most, even if Redis is unavailable."""
+        """Return the current state. If a server stops answering, only one call waits for its time limit."""
         members = self._world.members()
-        home, registry = self._world.home, self._registered()
+        home = self._world.home
+        registry, election = self._registered()
         if registry and registry.epoch:
             self._epochs.add(registry.epoch)
         agents = [member.name for member in members if member.role == "agent"]
@@ -70,32 +76,42 @@ class Observer:
             "read_said": cache(partial(self._log_tails, members)),
             "read_topics": cache(partial(read_topics, self._world, self._keys, agents)),
             "registry": registry,
+            "election": election,
             "epochs": sorted(self._epochs),
             "figures": cache(partial(scrape, self._world.registry)),
         }
         if self._world.tap:
             local["beats"], local["read_traffic"] = self._world.tap.beats(), cache(self._world.tap.traffic)
         try:
-            with redis_errors():
-                return SystemSnapshot(self.names, **local, **self._stored(members))
+            return SystemSnapshot(self.names, **local, **self._store_breaker.call(partial(self._read_store, members)))
         except Unavailable as error:
+            if not self._world.kafka:
+                del local["read_topics"]
             return SystemSnapshot(self.names, away=str(error), **local)
 
     def _log_tails(self, members: Sequence[MemberSnapshot]) -> dict[str, Sequence[str]]:
         return {member.name: self._world.said(member.name)[-LOG_LINES:] for member in members if member.role in ROLES}
 
-    def _registered(self) -> RegistrySnapshot | None:
+    def _registered(self) -> tuple[RegistrySnapshot | None, Sequence[ElectionNode]]:
         registry = self._world.registry
         if registry is None:
-            return None
+            return None, ()
         try:
-            leader, epoch = registry.leader("scheduler") or ("", 0)
-            agents, schedulers = registry.members("live-agents"), registry.members("live-schedulers")
-            managers = registry.members(provider_group(TASK_MANAGER)) if self._world.api.url else {}
-            measured = registry.members(METRICS) if self._world.api.url else {}
-            return RegistrySnapshot(agents, schedulers, leader, epoch, managers, measured)
+            return self._registry_breaker.call(partial(self._read_registry, registry))
         except Unavailable:
-            return None
+            return None, ()
+
+    def _read_registry(self, registry: Registry) -> tuple[RegistrySnapshot, Sequence[ElectionNode]]:
+        leader, epoch = registry.leader("scheduler") or ("", 0)
+        election = _election(registry) if self._world.zookeeper else []
+        agents, schedulers = registry.members("live-agents"), registry.members("live-schedulers")
+        managers = registry.members(provider_group(TASK_MANAGER)) if self._world.api.url else {}
+        measured = registry.members(METRICS) if self._world.api.url else {}
+        return RegistrySnapshot(agents, schedulers, leader, epoch, managers, measured), election
+
+    def _read_store(self, members: Sequence[MemberSnapshot]) -> dict[str, Any]:
+        with redis_errors():
+            return self._stored(members)
 
     def _stored(self, members: Sequence[MemberSnapshot]) -> dict[str, Any]:
         keys = self._keys
@@ -183,6 +199,19 @@ class Observer:
             name: LeaseSnapshot(name, fields, max(0, left) / 1000)
             for name, fields, left in zip(names, replies[::2], replies[1::2], strict=True)
         }
+
+
+def _election(registry: Registry) -> list[ElectionNode]:
+    """Return the schedulers' nodes. ZooKeeper does not tell clients about watches: these follow Election.stand."""
+    # Imported here, because the other profile does not need the ZooKeeper client.
+    from common.registries.zookeeper.registry import ZooKeeperRegistry
+
+    if not isinstance(registry, ZooKeeperRegistry):
+        return []
+    found: list[ElectionNode] = []
+    for name, node in registry.election("scheduler").items():
+        found.append(ElectionNode(name, node.text.decode(errors="replace"), [earlier.name for earlier in found]))
+    return found
 
 
 def _newest(pages: Iterable[Iterable[Sequence[Any]]]) -> list[str]:

@@ -120,7 +120,7 @@ class MessageSnapshot:
 
     offset: int
     summary: str
-    """One short line, like "agent-1: hello#1 SUCCESS". It has no command, output or control character."""
+    """One short line, like "SUCCESS hello#1 (agent-1)". It has no command, output or control character."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,18 +1,22 @@
 """Internal. The topics of the message bus with their backlog and readers, in one form for Kafka and for Redis."""
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from common.contracts import Traffic
 from common.domain.errors import Unavailable
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
-from dts_tools.demo.engine.snapshot import TopicSnapshot
+from dts_tools.demo.engine.snapshot import MessageSnapshot, PartitionSnapshot, TopicSnapshot
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.cluster.bus_tap import BusTap
 
+if TYPE_CHECKING:
+    from dts_tools.lab.kafka_view.reader import Partition
+
 
 def read_topics(world: World, keys: Keys, agents: Sequence[str]) -> Sequence[TopicSnapshot]:
-    """Return each agent's topic, then those that all agents write. Empty without a bus, or while Redis is away."""
+    """Return each agent's topic, then those that all agents write. Empty without a bus, or while it is away."""
     if world.tap is None:
         return ()
     try:
@@ -23,24 +27,48 @@ def read_topics(world: World, keys: Keys, agents: Sequence[str]) -> Sequence[Top
 
 def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
     # Imported here, because the other profile does not need the Kafka client.
-    from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
+    from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS, agent_of
+    from common.messaging.kafka.queue import DEAD
 
-    traffic, readers = tap.traffic(), tap.readers()
+    partitions = tap.partitions()
+    if partitions is None:
+        return []
+    by_topic: dict[str, list[Partition]] = {}
+    for partition in partitions:
+        by_topic.setdefault(partition.topic, []).append(partition)
 
-    def sent(name: str) -> int:
-        return _find(traffic, name).sent or 0
+    def topic(kind: str, name: str, readers: Sequence[str]) -> TopicSnapshot:
+        own = by_topic.get(name, [])
+        group = own[0].group if own else ""
+        dead = f"{name}{DEAD}"
+        return TopicSnapshot(
+            kind,
+            name,
+            # Agents and the leader read without a consumer group, so Kafka does not know their backlog.
+            waiting=sum(partition.lag or 0 for partition in own) if group else None,
+            sent=sum(partition.end for partition in own),
+            readers=readers,
+            dead_letters=_find(tap.traffic(), dead).waiting if dead in by_topic else 0,
+            group=group,
+            partitions=[_snapshot(partition) for partition in own],
+        )
 
-    def shared(kind: str, name: str) -> TopicSnapshot:
-        waiting, dead = _find(traffic, name).waiting, _find(traffic, f"{name}.dlq").waiting
-        return TopicSnapshot(kind, name, waiting, sent(name), readers.get(kind, ()), dead)
-
-    # Agents and the leader read without a consumer group, so Kafka does not know their backlog.
+    inboxes = {agent: f"{DISPATCH}.{agent}" for agent in agents}
+    for name in by_topic:
+        if name.startswith(DISPATCH) and not name.endswith(DEAD):
+            inboxes[agent_of(name.removeprefix(f"{DISPATCH}."))] = name
+    managers = tap.readers() if partitions else {}
     return [
-        *(TopicSnapshot("orders", f"{DISPATCH}.{one}", None, sent(f"{DISPATCH}.{one}"), (one,)) for one in agents),
-        TopicSnapshot("heartbeats", HEARTBEATS, None, sent(HEARTBEATS)),
-        shared("status", STATUS),
-        shared("logs", LOGS),
+        *(topic("orders", name, (agent,)) for agent, name in inboxes.items()),
+        topic("heartbeats", HEARTBEATS, ()),
+        topic("status", STATUS, managers.get("status", ())),
+        topic("logs", LOGS, managers.get("logs", ())),
     ]
+
+
+def _snapshot(partition: "Partition") -> PartitionSnapshot:
+    messages = [MessageSnapshot(offset, summary) for offset, summary in sorted(partition.summaries.items())]
+    return PartitionSnapshot(partition.number, partition.end, partition.committed, partition.lag, messages)
 
 
 def _in_redis(world: World, tap: BusTap, keys: Keys, agents: Sequence[str]) -> list[TopicSnapshot]:

@@ -1,4 +1,4 @@
-"""Observes the message bus of a cluster. It joins no consumer group and removes no messages."""
+"""Observes the message bus of a cluster. It joins no consumer group, creates no topic and removes no messages."""
 
 import contextlib
 import threading
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from redis import Redis
 
 from common.clock import SystemClock
-from common.contracts import Traffic
+from common.contracts import Bus, Traffic
 from common.domain.errors import Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.messages import Heartbeat
@@ -18,9 +18,12 @@ from common.messaging.factory import create_bus
 from common.process.settings import Settings
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
+from dts_tools.lab.circuit_breaker import CircuitBreaker
 
 if TYPE_CHECKING:
     from common.transports.kafka.client import KafkaConnections, Topic
+    from dts_tools.lab.kafka_view.connections import ReadOnlyConnections
+    from dts_tools.lab.kafka_view.reader import Partition, TopicReader
 
 EVERY = 0.25
 """The shortest time between two reads of the same kind, in seconds."""
@@ -34,7 +37,9 @@ class BusTap:
         self._settings, self._client = settings, client
         self.counts_messages = not settings.bus
         self._keys = Keys(settings.namespace)
-        self._bus = create_bus(settings, client, IdGenerator(SystemClock()), NAME)
+        self._connections = contextlib.ExitStack()
+        self._on_kafka = bool(settings.kafka) and not settings.bus
+        self._bus = self._create_bus()
         self._beats = self._bus.beats()
         self._lock = threading.Lock()
         self._look_at = self._count_at = 0.0
@@ -43,7 +48,9 @@ class BusTap:
         self._heartbeats: Mapping[str, Heartbeat] = {}
         self._readers: Mapping[str, Sequence[str]] = {}
         self._readers_at = 0.0
-        self._connections = contextlib.ExitStack()
+        self._partitions: Sequence[Partition] | None = None
+        self._partitions_at = 0.0
+        self._breaker = CircuitBreaker()
 
     def look(self) -> tuple[Sequence[Traffic], Mapping[str, Heartbeat]]:
         """Return the messages under way, and each agent's newest heartbeat."""
@@ -55,7 +62,7 @@ class BusTap:
         with self._lock:
             if time.monotonic() >= self._look_at:
                 try:
-                    seen = self._beats.look(0.05)
+                    seen = self._breaker.call(self._read_beats)
                     self._heartbeats = {
                         agent: beat for agent, (beat, age) in seen.items() if age < 5 and agent[0] != "~"
                     }
@@ -73,7 +80,7 @@ class BusTap:
         with self._lock:
             if self._reached and time.monotonic() >= self._count_at:
                 with contextlib.suppress(Unavailable):
-                    self._traffic = self._bus.traffic()
+                    self._traffic = self._breaker.call(self._bus.traffic)
                 self._count_at = time.monotonic() + EVERY
             return self._traffic
 
@@ -85,9 +92,23 @@ class BusTap:
         with self._lock:
             if self._reached and time.monotonic() >= self._readers_at:
                 with contextlib.suppress(Unavailable):
-                    self._readers = self._group_members() if self._settings.kafka else self._lock_holders()
+                    read = self._topics.group_members if self._settings.kafka else self._lock_holders
+                    self._readers = self._breaker.call(read)
                 self._readers_at = time.monotonic() + EVERY
             return self._readers
+
+    def partitions(self) -> "Sequence[Partition] | None":
+        """Return the partitions of the topics in Kafka; None if it can't be reached. Internal."""
+        with self._lock:
+            if not self._reached:
+                return None
+            if time.monotonic() >= self._partitions_at:
+                try:
+                    self._partitions = self._breaker.call(self._topics.partitions)
+                except Unavailable:
+                    self._partitions = None
+                self._partitions_at = time.monotonic() + EVERY
+            return self._partitions
 
     def tell(self, raw: Sequence[bytes]) -> None:
         """Send raw messages to the managers, valid or not. Raises Unavailable."""
@@ -119,6 +140,7 @@ class BusTap:
 
     def close(self) -> None:
         """Close the connections."""
+        self._breaker.join()
         self._beats.close()
         self._bus.close()
         self._connections.close()
@@ -128,23 +150,35 @@ class BusTap:
         return self._connections.enter_context(contextlib.closing(self._client()))
 
     @cached_property
-    def _link(self) -> "KafkaConnections":
-        return self._connections.enter_context(contextlib.closing(self._kafka()[0]))
+    def _link(self) -> "ReadOnlyConnections":
+        from common.messaging.kafka.access import kafka_access
+        from dts_tools.lab.kafka_view.connections import ReadOnlyConnections
+
+        return ReadOnlyConnections(self._settings.kafka, NAME, kafka_access(self._settings))
+
+    @cached_property
+    def _topics(self) -> "TopicReader":
+        from dts_tools.lab.kafka_view.reader import TopicReader
+
+        return self._connections.enter_context(contextlib.closing(TopicReader(self._link, self._settings.namespace)))
+
+    def _create_bus(self) -> Bus:
+        if not self._on_kafka:
+            return create_bus(self._settings, self._client, IdGenerator(SystemClock()), NAME)
+        from common.messaging.kafka.bus import KafkaBus
+
+        return KafkaBus(self._link, self._settings.namespace, self._settings.session)
+
+    def _read_beats(self) -> Mapping[str, tuple[Heartbeat, float]]:
+        if self._on_kafka and not self._topics.has_heartbeats():
+            return {}
+        return self._beats.look(0.05)
 
     def _lock_holders(self) -> dict[str, list[str]]:
         queues = {"status": self._keys.status_queue, "logs": self._keys.logs_queue}
         with redis_errors():
             holders = self._redis.mget([self._keys.reader(queue) for queue in queues.values()])
         return {kind: [str(holder)] if holder else [] for kind, holder in zip(queues, holders, strict=True)}
-
-    def _group_members(self) -> dict[str, list[str]]:
-        from common.messaging.kafka.bus import MANAGERS, STATUS, status_topic
-
-        group = status_topic(self._settings.namespace).name.removesuffix(STATUS) + MANAGERS
-        groups = {"status": group, "logs": f"{group}-logs"}
-        with self._link.admin() as admin:
-            found = admin.describe_groups(list(groups.values()))
-        return {kind: sorted({one["client_id"] for one in found[name]["members"]}) for kind, name in groups.items()}
 
     def _kafka(self) -> "tuple[KafkaConnections, Topic]":
         from common.messaging.kafka.access import kafka_access
