@@ -11,9 +11,9 @@ import pytest
 from tests.support.doc_pages import ROOT, between
 
 GLOSSARY = ROOT / "docs/glossary.zh-CN.md"
-PAGES = sorted([ROOT / "README.zh-CN.md", *ROOT.glob("docs/*.zh-CN.md"), *ROOT.glob("stage*_*/*.zh-CN.md")])
+PAGES = sorted(page for top in (".", "common", "docs/**", "stage*_*") for page in ROOT.glob(f"{top}/*.zh-CN.md"))
 CATALOGUES = sorted(
-    file for top in ("dts_tools", "simulation", "stage*_*") for file in ROOT.glob(f"{top}/**/zh-CN.toml")
+    file for top in ("dts_tools", "simulation", "stage*_*") for file in ROOT.glob(f"{top}/**/*zh-CN.toml")
 )
 TERMS = {
     rejected: term.strip()
@@ -27,6 +27,10 @@ NOT_PROSE = re.compile(r"`[^`]*`|\{[^{}]*\}|\]\([^)]*\)|<!--.*?-->|^    .*|\bdts
 """Code, values, addresses of links, comments, indented examples, and commands of dts."""
 ENGLISH = re.compile(r"[A-Za-z]+(?:,? [A-Za-z]+){3,}|\b(?:the|an?|is|are|of|to|for|with|not) [a-z]+", re.ASCII)
 """Four words in a row, or two of which the first is one that names don't have."""
+ENGLISH_LINK = re.compile(r"(?<!\[English)\]\((?!https?:)([^)#]+)(?<!\.zh-CN)\.md(?:#[^)]*)?\)(（英文）)?")
+"""A link to an English page of dts: its path without `.md`, and its mark. The switch of languages needs no mark."""
+IN_STEP = ["common/README", "docs/own-parts", "docs/reference/requirements", "docs/replay"]
+"""Pages whose translations have every row and name of the English text."""
 
 
 def test_chinese_texts_use_one_term_for_one_thing() -> None:
@@ -47,11 +51,33 @@ def test_the_checks_find_mistakes_in_prose_and_leave_code_alone() -> None:
     assert not ENGLISH.search(_without_code("运行 `echo this is a test`"))
 
 
-@pytest.mark.parametrize("name", ["README", "docs/quick-start", "docs/guide"])
+@pytest.mark.parametrize("name", ["README", "docs/quick-start", "docs/guide", *IN_STEP])
 def test_a_chinese_page_has_the_commands_and_output_of_the_english_one(name: str) -> None:
     """Other tests run those of the English page."""
     english, chinese = (ROOT / f"{name}.md").read_text(), (ROOT / f"{name}.zh-CN.md").read_text()
     assert _examples(chinese) == _examples(english)
+
+
+@pytest.mark.parametrize("name", IN_STEP)
+def test_a_translation_has_the_sections_rows_and_names_of_the_english_page(name: str) -> None:
+    english = BLOCK.sub("", (ROOT / f"{name}.md").read_text())
+    chinese = BLOCK.sub("", (ROOT / f"{name}.zh-CN.md").read_text())
+    outline = re.compile(r"^(?:#+|\|)", re.MULTILINE)
+    assert outline.findall(chinese) == outline.findall(english)
+    assert set(re.findall(r"`[^`]+`", chinese)) == set(re.findall(r"`[^`]+`", english))
+
+
+def test_links_lead_to_chinese_pages_or_are_marked_as_english() -> None:
+    assert [f"{page}: {link}" for page in PAGES for link in _wrong_links(page.parent, page.read_text())] == []
+
+
+def test_the_check_of_links_finds_a_missing_mark_and_an_unused_translation() -> None:
+    right = "[English](guide.md) [指南](guide.zh-CN.md#备份) [作业](jobs.md#runs)（英文） ![图](images/a.webp)"
+    wrong = "[作业](jobs.md#runs) [指南](guide.md)（英文）"
+    assert list(_wrong_links(ROOT / "docs", right + wrong)) == [
+        "write （英文） after the link to jobs.md",
+        "link to guide.zh-CN.md",
+    ]
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -66,8 +92,17 @@ def _examples(page: str) -> list[str]:
     return [re.sub(r"  +# .*", "", block) for block in BLOCK.findall(page) if not block.startswith("```text")]
 
 
+def _wrong_links(folder: Path, text: str) -> Iterator[str]:
+    for path, mark in ENGLISH_LINK.findall(text):
+        if (folder / f"{path}.zh-CN.md").exists():
+            yield f"link to {path}.zh-CN.md"
+        elif not mark:
+            yield f"write （英文） after the link to {path}.md"
+
+
 def _synonyms(text: str) -> Iterator[str]:
     joined = re.sub(r"(?<=[一-鿿])\n(?=[一-鿿])", "", text)
+    joined = joined.replace("执行节点（Agent）", "执行节点")  # The requirements introduce the term like this.
     for rejected, term in TERMS.items():
         # An English word may be a part of a path or key, and a Chinese one a part of the right term.
         pattern = rf"(?<![\w/.<-]){rejected}(?![\w/>:-])" if rejected.isascii() else rejected
