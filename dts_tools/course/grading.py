@@ -46,11 +46,11 @@ def check(
     *,
     audience: CheckListener | None = None,
     brief: bool = False,
-    stay: Callable[[], object] | None = None,
+    stay: Callable[[StepResult], object] | None = None,
 ) -> StepResult:
     """Check one step. Afterwards, the programs have ended and the servers are empty.
 
-    If there is a mistake, `stay` is called while everything still runs.
+    If there is a mistake, `stay` is called with the result while everything still runs.
     """
     begun = time.monotonic()
     trial = CheckRun(servers, commands, folder, audience or NullListener(), seed=seed, brief=brief)
@@ -62,7 +62,7 @@ def check(
         events = trial.trace.last(f"{wrong} {wrong.values} {wrong.sight.command if wrong.sight else ''}")
         verdict = StepResult(lesson, seed, time.monotonic() - begun, wrong, trial.done, outputs, events)
         if stay:
-            stay()
+            stay(verdict)
         return verdict
     finally:
         trial.close()

@@ -8,12 +8,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from dts_tools.course.tasks import JournaledTask
+from dts_tools.lab.clients.kafka_commands import produce
 
 CHECK, SHELL, REDIS, ZOOKEEPER, KAFKA = "dts", "sh", "Redis", "ZK", "Kafka"
 """The columns beside those of the student's programs."""
 KEPT, ROWS, LONGEST = 2000, 14, 2000
 """How many events are kept and drawn, and how many characters of each are kept."""
-_TOOLS = {"redis-cli ": REDIS, "kcat -P -t ": KAFKA}
+_TOOLS = {"redis-cli ": REDIS, produce(""): KAFKA}
 _PUSHED_TASK = re.compile(r"""'\{"taskId":"([^"]+-\w+)","content":(".*)\}'""")
 _TASK_MESSAGE = re.compile(r'\{\s*"taskId":\s*"([^"]+)",\s*"type":.*', re.DOTALL)
 

@@ -92,7 +92,7 @@ def _workers(trial: CheckRun, tasks: list[JournaledTask], *agents: str) -> Expec
         found = sorted({str(trial.redis.hget(task.key, "agent")) for task in tasks})
         return found == sorted(agents), "  ".join(found)
 
-    return Expectation("  ".join(agents), look, f"redis-cli HGET {tasks[0].key} agent     # …")
+    return Expectation("  ".join(agents), look, f"redis-cli HGET {tasks[0].key} agent")
 
 
 def show(trial: CheckRun) -> None:

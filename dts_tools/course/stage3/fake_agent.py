@@ -6,6 +6,7 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.messages import StartedAttempt, StatusUpdate, Update
 from common.domain.result import exit_result, success
 from dts_tools.course.check_run import CheckRun
+from dts_tools.course.shell_commands import send_command
 from dts_tools.course.stage3.fake_scheduler import bus_of, compact
 from dts_tools.course.tasks import JournaledTask
 
@@ -34,7 +35,7 @@ class FakeAgent:
 
     def raw(self, message: bytes) -> None:
         """Send these bytes as a message."""
-        self.trial.did(f"kcat -P -t task-status-update-topic <<< '{message.decode(errors='backslashreplace')}'")
+        self.trial.did(send_command("task-status-update-topic", message))
         bus_of(self.trial).report(message)
 
     def _send(self, *updates: Update) -> None:

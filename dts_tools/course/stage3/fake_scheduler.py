@@ -1,6 +1,7 @@
 """FakeScheduler: assigns tasks like a scheduler of stage 3. It stores who has a task, then sends a message."""
 
 import json
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -9,6 +10,7 @@ from kazoo.exceptions import NoNodeError
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
+from dts_tools.course.shell_commands import send_command
 from dts_tools.course.tasks import JournaledTask
 
 if TYPE_CHECKING:
@@ -51,14 +53,14 @@ class FakeScheduler:
         for task in tasks:
             self.store(task, boot, attempt)
         order = compact(bus_of(self.trial).order(self.agent, boot, *((task.id, attempt) for task in tasks)))
-        self.trial.did(f"kcat -P -t task-dispatch-topic.{self.agent} <<< '{order}'")
+        self.trial.did(send_command(f"task-dispatch-topic.{self.agent}", order.encode()))
 
     def store(self, task: JournaledTask, boot: str, attempt: int = 1) -> JournaledTask:
         """Store that the agent has this task."""
         fields = ["status", "SCHEDULED", "attempt", str(attempt), "agent", self.agent, "boot", boot]
         self.trial.redis.hset(task.key, items=["taskId", task.id, "content", task.content, *fields])
         text = " ".join(fields)
-        self.trial.did(f"redis-cli HSET {task.key} content '{task.shown}' {text}")
+        self.trial.did(f"redis-cli HSET {task.key} content {shlex.quote(task.shown)} {text}")
         return task
 
 

@@ -14,13 +14,14 @@ from dts_tools.course.expectations import Expectation
 from dts_tools.course.stage3.fake_scheduler import FakeScheduler, bus_of
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
+from dts_tools.lab.clients.kafka_commands import consume_next
 
 OURS = "agent-2"
 LEASE = "agent:agent-1"
 LONGEST = 15_000
 """A lease that lasts longer than this after the death of its agent is a mistake, in milliseconds."""
 HANGS_ONCE = "[ $TASK_ATTEMPT -gt 1 ] || sleep 600; echo by $TASK_ATTEMPT"
-TOPIC = "kcat -C -t agent-heartbeat-topic"
+TOPIC = consume_next("agent-heartbeat-topic")
 
 
 def check(trial: CheckRun) -> None:

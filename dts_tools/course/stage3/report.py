@@ -11,9 +11,10 @@ from dts_tools.course.stage2.election import READS
 from dts_tools.course.stage3.fake_scheduler import FakeScheduler, bus_of
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
+from dts_tools.lab.clients.kafka_commands import consume
 
 MANY = 8
-TOPIC = "kcat -C -t task-status-update-topic"
+TOPIC = consume("task-status-update-topic")
 
 
 def check(trial: CheckRun) -> None:
@@ -115,7 +116,7 @@ def _in_one_partition(trial: CheckRun) -> Expectation:
         places = sorted({one.partition for one in bus_of(trial).reports()})
         return len(places) == 1, "  ".join(f"partition {place}" for place in places)
 
-    return Expectation("1 partition", look, f"{TOPIC} -f '%p %k %s\\n'")
+    return Expectation("1 partition", look, f"{TOPIC} --formatter-property print.partition=true")
 
 
 def _numbered(trial: CheckRun) -> Expectation:

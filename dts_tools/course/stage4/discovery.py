@@ -96,7 +96,7 @@ def show(trial: CheckRun) -> None:
         post(trial, {"content": f"./pay.sh {bill}"})
     trial.see(trial.length("queue:tasks", 3))
     trial.ask("show.ask")
-    trial.did('redis-cli -u "$DTS_REDIS_URL" DEL queue:tasks')
+    trial.did("redis-cli DEL queue:tasks")
     with Redis.from_url(trial.cables[NAME].url) as as_the_api:
         as_the_api.delete("queue:tasks")
     trial.see(trial.length("queue:tasks", 0))

@@ -137,7 +137,6 @@ class CourseSession:
                     servers = servers or running.enter_context(private_servers(self._servers(lesson)))
                     verdict = self._verdict(lesson, servers, page)
                     if verdict.wrong:
-                        page.wrong(verdict)
                         if self.folder.note_failure(lesson) >= STUCK:
                             page.offer_solution()
                         return ExitCode.FAILED
@@ -167,7 +166,14 @@ class CourseSession:
             raise BadFolder("missing", step=lesson, role=role)
 
     def _verdict(self, lesson: Lesson, servers: Servers, page: StepPage | None = None) -> StepResult:
-        stay = (lambda: self.stay and self.stay(servers)) if page else None
+        """Check a step. A mistake is shown on `page` while the programs and servers still run."""
+
+        def stay(verdict: StepResult) -> None:
+            if page:
+                page.wrong(verdict)
+                if self.stay:
+                    self.stay(servers)
+
         commands = self.folder.commands()
         return check(
             lesson, servers, commands, self.folder.path, self._seed(), audience=page, brief=page is None, stay=stay

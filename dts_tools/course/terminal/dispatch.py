@@ -1,9 +1,9 @@
 """Runs a command line of `dts learn`."""
 
 import math
+import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -223,8 +223,8 @@ def _show(course: CourseSession, one: Lesson) -> ExitCode:
 
 def _stay(page: Console, texts: Texts) -> Callable[[Servers], None]:
     def stay(servers: Servers) -> None:
-        with closing(servers.cable()) as cable, keyboard() as pressed:
-            page.print(texts("step.stay", url=cable.url), style="bold", soft_wrap=True)
+        with keyboard() as pressed:
+            page.print(texts("step.stay", home=shlex.quote(str(servers.home))), style="bold", soft_wrap=True)
             pressed(None if at_keyboard() else 0)
 
     return stay

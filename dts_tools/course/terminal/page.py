@@ -10,6 +10,7 @@ from rich.text import Text
 
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.grading import StepResult
+from dts_tools.course.shell_commands import runnable
 from dts_tools.course.source import excerpt
 from dts_tools.course.trace import CHECK, KAFKA, REDIS, SHELL, ZOOKEEPER, Event
 from dts_tools.demo.engine.texts import Texts
@@ -109,10 +110,10 @@ class StepPage:
         self.prose(headline(verdict, self._texts), sign=("✗ ", "bold red"), style="red")
         self._console.print()
         for command in wrong.before or verdict.done[-LAST:]:
-            self._line(f"$ {command}", "dim")
+            self._line(f"$ {runnable(command)}", "dim")
         if wrong.sight:
             if wrong.sight.command:
-                self._line(f"$ {wrong.sight.command}", "bold")
+                self._line(f"$ {runnable(wrong.sight.command)}", "bold")
             names = aligned(self._texts("step.expected"), self._texts("step.found"))
             nothing = self._texts("step.nothing")
             for name, value, style in zip(names, (wrong.sight.expected, wrong.seen), ("green", "red"), strict=True):

@@ -16,10 +16,11 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
-from dts_tools.demo.engine.names import ScenarioNames
+from dts_tools.demo.engine.names import STATUS_TOPIC, ScenarioNames
 from dts_tools.demo.engine.responses import RecordedResponse
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.aliases import LEADER
+from dts_tools.lab.clients.kafka_commands import produce
 from dts_tools.lab.cluster.bus_tap import BusTap
 from dts_tools.lab.errors import WrongState
 from dts_tools.lab.until import until
@@ -109,7 +110,7 @@ class TakeLease:
     agent: str
 
     def command(self, names: ScenarioNames) -> str:
-        return f"{names.redis_cli('EVALSHA')} …   # lease.lua for {self.agent}, as another boot"
+        return f"# lease.lua for {self.agent}, as another boot"
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         names.answers.ask(self.name, self.command(names))
@@ -128,7 +129,7 @@ class AssignLate:
     task: str
 
     def command(self, names: ScenarioNames) -> str:
-        return f"{names.redis_cli('EVALSHA')} …   # assign.lua for {names.id(self.task)}, with the epoch of an old term"
+        return f"# assign.lua for {names.id(self.task)}, with the epoch of an old term"
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         names.answers.ask(self.name, self.command(names))
@@ -180,8 +181,9 @@ class Replay:
 
     def command(self, names: ScenarioNames) -> str:
         if names.kafka:
-            return f"{names.told_managers()} | kafka-console-producer.sh …"
-        return names.tell_managers('{"schema":1,"updates":[…]}')
+            # In a pipe, the consumer would read the producer's copies, and never end.
+            return f'{produce(STATUS_TOPIC, names.kafka)} <<< "$({names.told_managers()})"'
+        return f"# LPUSH {names.keys.status_queue}: the updates of {', '.join(map(names.id, self.tasks))} again"
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         tap = _tap(world)
@@ -220,9 +222,10 @@ class InjectFault:
 
     def command(self, names: ScenarioNames) -> str:
         if self.writer_of:
-            member = f"$({names.redis_cli('LINDEX', names.history(self.writer_of), -1)} | jq -r .by)"
+            last_entry = names.redis_cli("LINDEX", names.history(self.writer_of), -1)
+            member = f"$({last_entry} | grep -o 'manager-[0-9]*')"
         else:
-            member = self.member or f"$(dts get {names.id(self.task)} --json | jq -r .agent)"
+            member = self.member or f"$({names.redis_cli('HGET', names.task(self.task), 'agent')})"
         fault = f"dts fault {self.kind} {member}"
         return f"{fault} & sleep {RELEASE_AFTER}; {Release(self.releases).command(names)}" if self.releases else fault
 

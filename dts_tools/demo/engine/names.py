@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 from common.store.keys import Keys
 from dts_tools.demo.engine.api_endpoint import ApiEndpoint
 from dts_tools.demo.engine.responses import ResponseLog
+from dts_tools.lab.clients.kafka_commands import consume, consume_next, produce
 from dts_tools.lab.ports import LOOPBACK
 
 REDIS_CLI = "redis-cli"
@@ -73,28 +74,25 @@ class ScenarioNames:
     def tell_managers(self, text: str) -> str:
         """Return the command line that sends the task-managers an update, like an agent."""
         if self.kafka:
-            producer = f"kafka-console-producer.sh --bootstrap-server {self.kafka} --topic {STATUS_TOPIC}"
-            return f"echo {shlex.quote(text)} | {producer}"
+            return f"{produce(STATUS_TOPIC, self.kafka)} <<< {shlex.quote(text)}"
         return self.redis_cli("LPUSH", self.keys.status_queue, text)
 
     def told_managers(self) -> str:
         """Return the command line that shows all updates."""
         if self.kafka:
-            shown = f"kafka-console-consumer.sh --bootstrap-server {self.kafka} --topic {STATUS_TOPIC}"
-            return f"{shown} --from-beginning"
+            return consume(STATUS_TOPIC, self.kafka)
         return self.redis_cli("LRANGE", self.keys.status_queue, 0, -1)
 
     def heartbeats(self) -> str:
         """Return the command line that shows heartbeats."""
         if self.kafka:
-            return f"kafka-console-consumer.sh --bootstrap-server {self.kafka} --topic {HEARTBEAT_TOPIC}"
+            return consume_next(HEARTBEAT_TOPIC, self.kafka)
         return self.redis_cli("HGETALL", self.keys.heartbeats)
 
     def bus_dead(self) -> str:
         """Return the command line that shows dead letters."""
         if self.kafka:
-            shown = f"kafka-console-consumer.sh --bootstrap-server {self.kafka} --topic {STATUS_TOPIC}.dlq"
-            return f"{shown} --from-beginning"
+            return consume(f"{STATUS_TOPIC}.dlq", self.kafka)
         return self.redis_cli("LRANGE", self.keys.dead_letters(self.keys.status_queue), 0, -1)
 
     def leader(self, office: str) -> str:

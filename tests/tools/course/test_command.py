@@ -216,7 +216,7 @@ def test_a_student_who_is_stuck_at_the_first_mistake_is_led_to_a_solution_that_p
     assert ended.returncode == 1
     assert "✓ Your agent took the task and ran its command." in ended.stdout
     assert "✗ The command ran, but its hash does not have the status and the output." in ended.stdout
-    assert "redis-cli LPUSH queue:tasks" in ended.stdout
+    assert "redis-cli -p $REDISCLI_PORT LPUSH queue:tasks" in ended.stdout
     assert "expected  status=SUCCESS" in ended.stdout
     assert "--save" not in ended.stdout
     assert not dts.left_behind()
