@@ -245,12 +245,13 @@ def fault(kind: str, names: tuple[str, ...]) -> None:
     4 not possible in its current state.
     """
     from dts_tools.lab.cluster.cluster import Cluster
+    from dts_tools.lab.cluster.manual_faults import ManualFaults
 
     with translating_errors():
         cluster = Cluster.at(_home())
         members = [cluster.meant(name) for name in names]
         for name in members:
-            with spinner() as show_text:
+            with spinner() as show_text, ManualFaults(_home()).recording(name, cluster.member(name).state):
                 show_text(f"{kind} {name} ...")
                 cluster.fault(kind, name)
             print_line(f"{name} is {cluster.member(name).state}")

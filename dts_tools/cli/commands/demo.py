@@ -252,6 +252,7 @@ class _DemoRun:
         """Play the steps, and tell them here and to the `others`. Return as `_play`."""
         from common.clock import SystemClock
         from dts_tools.demo.engine.player import ClaimFailed, Player
+        from dts_tools.demo.engine.repair import manual_faults_of
         from dts_tools.demo.engine.scenario import Claim
         from dts_tools.demo.terminal.narrator import Narrator, SkipUntil
 
@@ -262,8 +263,10 @@ class _DemoRun:
             self._console.print(self._phrases("demo.preparing", last=self._selected_steps.start), style="dim")
         first = next(beat for beat in beats if self._scenario.beats.index(beat) >= self._selected_steps.start)
         listener = SkipUntil(narrator, first, *others)
+        player = Player(world, observer, SystemClock(), listener)
+        player.allow(manual_faults_of(world))
         try:
-            outcomes = Player(world, observer, SystemClock(), listener).play(beats)
+            outcomes = player.play(beats)
             return sum(isinstance(outcome.step, Claim) and outcome.held for outcome in outcomes)
         except ClaimFailed as broken:
             narrator.close()

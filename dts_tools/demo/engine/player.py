@@ -1,6 +1,5 @@
 """Plays a scenario on a system: carries out its acts, and checks its claims."""
 
-import contextlib
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -11,14 +10,17 @@ from common.domain.errors import DtsError
 from dts_tools.demo.engine.actions import Action
 from dts_tools.demo.engine.observer import Observer
 from dts_tools.demo.engine.probe import Probe
+from dts_tools.demo.engine.repair import Repair, has_recovered
 from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Do, Gap, Step
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.engine.worlds import World
-from dts_tools.lab.errors import LabError
+from dts_tools.lab.cluster.manual_faults import ManualFaults
 from dts_tools.lab.until import WaitTimeout, until
 
 DISTURBED = 5.0
-"""The time limit for a claim after somebody changed the system by hand, in seconds."""
+"""The time limit for the other claims of a beat after one was excused, in seconds."""
+RECOVERY = 30.0
+"""How long to wait for the system after a repair, in seconds."""
 TERMS = ("old", "new", "term")
 """The names of the values in a claim's text that are leaders' terms."""
 
@@ -82,12 +84,16 @@ class ScenarioListener(Protocol):
         """Called after a beat without false claims. May wait for a key."""
         ...
 
+    def interrupted(self) -> None:
+        """Called after a manual fault in the middle of a beat, before it is undone. May wait for a key."""
+        ...
+
     def mended(self, members: Sequence[str]) -> None:
         """Called after members that somebody had killed, frozen or started by hand were restored."""
         ...
 
     def excused(self, outcome: ClaimOutcome) -> None:
-        """Called for a claim that is false after somebody changed the system by hand."""
+        """Called instead of `judged` for a claim that is false after somebody changed the system by hand."""
         ...
 
 
@@ -106,6 +112,8 @@ class QuietListener:
 
     def closed(self, beat: Beat) -> None: ...
 
+    def interrupted(self) -> None: ...
+
     def mended(self, members: Sequence[str]) -> None: ...
 
     def excused(self, outcome: ClaimOutcome) -> None: ...
@@ -121,7 +129,13 @@ class Player:
         self._world, self._observer, self._clock, self._audience = world, observer, clock, audience
         self._patience = patience
         self._names = observer.names
+        self._repair = Repair(world, None)
         self._disturbed = False
+        self._excused = False
+
+    def allow(self, manual: ManualFaults) -> None:
+        """Pause at each of these faults, then undo it and continue. Call it before `play`."""
+        self._repair = Repair(self._world, manual)
 
     def play(self, beats: Sequence[Beat]) -> list[ClaimOutcome]:
         """Play all beats. Raises ClaimFailed at the first false claim, and DtsError if an act fails."""
@@ -129,55 +143,73 @@ class Player:
 
     def play_beat(self, beat: Beat) -> list[ClaimOutcome]:
         """Play one beat. Raises the same errors as `play`."""
+        self._excused = False
+        self._restore({})
         self._audience.opened(beat)
         outcomes = [outcome for step in beat.steps if (outcome := self._step(beat, step))]
-        before = self._states()
+        before = self._repair.states()
         self._audience.closed(beat)
         self._restore(before)
         return outcomes
 
-    def _states(self) -> dict[str, str]:
-        return {member.name: member.state for member in self._world.members()}
-
     def _restore(self, before: Mapping[str, str]) -> None:
-        """Restore members that somebody changed by hand while a beat was shown, because the next beat needs them."""
-        now = self._states()
-        faults = {name: _undoing(state, now.get(name, state)) for name, state in before.items()}
-        found = {name: kind for name, kind in faults.items() if kind}
-        for name, kind in found.items():
-            self._world.fault(kind, name)
-        if found:
-            self._disturbed, self._patience = True, min(self._patience, DISTURBED)
-            self._audience.mended(list(found))
+        """Restore members that somebody changed by hand, because the next steps need them."""
+        if changed := self._repair.restore(before):
+            self._disturbed = True
+            self._excused = False
+            self._audience.mended(changed)
+            self._await(has_recovered, RECOVERY)
+
+    def _pause_for_manual_faults(self) -> None:
+        while self._repair.is_due:
+            before = self._repair.states()
+            self._audience.interrupted()
+            self._restore(before)
 
     def _step(self, beat: Beat, step: Step) -> ClaimOutcome | None:
+        self._pause_for_manual_faults()
         if isinstance(step, Do):
-            self._perform(step.act, hurts=False)
+            self._audience.doing(step.act.command(self._names), hurts=False)
+            self._perform(step.act)
             return None
         if isinstance(step, Disrupt):
-            self._perform(step.fault, hurts=True)
+            before = self._repair.states()
+            self._audience.doing(step.fault.command(self._names), hurts=True)
+            self._restore(before)
+            self._perform(step.fault)
             return None
-        self._audience.awaiting(beat, step)
-        outcome = self._claim(beat, step) if isinstance(step, Claim) else self._gap(beat, step)
-        before = self._states() if outcome.pauses else {}
+        outcome = self._check(beat, step)
+        if self._disturbed and not outcome.held:
+            self._excused = True
+            self._audience.excused(outcome)
+            return outcome
+        before = self._repair.states() if outcome.pauses else {}
         self._audience.judged(outcome)
+        if not outcome.held:
+            raise ClaimFailed(outcome)
         if before:
             self._restore(before)
-        if not outcome.held:
-            if not self._disturbed:
-                raise ClaimFailed(outcome)
-            self._audience.excused(outcome)
         return outcome
 
-    def _perform(self, act: Action, *, hurts: bool) -> None:
-        before = self._states() if hurts else {}
-        self._audience.doing(act.command(self._names), hurts=hurts)
-        if hurts:
-            # Somebody may have changed the system by hand before the fault.
-            self._restore(before)
-        # A change by hand may be the reason.
-        with contextlib.suppress(LabError) if self._disturbed else contextlib.nullcontext():
+    def _perform(self, act: Action) -> None:
+        """Carry out an act, and repeat it if a manual fault made it fail."""
+        self._pause_for_manual_faults()
+        try:
             act.perform(self._world, self._names)
+        except (DtsError, WaitTimeout):
+            if self._repair.is_due:
+                self._perform(act)
+            elif not self._disturbed:
+                raise
+
+    def _check(self, beat: Beat, step: Claim | Gap) -> ClaimOutcome:
+        """Check a claim or gap, and begin again after each manual fault."""
+        while True:
+            self._audience.awaiting(beat, step)
+            outcome = self._claim(beat, step) if isinstance(step, Claim) else self._gap(beat, step)
+            if not self._repair.is_due:
+                return outcome
+            self._pause_for_manual_faults()
 
     def _claim(self, beat: Beat, claim: Claim) -> ClaimOutcome:
         begun = self._clock.monotonic()
@@ -199,13 +231,16 @@ class Player:
         return self._outcome(beat, gap, gap.missing, picture, begun, held=not closed and gap.missing.readable(picture))
 
     def _await(self, passes: Callable[[SystemSnapshot], bool], within: float) -> tuple[bool, SystemSnapshot]:
+        """Wait until a picture passes. A manual fault also ends the wait, and makes the result meaningless."""
         picture = SystemSnapshot(self._names)
+        if self._excused:
+            within = min(within, DISTURBED)
 
         def holds() -> bool:
             nonlocal picture
             picture = self._observer.look()
             self._audience.saw(picture)
-            return passes(picture)
+            return self._repair.is_due or passes(picture)
 
         try:
             return until(holds, min(within, self._patience)), picture
@@ -226,10 +261,3 @@ class Player:
             picture,
             probe.about(picture),
         )
-
-
-def _undoing(before: str, now: str) -> str:
-    """Return the fault that restores a member's state; '' if that is not necessary. A frozen one may continue."""
-    if before == "running" and now != "running":
-        return "thaw" if now == "frozen" else "start"
-    return "kill" if before in ("dead", "stopped") and now == "running" else ""

@@ -3,12 +3,15 @@
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from dts_tools.demo.engine.repair import manual_faults_of
 from dts_tools.demo.engine.scenario import Scenario
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.demo.engine.worlds import World
+from dts_tools.demo.projector.extra_tasks import sending_extra_tasks
 from dts_tools.demo.projector.server import serving
 from dts_tools.demo.projector.view import ProjectorView
+from dts_tools.lab.errors import NoSuchMember
 from dts_tools.lab.stages import USUAL, StageSpec
 
 
@@ -25,10 +28,23 @@ def open_projector(
 
     `press` gets the keys that are pressed in the page.
     """
-    view = ProjectorView(scenario, cables_of(spec), observe)
+    view = ProjectorView(scenario, cables_of(spec), observe, world.members)
     about = describe_demo(spec, scenario, language, world)
-    with serving(view, about, press, world.fault) as address, view.watching():
-        yield view, address
+    manual = manual_faults_of(world)
+
+    def fault(kind: str, name: str) -> None:
+        states = {member.name: member.state for member in world.members()}
+        if name not in states:
+            raise NoSuchMember(f"there is no {name!r} here; members: {', '.join(states)}")
+        with manual.recording(name, states[name]):
+            world.fault(kind, name)
+
+    try:
+        with serving(view, about, press, fault) as address, view.watching(), sending_extra_tasks(world, manual, view):
+            yield view, address
+    finally:
+        # A process that starts after the system was removed would be left behind.
+        manual.wait()
 
 
 def cables_of(spec: StageSpec) -> dict[str, str]:

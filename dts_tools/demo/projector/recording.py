@@ -26,7 +26,7 @@ class Recorder(ProjectorView):
     def __init__(
         self, spec: StageSpec, scenario: Scenario, language: str, world: World, observe: Callable[[], SystemSnapshot]
     ) -> None:
-        super().__init__(scenario, cables_of(spec), observe)
+        super().__init__(scenario, cables_of(spec), observe, world.members)
         self._about = describe_demo(spec, scenario, language, world) | {"home": ""}
         self._private = {str(world.home or ""): ".dts", world.api.token: "$DTS_API_TOKEN"}
         self._previous: Mapping[str, Any] = {}

@@ -44,6 +44,7 @@ class SceneBuilder:
             "letters": dead.length if dead else 0,
             "topics": self._topics,
             "registry": _registry(picture),
+            "election": _election(picture),
         }
 
     def _renew(self, picture: SystemSnapshot) -> None:
@@ -91,6 +92,15 @@ def _registry(picture: SystemSnapshot) -> dict[str, list[str]] | None:
         "election": [known.leader] if known.leader else [],
         "agents": sorted(known.agents),
     }
+
+
+def _election(picture: SystemSnapshot) -> list[dict[str, Any]]:
+    """The nodes of the election in ZooKeeper, lowest first. Each has the places of the nodes that it watches."""
+    names = [node.name for node in picture.election]
+    return [
+        {"number": node.number, "owner": node.owner, "watches": [names.index(name) for name in node.watches]}
+        for node in picture.election
+    ]
 
 
 def _task(task: TaskSnapshot) -> dict[str, Any]:

@@ -104,13 +104,10 @@ class _Page:
         kind, member = str(sent.get("kind")), str(sent.get("member"))
         if kind not in KINDS:
             abort(422)
-        with self._view.acting() as waits:
-            if not waits:
-                abort(409)
-            try:
-                self._fault(kind, member)
-            except DtsError as error:
-                return Response(str(error), 422, mimetype="text/plain")
+        try:
+            self._fault(kind, member)
+        except DtsError as error:
+            return Response(str(error), 422, mimetype="text/plain")
         return Response(status=204)
 
     def _stream(self) -> Iterator[str]:

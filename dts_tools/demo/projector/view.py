@@ -10,7 +10,7 @@ from typing import Any
 from common.domain.errors import DtsError
 from dts_tools.demo.engine.player import ClaimOutcome
 from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Do, Gap, Scenario
-from dts_tools.demo.engine.snapshot import SystemSnapshot
+from dts_tools.demo.engine.snapshot import MemberSnapshot, SystemSnapshot
 from dts_tools.demo.projector.scene import SceneBuilder
 from dts_tools.demo.terminal.pace import Pace
 
@@ -25,10 +25,20 @@ KEEP_ALIVE = 5.0
 
 
 class ProjectorView:
-    """A ScenarioListener for the page. Thread-safe. `observe` takes a picture."""
+    """A ScenarioListener for the page. Thread-safe.
 
-    def __init__(self, scenario: Scenario, through: Mapping[str, str], observe: Callable[[], SystemSnapshot]) -> None:
+    `observe` takes a picture, which can take seconds while a server is frozen. `members` returns their states at once.
+    """
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        through: Mapping[str, str],
+        observe: Callable[[], SystemSnapshot],
+        members: Callable[[], Sequence[MemberSnapshot]] = tuple,
+    ) -> None:
         self._scenario, self._observe = scenario, observe
+        self._members = members
         self._scenes = SceneBuilder(through)
         self._changed = threading.Condition(threading.RLock())
         self._shown: dict[str, Any] = {"step": 0, "lines": [], "waits": "", "members": [], "tasks": []}
@@ -36,8 +46,14 @@ class ProjectorView:
         self._first = 0
         self._taken = 0.0
         self._closed = threading.Event()
-        self._over = self._pausing = False
-        self._acting = threading.Lock()
+        self._over = False
+        self._reason = ""
+        """Why the demo waits next, unless it is for the next step: guess, pause or fault."""
+
+    @property
+    def waits(self) -> bool:
+        """Whether the demo waits for a key."""
+        return bool(self._shown["waits"])
 
     def look(self) -> SystemSnapshot:
         """Take a picture and show it."""
@@ -51,13 +67,16 @@ class ProjectorView:
         # The first picture takes longest, because it connects to the bus. The page should not open without one.
         with suppress(DtsError):
             self.look()
-        watcher = threading.Thread(target=self._watch, name="projector", daemon=True)
-        watcher.start()
+        loops = (self._watch, self._watch_members)
+        watchers = [threading.Thread(target=loop, name="projector", daemon=True) for loop in loops]
+        for watcher in watchers:
+            watcher.start()
         try:
             yield
         finally:
             self._closed.set()
-            watcher.join()
+            for watcher in watchers:
+                watcher.join()
             with self._changed:
                 self._over = True
                 self._put(waits="over")
@@ -74,20 +93,12 @@ class ProjectorView:
     def waiting(self, what: str) -> Iterator[None]:
         """Show that somebody must press a key: to begin, to see a fault, after a pause, or for the next step."""
         with self._changed:
-            last = self._shown["lines"][-1] if self._shown["lines"] else {}
-            self._put(waits="guess" if last.get("kind") == "hurt" else "pause" if self._pausing else what)
+            self._put(waits=self._reason or what)
         try:
             yield
         finally:
-            # A fault that somebody has just caused must have taken effect before the demo continues.
-            with self._acting, self._changed:
+            with self._changed:
                 self._put(waits="")
-
-    @contextmanager
-    def acting(self) -> Iterator[bool]:
-        """Keep the demo from continuing during the block. Yields False if it does not wait now."""
-        with self._acting:
-            yield self._shown["waits"] not in ("", "over")
 
     def paced(self, pace: Pace) -> "ShownPace":
         """Return the same pace, which shows in the page that a key is awaited."""
@@ -103,15 +114,15 @@ class ProjectorView:
             self._put(step=1 + self._scenario.beats.index(beat), beat=beat.id, lines=[], told=not faults, faults=faults)
 
     def doing(self, command: str, *, hurts: bool) -> None:
+        self._reason = "guess" if hurts else ""
         self._add({"kind": "hurt" if hurts else "do", "command": command})
 
     def awaiting(self, beat: Beat, step: Claim | Gap) -> None:
         self._add({"kind": "claim", "text": f"{beat.id}.{step.id}", "verdict": "awaited", "about": {}})
 
     def saw(self, picture: SystemSnapshot) -> None:
-        with self._changed:
-            if time.monotonic() - self._taken >= EVERY:
-                self._draw(picture)
+        if time.monotonic() - self._taken >= EVERY:
+            self._draw(picture)
 
     def judged(self, outcome: ClaimOutcome) -> None:
         gap = isinstance(outcome.step, Gap)
@@ -123,16 +134,22 @@ class ProjectorView:
         }
         if isinstance(outcome.step, Gap):
             found["stage"] = outcome.step.closed_by
+        self._reason = "pause" if outcome.pauses else ""
+        self._draw(outcome.picture)
         with self._changed:
-            self._pausing = outcome.pauses
-            self._draw(outcome.picture)
             found["about"] = {name: str(value) for name, value in outcome.values.items()}
             self._put(lines=[*self._shown["lines"][:-1], found])
 
     def closed(self, beat: Beat) -> None:
         with self._changed:
-            self._pausing = False
+            self._reason = ""
             self._put(told=True)
+
+    def interrupted(self) -> None:
+        with self._changed:
+            self._reason = "fault"
+            # The claim is checked again afterwards.
+            self._put(lines=[line for line in self._shown["lines"] if line.get("verdict") != "awaited"])
 
     def mended(self, members: Sequence[str]) -> None:
         self._add({"kind": "mended", "members": ", ".join(members)})
@@ -153,9 +170,23 @@ class ProjectorView:
                 with suppress(DtsError):
                     self.look()
 
+    def _watch_members(self) -> None:
+        while not self._closed.wait(STALE):
+            with self._changed:
+                self._put(members=self._with_current_states(self._shown["members"]))
+
+    def _with_current_states(self, drawn: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+        states = {member.name: member.state for member in self._members()}
+        return [{**member, "state": states.get(member["name"], member["state"])} for member in drawn]
+
     def _draw(self, picture: SystemSnapshot) -> None:
-        self._taken = time.monotonic()
-        self._put(**self._scenes.draw(picture))
+        # The picture keeps them. Reading them under the lock would stop the page while Kafka is frozen.
+        picture.read_topics()
+        with self._changed:
+            self._taken = time.monotonic()
+            scene = self._scenes.draw(picture)
+            scene["members"] = self._with_current_states(scene["members"])
+            self._put(**scene)
 
     def _add(self, line: Mapping[str, Any]) -> None:
         with self._changed:

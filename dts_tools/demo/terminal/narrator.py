@@ -166,13 +166,18 @@ class Narrator:
         with Live(hint, console=self._console, auto_refresh=False, transient=True):
             self._pace.rest(" ".join(text for name, text in self._texts.items() if name.startswith(f"{beat.id}.")))
 
+    def interrupted(self) -> None:
+        if self._scene and self._pace.hint:
+            self._wait(self._scene, Text.assemble(self._cue("demo.interrupted"), "  ", self._cue(self._pace.hint)))
+
     def mended(self, members: Sequence[str]) -> None:
         self._console.print(Text(self._phrases("demo.mended", members=", ".join(members)), style="yellow"))
 
     def excused(self, outcome: ClaimOutcome) -> None:
-        self._narrate(
-            Text.assemble(("? ", "yellow"), (verdict(outcome, self._texts, self._phrases)[0].plain[2:], "yellow"))
-        )
+        if self._scene:
+            self._scene.awaited = None
+        claim = self._texts.unfilled(f"{outcome.beat.id}.{outcome.step.id}")
+        self._narrate(Text(f"? {self._phrases('demo.excused', claim=claim)}", style="yellow"))
 
     def close(self) -> None:
         """Stop the live display, if there is one, and leave its last frame on the screen."""
@@ -261,6 +266,9 @@ class SkipUntil:
 
     def closed(self, beat: Beat) -> None:
         self._pass("closed", beat)
+
+    def interrupted(self) -> None:
+        self._pass("interrupted")
 
     def mended(self, members: Sequence[str]) -> None:
         self._pass("mended", members)

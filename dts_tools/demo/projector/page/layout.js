@@ -22,7 +22,7 @@ export function layout(stage, members) {
     stack("agent", box(680, 190, 260, 200));
     return places;
   }
-  places.registry = box(4, 4, 1352, 96);
+  places.registry = box(4, 4, 1352, 104);
   if (stage === 2) {
     Object.assign(places, { you: box(130, 640, 170, 70), redis: box(490, 160, 330, 650) });
     stack("scheduler", box(70, 170, 280, 260), 20);

@@ -1,5 +1,6 @@
 // The page: shows each document that the demo sends, repeats a step, and passes on keys and faults.
 // If it contains a recording, it plays that and needs no server.
+import { Partitions } from "./partitions.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
 
@@ -30,6 +31,7 @@ function make(tag, text = "", kind = "") {
 }
 
 const picture = new Picture(at("picture"), about.stage, say, playback ? null : menu);
+const partitions = new Partitions(at("kafka"), say, make);
 
 function command(text, kind = "") {
   const element = make("code", text, kind);
@@ -50,6 +52,7 @@ function show(next, instant = false) {
   // First, because a hidden picture can't measure its texts.
   document.querySelector("main").classList.toggle("over", summarised(next));
   picture.show(next, instant);
+  partitions.show(next);
   // Several pictures come each second. They must not replace a command that somebody is about to click.
   if (same) return;
   head(next);
@@ -64,6 +67,7 @@ const summarised = (now) => now.waits === "over" && !failed(now);
 function headline(now, title) {
   if (now.waits === "over") return say(failed(now) ? "page.failed" : "page.over");
   if (now.waits === "guess") return say("page.guess", { title });
+  if (now.waits === "fault") return say("page.interrupted");
   // A claim often continues the one before it: "The task was assigned. It has not started."
   if (now.waits === "pause") return now.lines.slice(-2).filter((one) => one.text).map((one) => say(one.text, one.about)).join(language === "en" ? " " : "");
   return !now.step ? capital(say("title")) : now.told ? say(`key.${now.beat}`) : title;
@@ -75,7 +79,7 @@ function head(now) {
   at("where").textContent = [say("page.stage", { number: about.stage }), ...step].filter(Boolean).join(" · ");
   at("steps").replaceChildren(...about.steps.slice(0, LAST).map((id, index) => make("li", "",
     about.skipped.includes(id) ? "skipped" : index + 1 === now.step && !over ? "now" : index < now.step ? "past" : "")));
-  at("key").className = ["guess", "pause"].includes(now.waits) ? "guess" : "";
+  at("key").className = ["guess", "pause", "fault"].includes(now.waits) ? "guess" : "";
   at("key").textContent = headline(now, title);
   const text = now.step ? say(`${now.beat}.say`) : say("intro");
   // The explanation says what a fault does, so it waits until the last "What will happen?" has its answer.
@@ -89,8 +93,13 @@ function lines(now) {
   const over = summarised(now), found = over ? ledger() : grouped(now.lines).map(line);
   const list = at("lines"), before = list.textContent;
   list.replaceChildren(...found);
-  if (over) list.scrollTop = 0;
-  else if (list.textContent !== before) list.scrollTop = list.scrollHeight;
+  if (over) list.classList.remove("scrolled");
+  else if (list.textContent !== before) scrollToNewest();
+}
+
+function scrollToNewest() {
+  const list = at("lines");
+  list.scrollTop = list.scrollHeight;
   list.classList.toggle("scrolled", list.scrollTop > 0);
 }
 
@@ -100,6 +109,7 @@ function line(one) {
   if (one.more) item.append(make("small", say("page.more", { count: one.more })));
   if (one.kind === "mended") item.textContent = say("page.mended", one);
   if (one.kind === "claim") {
+    if (one.verdict === "excused") item.append(say("page.excused"));
     item.append(say(one.text, one.about), one.stage ? say("page.closed_by", one) : "");
     if (one.command) item.append(command(one.command, "ask"));
   }
@@ -132,7 +142,7 @@ function controls() {
   const waits = latest?.waits;
   at("next").disabled = waits === "over" || !(waits || playback);
   const after = !latest?.step ? "page.begin" : latest.step === LAST ? "page.summary" : "page.next";
-  at("next").textContent = say({ guess: "page.show", pause: "page.continue", "": playback && "page.continue" }[waits] ?? after);
+  at("next").textContent = say({ guess: "page.show", pause: "page.continue", fault: "page.repair", "": playback && "page.continue" }[waits] ?? after);
   at("next").hidden = at("again").hidden = waits === "over" && !playback;
   at("again").disabled = !latest?.step || (waits !== "next" && !playback);
   at("again").textContent = say(playback ? "page.back" : "page.again");
@@ -140,7 +150,7 @@ function controls() {
   at("language").textContent = say("page.language");
   at("theme").title = say("page.theme");
   at("hint").textContent = playback ? say("page.recorded") : repeating ? say("page.repeating")
-    : waits === "pause" ? say("page.paused") : waits && waits !== "over" ? say("page.hint") : "";
+    : waits === "pause" ? say("page.paused") : waits === "over" ? "" : say("page.hint");
   at("terminal").replaceChildren(say("page.terminal"), command(`export DTS_HOME=${about.home}; eval "$(dts env)"`));
   at("terminal").hidden = !about.home || waits === "over";
   at("magnify").textContent = say("page.magnify");
@@ -178,19 +188,18 @@ async function next() {
 }
 
 function menu(member, element) {
-  const box = element.getBoundingClientRect(), waits = latest.waits && latest.waits !== "over";
+  const box = element.getBoundingClientRect();
   const buttons = FAULTS[member.state].map((kind) => {
     const button = make("button", say(`page.${kind}`));
     button.append(make("code", `dts fault ${kind} ${member.name}`));
-    button.disabled = !waits;
     button.addEventListener("click", async () => {
       at("menu").hidePopover();
       const answer = await send("fault", { kind, member: member.name });
-      if (!answer.ok) at("hint").textContent = answer.status === 422 ? await answer.text() : say("page.busy");
+      if (!answer.ok) at("hint").textContent = await answer.text();
     });
     return button;
   });
-  at("menu").replaceChildren(make("h2", member.name), ...buttons, ...(waits ? [] : [make("p", say("page.busy"))]));
+  at("menu").replaceChildren(make("h2", member.name), ...buttons);
   at("menu").showPopover();
   const own = at("menu").getBoundingClientRect();
   at("menu").style.left = `${Math.min(box.left + 20, innerWidth - own.width - 10)}px`;
@@ -213,7 +222,7 @@ const tools = {
 for (const [id, action] of Object.entries(tools)) at(id).addEventListener("click", action);
 document.documentElement.dataset.theme = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
 document.addEventListener("keydown", (event) => {
-  const own = event.key === " " ? "button, .node" : event.key.startsWith("Arrow") && "input";
+  const own = event.key === " " ? "button, select, .node" : event.key.startsWith("Arrow") && "input, select";
   if ((own && event.target.closest(own)) || event.ctrlKey || event.metaKey || event.altKey) return;
   // Presenters' remote controls send PageDown and PageUp.
   const action = { " ": next, ArrowRight: next, PageDown: next, ArrowLeft: repeat, PageUp: repeat }[event.key];
@@ -254,6 +263,8 @@ function showTime(seconds) {
   picture.holdLeases(seconds, latest.renewed);
 }
 
+// The list gets shorter when the partitions above it get more messages. Its newest line must stay in sight.
+new ResizeObserver(() => shown && !summarised(shown) && scrollToNewest()).observe(at("lines"));
 at("timeline").hidden = !playback;
 if (playback) playback.seek(0);
 else followDemo();

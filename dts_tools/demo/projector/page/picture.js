@@ -31,7 +31,7 @@ export class Picture {
     }
     for (const one of shown.members) if (this.nodes[one.name]) this.update(one, shown);
     this.fill("bus", shown.topics, drawTopics);
-    this.fill("registry", shown.registry, drawRegistry);
+    this.fill("registry", shown.registry && { ...shown.registry, nodes: shown.election }, drawRegistry);
     this.wires.show(wiring(this, shown));
     for (const one of this.withRole("agent")) this.pulse(one, before.find(({ name }) => name === one.name), instant);
     this.tasks.show(shown.tasks, instant);

@@ -1,19 +1,18 @@
 // The contents of the bus and of the registry, as they were last observed.
+import { drawElection } from "./election.js";
 import { draw } from "./svg.js";
 
 const MESSAGE = 9, GAP = 3;
-/** For each group of the registry: its name there, and where it is drawn in stages 2, 3 and later. */
-const GROUPS = {
-  providers: ["dts/task-manager/providers", null, null, 182],
-  schedulers: ["live-schedulers", 230, 400, 490],
-  election: ["scheduler/election", 600, 730, 790],
-  agents: ["live-agents", 1040, 1040, 1040],
-};
+/** The groups of the registry: the path of each, and the stage that adds it. */
+const GROUPS = { schedulers: ["live-schedulers", 2], agents: ["live-agents", 2], providers: ["dts/task-manager/providers", 4] };
+const LEFT = 172, ELECTION = 716;
 
 export function drawTopics(picture, parent, topics) {
   const { say, places } = picture, answers = picture.runs("bus");
   for (const topic of topics) {
     const box = places[topic.kind === "orders" ? `orders ${topic.readers[0]}` : topic.kind];
+    // An agent that somebody has added by hand is not in the picture.
+    if (!box) continue;
     const transform = `translate(${box.x - places.bus.x} ${box.y - places.bus.y})`, backlog = answers && topic.waiting;
     const group = draw(parent, "g", { class: `topic ${topic.kind} ${backlog ? "backlog" : ""}`, transform });
     draw(group, "rect", { rx: 8, width: box.width, height: box.height });
@@ -44,26 +43,39 @@ function count({ say, members }, topic) {
     const agents = members.filter((one) => one.role === "agent");
     return say("bus.beating", { count: agents.filter((one) => one.beat !== undefined).length, agents: agents.length });
   }
+  if (topic.kind === "orders" && topic.partitions.length) return say("kafka.only_partition", topic.partitions[0]);
   return topic.waiting === null ? say("bus.sent", { count: topic.sent }) : say("bus.waiting", { count: topic.waiting });
 }
 
 export function drawRegistry(picture, parent, registry) {
   const { say } = picture, root = picture.server("registry").role === "zookeeper" ? "/" : "";
-  for (const [id, [path, ...starts]] of Object.entries(GROUPS)) {
-    let x = starts[Math.min(picture.stage, 4) - 2];
-    if (x === null) continue;
-    const group = draw(parent, "g", { class: id }), names = picture.runs("registry") && registry?.[id];
-    draw(group, "text", { class: "key", x, y: 32 }, root + path);
-    if (!names?.length) draw(group, "text", { class: "note", x, y: 70 }, say(names ? "registry.empty" : "bus.unknown"));
-    for (const name of names || []) {
-      // An entry outlives its process until the session ends.
-      const entry = draw(group, "g", { class: `entry ${id} ${picture.runs(name) ? "" : "stale"}` });
-      const rect = draw(entry, "rect", { x, y: 46, height: 34, rx: 8 });
-      const text = id === "election" ? say("registry.term", { name, term: picture.member(name)?.term }) : name;
-      const label = draw(entry, "text", { y: 63 }, text), width = label.getComputedTextLength() + 20;
-      rect.setAttribute("width", width);
-      label.setAttribute("x", x + width / 2);
-      x += width + 8;
-    }
+  const known = picture.runs("registry") && registry;
+  const groups = Object.entries(GROUPS).filter(([, [, stage]]) => stage <= picture.stage), pitch = 96 / groups.length;
+  groups.forEach(([id, [path]], row) => {
+    const group = draw(parent, "g", { class: id }), y = 4 + pitch * (row + 0.5);
+    const key = draw(group, "text", { class: "key", x: LEFT, y: y + 6 }, root + path);
+    drawEntries(picture, group, id, known && known[id], [LEFT + Math.max(180, key.getComputedTextLength() + 12), y]);
+  });
+  const group = draw(parent, "g", { class: "election", transform: `translate(${ELECTION} 0)` });
+  const width = picture.places.registry.width - ELECTION - 12;
+  draw(group, "text", { class: "key", y: 24 }, `${root}scheduler/election`);
+  if (!known || !known.nodes.length) return drawEntries(picture, group, "election", known && known.election, [0, 60]);
+  draw(group, "text", { class: "note end", x: width, y: 24 }, say("election.rule"));
+  drawElection(picture, group, known.nodes, width);
+}
+
+/** Draws names in a row. There are no `names` while the registry does not answer. */
+function drawEntries(picture, group, id, names, [x, y]) {
+  const { say } = picture;
+  if (!names?.length) draw(group, "text", { class: "note", x, y: y + 6 }, say(names ? "registry.empty" : "bus.unknown"));
+  for (const name of names || []) {
+    // An entry outlives its process until the session ends.
+    const entry = draw(group, "g", { class: `entry ${id} ${picture.runs(name) ? "" : "stale"}` });
+    const rect = draw(entry, "rect", { x, y: y - 14, height: 28, rx: 8 });
+    const text = id === "election" ? say("registry.term", { name, term: picture.member(name)?.term }) : name;
+    const label = draw(entry, "text", { y }, text), width = label.getComputedTextLength() + 16;
+    rect.setAttribute("width", width);
+    label.setAttribute("x", x + width / 2);
+    x += width + 8;
   }
 }

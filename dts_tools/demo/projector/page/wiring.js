@@ -69,7 +69,7 @@ function overBus({ add, level, places, picture, leader }, topics) {
 function toRegistry({ add, places, picture }) {
   const y = bottom(places.registry), kind = "registry";
   const up = (group, x, text, side = 1) =>
-    add(group, "registry", [[x, places[group].y], [x, y]], { kind, label: [text, x + 14 * side, y + 34, side > 0 ? "start" : "end"] });
+    add(group, "registry", [[x, places[group].y], [x, y]], { kind, label: [text, x + 14 * side, y + 30, side > 0 ? "start" : "end"] });
   up("schedulers", right(places.schedulers) - 30, "elects", picture.stage > 2 ? 1 : -1);
   up("agents", centre(places.agents)[0] - 40, "registers");
   if (picture.stage < 4) return;

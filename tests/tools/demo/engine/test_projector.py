@@ -71,16 +71,17 @@ def test_the_page_gets_every_claim_and_the_way_of_each_task(
     assert [status for status, *_ in task["trail"]] == ["PENDING", "SCHEDULED", "RUNNING", "SUCCESS"]
 
 
-def test_a_button_is_a_key_and_a_click_breaks_a_process_while_the_demo_waits(projector: Projector) -> None:
+def test_a_button_is_a_key_and_a_click_breaks_a_process_at_any_time(projector: Projector) -> None:
     fault = {"kind": "kill", "member": "agent-1"}
-    assert projector.ask("fault", fault) == 409
+    assert projector.ask("fault", fault) == 204
+    assert projector.ask("fault", fault) == 422
+    assert projector.ask("fault", fault | {"member": "agent-7"}) == 422
     with projector.view.waiting("next"):
         assert projector.ask("press", {"key": "next"}) == 204
         assert projector.keys == [" "]
-        assert projector.ask("fault", fault) == 204
-        assert projector.ask("fault", fault) == 422
-        dead = next(one for one in projector.documents() if _states(one).get("agent-1") == "dead")
-        assert dead["waits"] == "next"
+        shown = next(one for one in projector.documents() if one["tasks"])
+    assert _states(shown)["agent-1"] == "dead"
+    assert "extra-1" in [task["id"] for task in shown["tasks"]]
 
 
 def test_only_its_own_page_may_use_it(projector: Projector) -> None:

@@ -54,7 +54,6 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         chrome.find_element(By.TAG_NAME, "body").send_keys(Keys.PAGE_DOWN)
         _shows(chrome, "#key", "宕机的进程无法善后")
         _shows(chrome, ".node.agent.dead", "agent-1")
-        # A menu that opens before the demo waits has disabled buttons.
         _shows(chrome, "#next:enabled", "下一步")
         _click(chrome, ".node.agent")
         _click(chrome, "#menu button")
