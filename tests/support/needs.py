@@ -16,6 +16,7 @@ from typing import NoReturn
 import pytest
 
 from common.executors.containment.cgroups import hierarchies
+from dts_tools.lab.clients.launchers import find_original
 from dts_tools.lab.errors import MissingServer
 
 FIRST_RELEASE = "b60d140"
@@ -80,7 +81,7 @@ def require(*needs: str) -> None:
 def _advice(need: str) -> str:
     """Return how to meet a need, or '' if it is met."""
     if need in PROGRAMS:
-        return "" if shutil.which(need) else f"no {need} on PATH: apt-get install {PROGRAMS[need]}"
+        return "" if find_original(need) else f"no {need} on PATH: apt-get install {PROGRAMS[need]}"
     is_met, advice = OTHERS[need]
     return "" if is_met() else f"no {need}: {advice}"
 

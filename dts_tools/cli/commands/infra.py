@@ -72,7 +72,7 @@ def infra() -> None:
 
     \b
     Examples:
-      dts infra install               once: download ZooKeeper and Kafka (47 MB)
+      dts infra install               once: download ZooKeeper and Kafka (48 MB)
       eval "$(dts infra up -d)"       start all three, and set their addresses in this shell
       dts infra down                  stop them and delete their data
     """
@@ -90,6 +90,9 @@ def install(only: tuple[str, ...], as_json: bool) -> None:
     (~/.cache/dts/jars), for all of this user's clusters. An interrupted download continues the next time. Then each
     server is started once, so that Java can note which classes it loads: later starts are faster.
 
+    It also adds the clients that the lessons use to dts's virtual environment, unless you have them: zkCli.sh,
+    kafka-topics.sh and other tools of Kafka, and small substitutes for redis-cli and curl.
+
     For s3, micromamba installs SeaweedFS from conda-forge beside the jars, unless `weed` is on PATH. For postgres, it
     checks that PostgreSQL is installed. For keycloak, it downloads Keycloak (176 MB) like the jars, and builds it.
 
@@ -102,7 +105,14 @@ def install(only: tuple[str, ...], as_json: bool) -> None:
     be written · 5 a file can't be downloaded, or a program is missing (the rest is still installed).
     """
     from common.process.settings import Settings
-    from dts_tools.cli.views.infra import downloading, install_programs, prepare, show_installed, show_programs
+    from dts_tools.cli.views.infra import (
+        downloading,
+        install_clients,
+        install_programs,
+        prepare,
+        show_installed,
+        show_programs,
+    )
     from dts_tools.lab.servers.java.install import install as install_jars
     from dts_tools.lab.servers.java.jars import all_jars, default_folder
     from dts_tools.lab.servers.java.maven import Maven
@@ -117,6 +127,7 @@ def install(only: tuple[str, ...], as_json: bool) -> None:
                 done = install_jars(all_jars(), folder, maven, received, total)
             prepare(folder)
             found = show_installed(done, folder, maven.remote.url, as_json=as_json)
+            install_clients(folder)
         show_programs(found | install_programs(only, folder, maven), as_json=as_json)
 
 

@@ -74,6 +74,20 @@ def show_installed(done: "Installed", folder: Path, source: str, *, as_json: boo
     }
 
 
+def install_clients(jars: Path) -> None:
+    """Write launchers for the clients that this machine lacks, and print where they are."""
+    from dts_tools.lab.clients.launchers import launcher_folder, write_launchers
+
+    folder = launcher_folder(jars)
+    try:
+        names = write_launchers(folder)
+    except OSError as error:
+        print_note(f"The servers will work, but clients like zkCli.sh can't be written to {folder}: {error.strerror}.")
+        return
+    if names:
+        print_note(f"With {folder} on PATH, you can run {', '.join(names)}.")
+
+
 def install_programs(roles: Sequence[str], jars: Path, maven: "Maven") -> dict[str, Any]:
     """Install SeaweedFS and Keycloak if they are asked for, and return the servers' paths. Raises MissingServer."""
     from dts_tools.lab.profile import Profile

@@ -12,7 +12,8 @@ NAME = "real servers"
 
 def check_java(folder: Path) -> CheckResult:
     """Check Java and the jars in `folder`. It is no problem if nothing is installed, because both are optional."""
-    if not any((folder / jar.name).exists() for jar in all_jars()):
+    count = sum((folder / jar.name).exists() for jar in all_jars())
+    if not count:
         return ok(NAME, "ZooKeeper and Kafka are not installed (`dts infra install`, for `--profile real`)")
     try:
         for role in pinned():
@@ -22,5 +23,5 @@ def check_java(folder: Path) -> CheckResult:
     try:
         java = find_java()
     except MissingServer as error:
-        return warn(NAME, f"{len(all_jars())} jars, but no suitable Java", f"{error}")
-    return ok(NAME, f"ZooKeeper and Kafka, {len(all_jars())} jars in {folder}; Java {java.version} at {java.binary}")
+        return warn(NAME, f"{count} jars, but no suitable Java", f"{error}")
+    return ok(NAME, f"ZooKeeper and Kafka, {count} jars in {folder}; Java {java.version} at {java.binary}")

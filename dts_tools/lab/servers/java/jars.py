@@ -11,6 +11,7 @@ from pathlib import Path
 from dts_tools.lab.errors import MissingServer
 
 LIST = Path(__file__).with_name("jars.toml")
+TOOLS_LIST = LIST.with_name("tool_jars.toml")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,18 +43,23 @@ class Jar:
             return hashlib.file_digest(content, "sha256").hexdigest() == self.sha256
 
 
-@cache
 def pinned() -> dict[str, Sequence[Jar]]:
     """Return the jars of each server, by role."""
+    return _read(LIST)
+
+
+@cache
+def _read(file: Path) -> dict[str, Sequence[Jar]]:
     return {
         role: tuple(Jar(*coordinates.split(":"), **pins) for coordinates, pins in jars.items())
-        for role, jars in tomllib.loads(LIST.read_text()).items()
+        for role, jars in tomllib.loads(file.read_text()).items()
     }
 
 
 def all_jars() -> list[Jar]:
-    """Return all jars, without duplicates."""
-    return list(dict.fromkeys(jar for jars in pinned().values() for jar in jars))
+    """Return all jars of the servers and their tools, without duplicates."""
+    lists = (*pinned().values(), *_read(TOOLS_LIST).values())
+    return list(dict.fromkeys(jar for jars in lists for jar in jars))
 
 
 def default_folder() -> Path:
@@ -66,11 +72,19 @@ def class_path(role: str, folder: Path) -> str:
 
     It checks only names and sizes, because files get their names only after their checksums were verified.
     """
-    jars = pinned()[role]
+    return _join(role, pinned()[role], folder)
+
+
+def tools_class_path(role: str, folder: Path) -> str:
+    """Like `class_path`, for the command-line tools of a server."""
+    return _join(f"this client of {role}", (*pinned()[role], *_read(TOOLS_LIST)[role]), folder)
+
+
+def _join(program: str, jars: Sequence[Jar], folder: Path) -> str:
     missing = [jar for jar in jars if not _is_there(folder / jar.name, jar.size)]
     if missing:
         raise MissingServer(
-            f"{role} can't start: {len(missing)} of its {len(jars)} jars are not in {folder}; "
+            f"{program} can't start: {len(missing)} of its {len(jars)} jars are not in {folder}; "
             "`dts infra install` downloads them"
         )
     return os.pathsep.join(str(folder / jar.name) for jar in jars)

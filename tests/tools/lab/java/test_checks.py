@@ -30,7 +30,7 @@ def put(jar: Jar, folder: Path) -> None:
 def test_a_complete_installation_is_described(folder: Path) -> None:
     checked = check_java(folder)
     assert checked.verdict is Verdict.OK
-    assert checked.seen == f"ZooKeeper and Kafka, 51 jars in {folder}; Java 21.0.1 at {folder}/java"
+    assert checked.seen == f"ZooKeeper and Kafka, 54 jars in {folder}; Java 21.0.1 at {folder}/java"
 
 
 def test_a_missing_installation_is_no_problem(tmp_path: Path) -> None:
