@@ -211,7 +211,7 @@ class StoreTaskOperations(Operations):
         """Like `start`, for attempts that run already: the answers come without tasks and secrets."""
         return self._store.confirm(attempts, agent, boot)
 
-    @reads(Role.VIEWER, project=From.TASK, fresh=1.0, rpc="standings", first="tasks", result=many(codecs.PROGRESS))
+    @reads(Role.VIEWER, project=From.TASK, rpc="standings", first="tasks", result=many(codecs.PROGRESS))
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
         """Return the status and attempt of each task; None if it does not exist. Cheap enough for polling."""
         return self._store.progress(task_ids)

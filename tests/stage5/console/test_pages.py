@@ -34,6 +34,14 @@ def test_a_filter_without_matches_does_not_claim_that_there_are_no_tasks(
     assert "No runs match these filters" in browser.get("/tasks?status=FAILED").text
 
 
+@pytest.mark.parametrize("path", ["log", "log/text", "log/stream?attempt=1&position=0"])
+def test_the_output_of_a_new_attempt_is_found_at_once(browser: Browser, backend: ConsoleBackend, path: str) -> None:
+    backend.submit("t")
+    assert browser.get("/tasks/t/log").text == ""
+    backend.ends(backend.run("t"), None, "first line")
+    assert "first line" in browser.get(f"/tasks/t/{path}").text
+
+
 def test_the_page_of_a_task_shows_all_steps(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("t", "echo hi", name="hello", tags={"team": "blue"}, retries=1)
     assert "Why is it waiting?" in browser.get("/tasks/t").text
