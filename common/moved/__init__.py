@@ -38,6 +38,8 @@ _PACKAGES = (
     "stage4_api.",
     "stage5_ops.",
 )
+_LOADED_BY_PYTEST = "dts_tools.testing.contracts."
+"""Only pytest's loader lets a failed `assert` show its values. These modules can therefore have no old names."""
 
 
 class _Loader:
@@ -89,7 +91,7 @@ class _Finder:
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:  # noqa: ARG004
-        if not name.startswith(_PACKAGES):
+        if not name.startswith(_PACKAGES) or name.startswith(_LOADED_BY_PYTEST):
             return None
         package = name.rpartition(".")[0]
         in_old_package = getattr(sys.modules.get(package), "__name__", package) != package

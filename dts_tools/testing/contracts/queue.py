@@ -1,11 +1,13 @@
 """The contract of Queue."""
 
 import json
+import multiprocessing
+import os
 import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Protocol
 
@@ -17,6 +19,7 @@ from common.messaging.custom import EncodedQueue
 from common.process.extensions import implementing
 from common.process.settings import Settings
 from common.process.threads import CallThread
+from dts_tools.lab.until import until
 from dts_tools.testing.contracts.base import SOON, Contract, soon
 
 UNEXPECTED = b"a body that `decode` can't even refuse"
@@ -26,7 +29,7 @@ class QueueHarness(Protocol):
     """A queue of messages, seen from outside."""
 
     def handle(self, consumer: str = "agent-1") -> Queue[Any]:
-        """Return a new handle of a consumer. Message bodies are JSON values."""
+        """Return a new handle of a consumer, which replaces its previous one. Message bodies are JSON values."""
         ...
 
     def push(self, body: bytes) -> None:
@@ -49,7 +52,8 @@ class QueueContract(Contract):
     def harness(self, settings: Settings, cleanup: ExitStack) -> QueueHarness:
         create = partial(implementing(Queue, type(self).implementation), settings)
         # No test expects this message, so they fail if queues with different names share their messages.
-        cleanup.enter_context(closing(create(f"{settings.namespace}other"))).put([b'"from another queue"'])
+        with closing(create(f"{settings.namespace}other")) as other:
+            other.put([b'"from another queue"'])
         return _Harness(partial(create, f"{settings.namespace}queue"), self, cleanup)
 
     def test_messages_come_oldest_first_and_never_more_than_the_limit(self, harness: QueueHarness) -> None:
@@ -102,6 +106,25 @@ class QueueContract(Contract):
         assert take_all(second) == [4, 5]
         second.ack()
         assert take_all(harness.handle()) == []
+
+    def test_the_messages_of_a_reader_that_died_are_delivered_again(self, harness: QueueHarness) -> None:
+        harness.push(b"1")
+        self._take_and_die(harness)
+        # A broker needs a moment to notice the lost connection.
+        again = until(lambda: take_all(harness.handle()), SOON, what="the message that a dead process had taken")
+        assert again == [1]
+
+    def _take_and_die(self, harness: QueueHarness) -> None:
+        """Take one message in a process that ends without `ack` and `close`."""
+
+        def read() -> None:
+            assert harness.handle().take(1, SOON)
+            os._exit(0)
+
+        reader = multiprocessing.get_context("fork").Process(target=read, daemon=True)
+        reader.start()
+        reader.join(2 * SOON)
+        assert reader.exitcode == 0, "another process could not take the message"
 
     def test_a_handle_does_not_receive_its_own_messages_again(self, harness: QueueHarness) -> None:
         queue = harness.handle()
@@ -210,9 +233,16 @@ class _Harness:
     connect: Callable[[], Queue[bytes]]
     contract: QueueContract
     cleanup: ExitStack
+    handles: dict[str, Queue[Any]] = field(default_factory=dict)
 
     def handle(self, consumer: str = "agent-1") -> Queue[Any]:
-        return self.cleanup.enter_context(closing(EncodedQueue(self.connect, encode, decode)))
+        # A queue has one reader at a time. RabbitMQ delivers a message again only after its reader has disconnected.
+        if previous := self.handles.get(consumer):
+            previous.close()
+        queue = EncodedQueue(self.connect, encode, decode)
+        self.cleanup.callback(queue.close)
+        self.handles[consumer] = queue
+        return queue
 
     def push(self, body: bytes) -> None:
         with closing(self.connect()) as queue:

@@ -47,7 +47,8 @@ class RegistryContract(Contract):
 
     def cut_off(self, registry: Any, *, off: bool) -> None:
         """Disconnect a handle from its server, or connect it again. A DocumentRegistry can simulate that itself."""
-        assert hasattr(registry, "cut_off"), "give your test class the method cut_off(self, registry, *, off)"
+        if not hasattr(registry, "cut_off"):
+            pytest.fail("give your test class the method cut_off(self, registry, *, off): `dts docs own-parts`")
         registry.cut_off = off
 
     @pytest.fixture

@@ -115,6 +115,10 @@ class TestQueues(QueueContract):
         yield RedisQueueHarness(served, Keys())
         served.empty()
 
+    def _take_and_die(self, harness: QueueHarness) -> None:
+        """Some of these queues exist only in this process. Their harnesses leave a replaced handle open."""
+        assert harness.handle().take(1, SOON)
+
     @pytest.mark.parametrize("harness", SHARED, indirect=True)
     def test_two_consumers_never_receive_the_same_message(self, harness: QueueHarness) -> None:
         queues = [harness.handle("agent-1"), harness.handle("agent-2")]

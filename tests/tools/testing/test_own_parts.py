@@ -2,6 +2,7 @@
 
 import os
 import re
+import runpy
 import shutil
 import subprocess
 import sys
@@ -17,7 +18,7 @@ from common.domain.ids import IdGenerator
 from common.messaging.factory import create_bus
 from common.process.settings import Settings
 from dts_tools.doctor import own_parts
-from dts_tools.testing.contracts import BusContract
+from dts_tools.testing.contracts import BusContract, queue
 from tests.support.doc_pages import ROOT
 from tests.support.patience import SETTINGS
 from tests.support.servers import FakeRedisServer
@@ -79,6 +80,22 @@ def test_the_contracts_find_mistakes() -> None:
     change("countdown", 'failure(Reason.EXECUTOR_ERROR, "stopped")', "success()")
     ran = shell("pytest -k 'ack_settles or one_candidate_leads or changing or cancelled_task'")
     assert re.search(r"= 4 failed, \d+ deselected", ran.stdout), ran.stdout
+    assert "assert [] == [3, 4]" in ran.stdout
+
+
+def test_the_contract_finds_a_queue_that_loses_the_messages_of_a_dead_reader(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Forgetful(runpy.run_path("sqlite_queue.py")["SqliteQueue"]):
+        def take(self, limit: int, timeout: float) -> object:
+            taken = super().take(limit, timeout)
+            self.ack()
+            return taken
+
+    contract = queue.QueueContract()
+    monkeypatch.setattr(queue, "until", lambda predicate, *_, **__: predicate())
+    with ExitStack() as cleanup:
+        harness = queue._Harness(lambda: Forgetful(Settings(), "queue"), contract, cleanup)
+        with pytest.raises(AssertionError, match=r"\[\] == \[1\]"):
+            contract.test_the_messages_of_a_reader_that_died_are_delivered_again(harness)
 
 
 @pytest.mark.long
