@@ -1,4 +1,4 @@
-"""`dts diff`: compares the composition roots and files of two stages."""
+"""`dts diff`: compares two stages."""
 
 from collections.abc import Mapping, Sequence
 from itertools import groupby
@@ -18,26 +18,29 @@ if TYPE_CHECKING:
     from dts_tools.demo.engine.wiring import StageDiff
     from dts_tools.lab.stages import StageSpec
 
+PHRASES = "dts_tools.demo.terminal.phrases"
 NOTHING = "-"
 """Shown if a stage has no part for a role."""
 
 
-@click.command(short_help="Compare two stages: their parts and files.")
+@click.command(short_help="Show what a stage adds, and what it costs.")
 @click.argument("before", shell_complete=complete_stage)
 @click.argument("after", shell_complete=complete_stage)
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language on a terminal.  [default: from $LANG]")
+@click.option("--details", is_flag=True, help="List all changed parts and new files, as in a pipe.")
 @json_option
-def diff(before: str, after: str, lang: str | None, as_json: bool) -> None:
-    """Show what changes from stage BEFORE to stage AFTER. Each stage connects its parts in one file, its composition
-    root (`stageN_*/__main__.py`), so comparing these files shows the difference between the stages.
+def diff(before: str, after: str, lang: str | None, as_json: bool, *, details: bool = False) -> None:
+    """Show on one screen what changes from stage BEFORE to stage AFTER: the processes, who does what, the faults that
+    are now survived, the trade-off, and three files to read. Nothing has to run.
 
-    It prints three sections: which part each stage uses for each role; the new files; and `diff -u` of the two
-    composition roots. In a pipe the rows are tab-separated, under headings that begin with #. It only reads the
-    installed source code: nothing has to run.
+    With --details or --json, in a pipe, and for a stage of another package, it compares the source code instead: which
+    part each stage uses for each role; the new files; and `diff -u` of the two `stageN_*/__main__.py`. In a pipe the
+    rows are tab-separated, under headings that begin with #.
 
     \b
     Examples:
-      dts diff 1 2
+      dts diff 2 3
+      dts diff 2 3 --details
       dts diff 1 2 | less
       dts diff 1 2 --json | jq -r '.wires[] | "\\(.place): \\(.before) -> \\(.after)"'
 
@@ -46,15 +49,19 @@ def diff(before: str, after: str, lang: str | None, as_json: bool) -> None:
     from dts_tools.cli.views.cluster import translating_errors
     from dts_tools.demo.engine.texts import language_of
     from dts_tools.demo.engine.wiring import diff_stages
-    from dts_tools.lab.stages import load_stages, stage
+    from dts_tools.lab.stages import BUILT_IN, load_stages, stage
 
     with translating_errors():
         old, new = stage(before), stage(after)
+    built_in = {old.package, new.package} <= set(BUILT_IN.values())
+    if built_in and on_terminal() and not (details or as_json):
+        _draw_overview(old, new, lang or language_of())
+        return
     found = diff_stages(old, new, list(load_stages().values()))
     if as_json:
         print_json(_document(old, new, found))
     elif on_terminal():
-        _draw(old, new, found, lang or language_of())
+        _draw_details(old, new, found, lang or language_of())
     else:
         _print(old, new, found)
 
@@ -83,7 +90,23 @@ def _print(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> None:
         click.echo(line)
 
 
-def _draw(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str) -> None:
+def _title(old: "StageSpec", new: "StageSpec", language: str) -> str:
+    from dts_tools.demo.engine.texts import load
+
+    title = load(new.scenario().texts, language)("title") if new.scenario else new.title
+    return load(PHRASES, language)("diff.title", before=old.number, after=new.number, title=title)
+
+
+def _draw_overview(old: "StageSpec", new: "StageSpec", language: str) -> None:
+    from dts_tools.learning_path.overview.screen import overview_lines
+
+    page = page_console()
+    page.print(_title(old, new, language), style="bold")
+    for line in overview_lines(old, new, language, page.width):
+        page.print(line)
+
+
+def _draw_details(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str) -> None:
     from rich.rule import Rule
     from rich.text import Text
 
@@ -95,9 +118,8 @@ def _draw(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str)
         page.print()
         page.print(Rule(Text(text, style="bold"), align="left", style="cyan"))
 
-    page, phrases = page_console(), load("dts_tools.demo.terminal.phrases", language)
-    title = load(new.scenario().texts, language)("title") if new.scenario else new.title
-    page.print(phrases("diff.title", before=old.number, after=new.number, title=title), style="bold")
+    page, phrases = page_console(), load(PHRASES, language)
+    page.print(_title(old, new, language), style="bold")
     heading(phrases("diff.wires"))
     page.print(_wiring_table(old, new, found, phrases))
     heading(phrases("diff.files", files=len(found.files), lines=sum(file.lines for file in found.files)))
