@@ -180,3 +180,14 @@ def test_a_stage_begins_with_its_interface_in_python(stage: int, name: str, lang
 @pytest.mark.parametrize("name", ["submit", "assign", "start", "report"])
 def test_read_prints_a_whole_script(name: str) -> None:
     assert CliRunner().invoke(root, ["read", name]).stdout == (ROOT / f"common/store/scripts/{name}.lua").read_text()
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("stage", STAGES)
+def test_the_texts_quote_only_names_that_the_excerpts_show(stage: int, language: str) -> None:
+    guide = reading_guide(stage, language)
+    shown = {pair.problem + pair.remedy: pair.tiny + pair.real for pair in guide.comparisons}
+    shown[guide.interface.text + guide.introduction] = sum(shown.values(), guide.interface.excerpts)
+    for text, excerpts in shown.items():
+        code = "".join(excerpt.code for excerpt in excerpts)
+        assert [name for name in re.findall("`(.+?)`", text) if name not in code] == []
