@@ -12,6 +12,7 @@ from click.core import ParameterSource
 
 from common.clock import Clock, SystemClock
 from common.domain.errors import BadSetting, Unready
+from common.process.environment import home_directory
 from dts_client.environment import advice_in_task, in_task
 from dts_client.errors import NotConnected
 from dts_client.login import Login, attempt_login, uses_attempt_token, with_saved_login
@@ -106,6 +107,22 @@ def open_tasks(ctx: click.Context, redis_url: str | None) -> Iterator[TaskConnec
     else:
         with _store_connection(ctx, redis_url) as place:
             yield place
+
+
+def local_stage(place: TaskConnection, redis_url: str | None) -> int:
+    """Internal. Return the number of the stage if this connection leads to the cluster of `dts up`, otherwise 0."""
+    home = home_directory(os.environ)
+    addresses = local_cluster_env(home)
+    if not addresses:
+        return 0
+    from dts_tools.lab.errors import LabError
+    from dts_tools.lab.home import Home
+
+    address = place.api.urls if place.api else settings_for(redis_url).redis_url
+    if address in addresses.values():
+        with suppress(LabError):
+            return Home(home).read().stage
+    return 0
 
 
 def is_attempt() -> bool:

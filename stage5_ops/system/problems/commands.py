@@ -31,6 +31,10 @@ NO_ANSWER = (
     "If this lasts, run `dts status --data DIR` on its machine and read its log. "
     "If one of its processes is frozen, restart `dts server`."
 )
+LOCAL_ADVICE = (
+    "This cluster was started by `dts up`: `dts ps` shows its processes, `dts fault start NAME` restarts a dead one, "
+    "and `dts fault thaw NAME` resumes a frozen one."
+)
 
 
 @click.command(short_help="Show what is wrong, and what to do.")
@@ -56,10 +60,13 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     Exit codes: 0 no problems · 1 problems, also silenced ones · 2 the server is too old, or not of stage 5 ·
     4 not allowed · 5 no server
     """
+    from dts_tools.cli.connection import local_stage
     from dts_tools.cli.problem_notes import note_no_receiver
 
     with _open(ctx, redis_url, data) as place:
-        found = _ask(place.api) if place.api else _operations(place).problems().document()
+        is_local = not data and local_stage(place, redis_url)
+        advice = LOCAL_ADVICE if is_local else NO_ANSWER
+        found = _ask(place.api, advice) if place.api else _operations(place).problems().document()
         failing = _read_failing(place)
         now = place.clock.time()
     problems = found["problems"]
@@ -75,10 +82,10 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
     if failing and not as_json:
         _note_failing(failing, now)
-    present = {problem["problemId"] for problem in problems}
-    for silenced in () if as_json else found.get("silences", ()):
-        if silenced["problemId"] not in present:
-            print_note(f"{silenced['problemId']} is silenced until {silenced['silencedUntil']}.")
+    if not as_json:
+        _note_silences(found)
+    if is_local and problems and not as_json:
+        print_note(LOCAL_ADVICE)
     note_no_receiver(found)
     ctx.exit(ExitCode.FAILED if problems else ExitCode.OK)
 
@@ -131,19 +138,19 @@ def silence(
         print_note(f"Silenced. To undo this, run `dts silence {shlex.quote(problem_id)} --end`.")
 
 
-def _ask(api: "Http") -> Any:
-    """Return the list of problems. If the server can't give it, raise an error that says what to do there."""
+def _ask(api: "Http", advice: str) -> Any:
+    """Return the list of problems. If the server can't give it, raise an error with this advice."""
     from dts_client.errors import NotConnected, Unavailable, Unready, Untrusted
     from dts_client.problems import PATH
 
-    note = threading.Timer(SLOW, print_note, [f"The server has not answered yet. {NO_ANSWER}"])
+    note = threading.Timer(SLOW, print_note, [f"The server has not answered yet. {advice}"])
     note.start()
     try:
         return api.ask("GET", PATH)
     except (NotConnected, Unready, Untrusted):
         raise
     except Unavailable as error:
-        raise Unreachable(f"the server can't list its problems: {str(error).rstrip('.')}. {NO_ANSWER}") from error
+        raise Unreachable(f"the server can't list its problems: {str(error).rstrip('.')}. {advice}") from error
     finally:
         note.cancel()
 
@@ -164,6 +171,13 @@ def _read_failing(place: "TaskConnection") -> list[Mapping[str, str]] | None:
             return []
         print_note(f"warning: the failing jobs can't be listed: {error}")
         return None
+
+
+def _note_silences(found: Mapping[str, Any]) -> None:
+    present = {problem["problemId"] for problem in found["problems"]}
+    for silenced in found.get("silences", ()):
+        if silenced["problemId"] not in present:
+            print_note(f"{silenced['problemId']} is silenced until {silenced['silencedUntil']}.")
 
 
 def _note_failing(failing: Sequence[Mapping[str, str]], now: float) -> None:
@@ -203,7 +217,7 @@ def _operations(place: Any) -> Any:
 def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["TaskConnection"]:
     """Open --data, or the server that other commands use, or else the default data directory."""
     from dts_client.http import Misdirected, Refused
-    from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.connection import local_stage, open_tasks
     from stage5_ops.base.refusals import WrongInput
 
     if data and (ctx.meta.get(API_URL) or ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE):
@@ -214,6 +228,9 @@ def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Itera
             raise Unreachable("no server is set. Run `dts login URL`, or on the server's machine add --data DIR")
     try:
         with _open_directory(data) if data else open_tasks(ctx, redis_url) as place:
+            if not data and (stage := local_stage(place, redis_url)) in range(1, 5):
+                advice = "`dts ps` shows its processes, and `dts doctor` checks it"
+                raise WrongInput(f"stage {stage} runs here, and only stage 5 lists problems. {advice}")
             yield place
     except Refused as refused:
         if refused.code != "NOT_FOUND" or isinstance(refused, Misdirected):
