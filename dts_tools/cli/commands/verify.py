@@ -31,7 +31,7 @@ def verify(
     """Check the claims of `dts demo STAGE` on a running system, except those that need a failure: nothing is killed or
     stopped. For each claim it shows the expected result, the actual result, and a command to see it yourself.
 
-    It submits a few tasks, lists them, and leaves them in the store.
+    It submits a few tasks, lists them, and leaves them in the store. The system may have any number of processes.
 
     \b
     Examples:

@@ -6,7 +6,7 @@ or on an empty set.
 """
 
 from collections.abc import Callable, Mapping, Sized
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from dts_tools.demo.engine.names import ScenarioNames
@@ -16,6 +16,16 @@ NO_TASK, NO_REGISTRY = "no such task", "no registry"
 """What a probe sees if its subject is missing. An empty value could be the expected one."""
 
 Subjects = TypeVar("Subjects", bound=Sized)
+
+
+@dataclass(frozen=True, slots=True)
+class SystemSize:
+    """Internal. How many processes a system should have."""
+
+    roles: Mapping[str, int]
+    """The numbers for agent, scheduler and manager."""
+    processes: int
+    """The number of all processes of dts, including task-apis."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +44,8 @@ class Probe:
     """Whether it reads processes or log files, which can be seen only in a cluster on this machine."""
     counts_messages: bool = False
     """Whether it needs the number of messages on the bus, which a custom bus may not know."""
+    resized: "Callable[[SystemSize], Probe] | None" = field(default=None, kw_only=True)
+    """Returns the probe for a system of another size than the demo's; None if the size does not matter."""
 
     def seen(self, picture: SystemSnapshot) -> Any:
         """Return the value. If it can't be read, return the reason, which never equals an expected value."""

@@ -14,7 +14,12 @@ def rpc_providers(count: int) -> Probe:
     def see(picture: SystemSnapshot) -> int | str:
         return len(picture.registry.managers) if picture.registry else NO_REGISTRY
 
-    return Probe(see, count, lambda names: names.members(provider_group(TASK_MANAGER)))
+    return Probe(
+        see,
+        count,
+        lambda names: names.members(provider_group(TASK_MANAGER)),
+        resized=lambda size: rpc_providers(size.roles["manager"]),
+    )
 
 
 def answered(name: str, *statuses: int | str, times: int = 1) -> Probe:
@@ -68,4 +73,10 @@ def lists_targets(name: str, count: int) -> Probe:
         groups = answers[-1].body.get("items") if answers else None
         return len({one for group in groups for one in group["targets"]}) if groups else "no list of targets"
 
-    return Probe(see, count, lambda names: names.answers.asked(name), local=True)
+    return Probe(
+        see,
+        count,
+        lambda names: names.answers.asked(name),
+        local=True,
+        resized=lambda size: lists_targets(name, size.processes),
+    )

@@ -5,7 +5,7 @@ from collections import Counter
 from common.domain.status import Status
 from dts_tools.demo.engine.log_lines import events
 from dts_tools.demo.engine.names import ScenarioNames
-from dts_tools.demo.engine.probe import Probe, at_least_one
+from dts_tools.demo.engine.probe import Probe, SystemSize, at_least_one
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 
@@ -23,7 +23,19 @@ def assigned_to(count: int, *tasks: str, each: int = 0) -> Probe:
     def ask(names: ScenarioNames) -> str:
         return " ; ".join(names.redis_cli("HGET", names.task(task), "agent") for task in tasks)
 
-    return Probe(see, [each or 1] * count, ask)
+    def see_at_most_count(picture: SystemSnapshot) -> list[int] | str:
+        shares = see(picture)
+        return shares if isinstance(shares, str) else shares[:count]
+
+    def resized(size: SystemSize) -> Probe:
+        agents = size.roles["agent"]
+        if each:
+            turns = Counter(turn % agents for turn in range(len(tasks)))
+            return Probe(see, sorted(turns.values()), ask)
+        # Further agents may get some of the tasks, but need not.
+        return Probe(see_at_most_count, [1] * min(count, agents), ask)
+
+    return Probe(see, [each or 1] * count, ask, resized=resized if count > 1 else None)
 
 
 def moved(task: str) -> Probe:

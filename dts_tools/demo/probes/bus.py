@@ -37,7 +37,12 @@ def dead_letter(task: str, reason: str) -> Probe:
 
 def heartbeats_from(count: int) -> Probe:
     """So many agents sent a heartbeat lately."""
-    return Probe(lambda picture: len(picture.beats), count, lambda names: names.heartbeats())
+    return Probe(
+        lambda picture: len(picture.beats),
+        count,
+        lambda names: names.heartbeats(),
+        resized=lambda size: heartbeats_from(size.roles["agent"]),
+    )
 
 
 def busy(task: str) -> Probe:

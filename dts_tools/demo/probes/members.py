@@ -93,7 +93,12 @@ def registered(role: str, count: int) -> Probe:
         known = picture.registry
         return len(known.agents if role == "agent" else known.schedulers) if known else NO_REGISTRY
 
-    return Probe(see, count, lambda names: names.members(f"live-{role}s"))
+    return Probe(
+        see,
+        count,
+        lambda names: names.members(f"live-{role}s"),
+        resized=lambda size: registered(role, size.roles[role]),
+    )
 
 
 def unregistered(task: str) -> Probe:

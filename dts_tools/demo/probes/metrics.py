@@ -17,7 +17,13 @@ def metrics_exporters(count: int) -> Probe:
     def see(picture: SystemSnapshot) -> int | str:
         return sum(one.name == INFO for one in picture.figures(INFO)) if picture.registry else NO_REGISTRY
 
-    return Probe(see, count, lambda names: names.members(METRICS), local=True)
+    return Probe(
+        see,
+        count,
+        lambda names: names.members(METRICS),
+        local=True,
+        resized=lambda size: metrics_exporters(size.processes),
+    )
 
 
 def metric(name: str, value: float, *, over: Over = sum, at_least: bool = False, **labels: str) -> Probe:

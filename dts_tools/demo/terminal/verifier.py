@@ -1,12 +1,16 @@
 """Checks the harmless claims of a scenario on a running system."""
 
+from collections import Counter
+from dataclasses import replace
+
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.domain.status import Status
-from dts_tools.demo.engine.observer import AttachedSystem
+from dts_tools.demo.engine.observer import ROLES, AttachedSystem
 from dts_tools.demo.engine.player import ClaimFailed, ClaimOutcome, Player, QuietListener
-from dts_tools.demo.engine.scenario import Beat, Scenario, without_claims
-from dts_tools.demo.engine.snapshot import SystemSnapshot
+from dts_tools.demo.engine.probe import SystemSize
+from dts_tools.demo.engine.scenario import Beat, Claim, Scenario, without_claims
+from dts_tools.demo.engine.snapshot import RegistrySnapshot, SystemSnapshot
 from dts_tools.demo.terminal.reporters import BROKEN, HELD, UNKNOWN, ClaimResult, ResultReporter, Totals
 from dts_tools.output.exit_codes import ExitCode
 
@@ -28,8 +32,9 @@ class Verifier(QuietListener):
     def run(self) -> ExitCode:
         """Return OK, FAILED if a claim is false, or USAGE if one could not be checked."""
         player = Player(self._there.world, self._there.observer, SystemClock(), self, patience=self._patience)
+        size = _size_of(self._there.observer.look())
         for beat in self._beats:
-            if not self._play(player, beat):
+            if not self._play(player, _resize(beat, size)):
                 # The same reason would apply to all other claims.
                 break
         total = self._total()
@@ -84,6 +89,27 @@ class Verifier(QuietListener):
 
     def _ours(self, picture: SystemSnapshot, queue: str) -> int:
         return sum(self._prefix in message for message in picture.queues[queue].head) if queue in picture.queues else 0
+
+
+def _size_of(picture: SystemSnapshot) -> SystemSize:
+    """Count the processes that `dts up` started, or those that are registered if they are more.
+
+    A dead or frozen process counts, so that a claim shows its absence. One that was stopped on purpose does not.
+    """
+    started = Counter(member.role for member in picture.members if member.role in ROLES and member.state != "stopped")
+    registry = picture.registry or RegistrySnapshot()
+    registered = {"agent": registry.agents, "scheduler": registry.schedulers, "manager": registry.managers}
+    roles = {role: max(1, started[role], len(members)) for role, members in registered.items()}
+    return SystemSize(roles, max(1, started.total(), len(registry.measured)))
+
+
+def _resize(beat: Beat, size: SystemSize) -> Beat:
+    """Return the beat with claims that expect a system of this size."""
+    steps = list(beat.steps)
+    for index, step in enumerate(steps):
+        if isinstance(step, Claim) and step.probe.resized:
+            steps[index] = replace(step, probe=step.probe.resized(size))
+    return Beat(beat.id, *steps, look=beat.look, needs=beat.needs)
 
 
 def _why_no_task_can_run(picture: SystemSnapshot) -> str:

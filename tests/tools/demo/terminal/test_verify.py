@@ -7,10 +7,18 @@ import subprocess
 import pytest
 from redis import Redis
 
+from common.store.keys import Keys
 from common.transports.redis.client import connect
+from dts_tools.demo.engine.names import ScenarioNames
+from dts_tools.demo.engine.probe import SystemSize
+from dts_tools.demo.engine.scenario import Scenario
+from dts_tools.demo.engine.snapshot import MemberSnapshot, SystemSnapshot
 from dts_tools.demo.engine.task_processes import task_processes
+from dts_tools.demo.terminal.verifier import _resize, _size_of
 from dts_tools.lab.home import Home
 from dts_tools.lab.until import until
+from stage2_zk.scenario import SCENARIO as STAGE_2
+from stage5_ops.scenario import SCENARIO as STAGE_5
 from tests.conftest import OwnRedis
 from tests.tools.demo.terminal.conftest import Dts
 from tests.tools.demo.terminal.imposter import Imposter
@@ -98,6 +106,41 @@ def test_nothing_can_be_checked_without_a_free_slot_an_agent_the_stage_or_redis(
     assert "no agent is live" in refused("--redis-url", own_redis().url).stderr
     up("fault", "stop", "redis")
     assert "Redis is away" in refused().stderr
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("number", ["3", "4"])
+def test_verify_and_status_work_on_a_stage_of_another_size(dts: Dts, number: str) -> None:
+    sizes = ("--agents=1", "--schedulers=1", "--managers=1")
+    assert dts("up", number, "-d", *sizes, DTS_LEASE="60", DTS_SESSION="60").returncode == 0
+    try:
+        ended = dts("verify", number, "--within", "60")
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+        status = dts("status")
+        assert status.returncode == 2
+        assert "`dts ps` shows its processes" in status.stderr
+        assert "dts server" not in status.stdout + status.stderr
+    finally:
+        dts("down")
+
+
+@pytest.mark.parametrize(
+    ("scenario", "expected"),
+    [
+        (STAGE_2, {"agents": 4, "schedulers": 1, "shared": [1, 1, 1], "turns": [1, 1, 2, 2], "home": [1]}),
+        (STAGE_5, {"agents": 4, "all": 9, "targets": 9}),
+    ],
+)
+def test_claims_expect_the_size_of_the_system(scenario: Scenario, expected: dict[str, object]) -> None:
+    size = SystemSize({"agent": 4, "scheduler": 1, "manager": 3}, processes=9)
+    claims = [claim for beat in scenario.harmless for claim in _resize(beat, size).claims]
+    assert {claim.id: claim.probe.expect for claim in claims if claim.id in expected} == expected
+
+
+def test_a_dead_agent_is_expected_but_a_stopped_one_is_not() -> None:
+    members = [MemberSnapshot(state, "agent", 0, state) for state in ("running", "dead", "frozen", "stopped")]
+    size = _size_of(SystemSnapshot(ScenarioNames(Keys()), members=members))
+    assert size.roles == {"agent": 3, "scheduler": 1, "manager": 1}
 
 
 def test_an_unknown_stage_is_answered_with_the_existing_ones(dts: Dts) -> None:
