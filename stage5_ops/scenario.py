@@ -23,7 +23,7 @@ from dts_tools.demo.probes.api import answered, lists_targets, rpc_providers
 from dts_tools.demo.probes.assignments import later_term, moved, runs_in_later_term
 from dts_tools.demo.probes.logs import traced
 from dts_tools.demo.probes.members import has_leader, registered
-from dts_tools.demo.probes.metrics import metric, metrics_exporters
+from dts_tools.demo.probes.metrics import alert, metric, metrics_exporters
 from dts_tools.demo.probes.tasks import all_ended, fields, valid_histories
 
 HANGS_ONCE = "[ $TASK_ATTEMPT -gt 1 ] || exec sleep 600"
@@ -101,7 +101,14 @@ BEATS = (
         Claim("ended", all_ended("SUCCESS", *LEADER_LOAD.tasks), shows="work-outlives-a-leader", within=30),
         Claim("term", later_term("stuck", LEADER_LOAD.tasks[-1]), shows="work-outlives-a-leader"),
         Claim("leads", metric("dts_scheduler_leading", 1), shows="figures-tell-trouble", within=30),
-        Do(InjectFault("start", "dead")),
+        Disrupt(InjectFault("kill", "leader")),
+        Do(SendRequest("waiting", "POST", "/api/v1/tasks", "waiting", {"taskId": "{task}", "content": "echo done"})),
+        Claim("fires", alert("no-leader", "firing"), shows="alert-fires-and-clears", within=30),
+        Claim("waits", fields("waiting", status="PENDING"), pause=True),
+        Do(InjectFault("start", "scheduler-1")),
+        Do(InjectFault("start", "scheduler-2")),
+        Claim("resumes", all_ended("SUCCESS", "waiting"), within=30),
+        Claim("clears", alert("no-leader", "clear"), shows="alert-fires-and-clears", within=30),
         look=(SCHEDULERS, TASKS),
     ),
     Beat(
@@ -120,7 +127,7 @@ BEATS = (
         Disrupt(InjectFault("kill", "leader")),
         Claim(
             "goes-on",
-            runs_in_later_term(LEADER_LOAD.tasks[-1], "each-second", 5),
+            runs_in_later_term("waiting", "each-second", 5),
             shows="schedules-outlive-a-leader",
             within=60,
         ),
@@ -176,7 +183,7 @@ BEATS = (
         "sound",
         Claim(
             "sound",
-            valid_histories("stuck", *(task for load in EVERYWHERE for task in load.tasks)),
+            valid_histories("stuck", "waiting", *(task for load in EVERYWHERE for task in load.tasks)),
             shows="nothing-lost-nothing-at-once",
         ),
         look=(TASKS,),
@@ -194,6 +201,7 @@ LEDGER = Guarantees(
         "figures-tell-trouble",
         "work-outlives-an-agent",
         "work-outlives-a-leader",
+        "alert-fires-and-clears",
         "schedules-outlive-a-leader",
         "work-outlives-a-manager",
         "trouble-is-told",

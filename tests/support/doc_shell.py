@@ -14,7 +14,7 @@ from typing import Self
 
 LOOKS = re.compile(
     r"redis-cli .*\b(H|L|Z|S)?(GET|MGET|GETALL|RANGE|CARD)\b|dts (get|list|logs|trace|ps|dlq|server list)\b"
-    r"|^api [^ ]+( \||$)|^figures |stage4_api ask .* counts"
+    r"|^api [^ ]+( \||$)|^figures |^dts status 2>|stage4_api ask .* counts"
 )
 """Commands that change nothing. They are repeated until their output matches, like a reader would do."""
 

@@ -13,6 +13,7 @@ from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.metrics import METRICS, scrape
 from dts_tools.demo.engine.names import ScenarioNames
+from dts_tools.demo.engine.problems import read_problems
 from dts_tools.demo.engine.snapshot import (
     ElectionNode,
     LeaseSnapshot,
@@ -79,6 +80,7 @@ class Observer:
             "election": election,
             "epochs": sorted(self._epochs),
             "figures": cache(partial(scrape, self._world.registry)),
+            "read_problems": cache(partial(read_problems, self._world.api)),
         }
         if self._world.tap:
             local["beats"], local["read_traffic"] = self._world.tap.beats(), cache(self._world.tap.traffic)

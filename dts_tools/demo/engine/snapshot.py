@@ -201,6 +201,8 @@ class SystemSnapshot:
     read_topics: Callable[[], Sequence[TopicSnapshot]] = tuple
     epochs: Sequence[int] = ()
     """The numbers of all leaders' terms that the observer has seen so far, lowest first."""
+    read_problems: Callable[[], Sequence[str] | None] = lambda: None
+    """Asks the API for the kinds of the current problems. Returns None without an answer."""
     election: Sequence[ElectionNode] = ()
     """The nodes by number: the first leads, and the second leads next. Empty unless ZooKeeper answers."""
 

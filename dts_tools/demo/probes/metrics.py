@@ -1,6 +1,7 @@
-"""Probes for metrics."""
+"""Probes for metrics and alerts."""
 
 from collections.abc import Callable, Iterable
+from typing import Literal
 
 from dts_tools.demo.engine.metrics import METRICS
 from dts_tools.demo.engine.probe import NO_REGISTRY, Probe
@@ -42,6 +43,22 @@ def metric(name: str, value: float, *, over: Over = sum, at_least: bool = False,
 
     wanted = name + "".join(f'.*{label}="{text}"' for label, text in labels.items())
     return Probe(see, float(value), lambda _: f"{SCRAPE} | grep '{wanted}'", local=True)
+
+
+def alert(kind: str, state: Literal["firing", "clear"]) -> Probe:
+    """The task-managers report a problem of this kind, or have checked that there is none."""
+
+    def see(picture: SystemSnapshot) -> dict[str, str] | str:
+        kinds = picture.read_problems()
+        if kinds is None:
+            return "no list of problems"
+        if kind in kinds:
+            return {kind: "firing"}
+        if "check-failing" in kinds:
+            return "an incomplete list of problems"
+        return {kind: "clear"}
+
+    return Probe(see, {kind: state}, lambda _: "dts status")
 
 
 SCRAPE = (

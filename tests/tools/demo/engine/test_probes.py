@@ -83,6 +83,10 @@ def waiting(queue: str, count: int) -> SystemSnapshot:
     return picture(read_traffic=lambda: [Traffic(queue, count)])
 
 
+def problems(*kinds: str) -> SystemSnapshot:
+    return picture(read_problems=lambda: kinds)
+
+
 def samples(name: str, *values: float) -> SystemSnapshot:
     registered = RegistrySnapshot(measured={"here": {}})
     return picture(registry=registered, figures=lambda _: [MetricSample(name, {}, value) for value in values])
@@ -183,6 +187,8 @@ CASES: list[tuple[Probe, SystemSnapshot, list[SystemSnapshot]]] = [
     (members.state_of_agent("a", "dead"), picture(A, members=state("dead")), [picture(WAITS, members=state("dead"))]),
     (metrics.metrics_exporters(1), samples(metrics.INFO, 1), [samples(metrics.INFO)]),
     (metrics.metric("missed", 0), samples("missed", 0), [samples("missed", 1), samples("other", 0)]),
+    (metrics.alert("no-leader", "firing"), problems("no-leader"), [problems(), problems("agent-lost")]),
+    (metrics.alert("no-leader", "clear"), problems("agent-lost"), [problems("no-leader"), problems("check-failing")]),
     (tasks.fields("a", error=""), picture(A), [picture(replace(A, fields={**A.fields, "error": "no"}))]),
     (tasks.status_sequence("a", "PENDING"), picture(WAITS), [picture(A)]),
     (tasks.verbs("a", "submit"), picture(WAITS), [picture(A)]),
