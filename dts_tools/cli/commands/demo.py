@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from dts_tools.cli.errors import print_error
 from dts_tools.output.console import page_console
 from dts_tools.output.exit_codes import ExitCode
 
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
     from dts_tools.demo.engine.observer import Observer
-    from dts_tools.demo.engine.player import ClaimFailed, ScenarioListener
+    from dts_tools.demo.engine.player import ScenarioListener
     from dts_tools.demo.engine.scenario import Scenario
     from dts_tools.demo.engine.snapshot import SystemSnapshot
     from dts_tools.demo.engine.worlds import World
@@ -79,9 +80,9 @@ def demo(
 ) -> None:
     """Start the real processes and servers of STAGE, break them on purpose, and show how they recover.
 
-    Every claim is checked on the running system. If one is false, the demo ends and shows the expected value, the
-    actual value, and a command to see it yourself. The demo uses its own servers, ports and directory, and cleans
-    up when it ends or you press Ctrl-C.
+    Every claim is checked on the running system. If one is false, the demo stops, shows the expected and the actual
+    value, and saves the logs. On a terminal without --auto, the system then runs until you press q, at most 15 minutes.
+    The demo uses its own servers, ports and directory, and cleans up when it ends or you press Ctrl-C.
 
     On a terminal it pauses for reading: press any key to continue, q to quit.
 
@@ -124,7 +125,17 @@ def demo(
             if roles & {"zookeeper", "kafka"}:
                 raise click.UsageError("--profile fake starts no server: leave it out to use ZooKeeper or Kafka.")
             require_fakeredis()
-        ctx.exit(_DemoRun(spec, scenario, lang or language_of(), part, web=web, record=record).run(profile, pace))
+        run = _DemoRun(spec, scenario, lang or language_of(), part, web=web, record=record)
+        ctx.exit(run.run(profile, pace, _command_with_steps(ctx)))
+
+
+def _command_with_steps(ctx: click.Context) -> str:
+    """Return the command that plays this demo on the same kinds of servers, and waits after each step."""
+    words = ["dts", "demo", ctx.params["stage"], "--step"]
+    for name in ("profile", "registry", "bus", "lang"):
+        if ctx.params[name]:
+            words += [f"--{name}", ctx.params[name]]
+    return shlex.join(words)
 
 
 def _check_recording(file: Path, *, waits: bool) -> None:
@@ -178,31 +189,43 @@ class _DemoRun:
         self._spec, self._scenario, self._selected_steps = spec, scenario, part
         self._texts, self._phrases = load(scenario.texts, language), load("dts_tools.demo.terminal.phrases", language)
         self._console = page_console()
+        self._step = 1
+        """The number of the step that is being played."""
 
-    def run(self, profile: str, pace: str | None) -> ExitCode:
+    def run(self, profile: str, pace: str | None, repeat: str) -> ExitCode:
+        """`repeat` is the command that is advised after a failure that nobody watched."""
+        from common.domain.errors import DtsError
         from dts_tools.demo.engine.worlds import private_world
-        from dts_tools.demo.terminal.keyboard import keyboard
+        from dts_tools.demo.terminal.keyboard import at_keyboard, keyboard
         from dts_tools.demo.terminal.pace import Quit
+        from dts_tools.lab.until import WaitTimeout
 
+        watched = pace != "auto" and at_keyboard() and sys.stdout.isatty()
         self._introduce(profile)
         begun = time.monotonic()
         with _remote(self._web) as (remote, press), keyboard(remote) as pressed:
             chosen = _pace(pace or ("step" if self._web else None), pressed, web=self._web)
             try:
                 with private_world(self._spec, profile, self._scenario.settings, self._starting) as world:
-                    held = self._play(world, chosen, press)
+                    try:
+                        held = self._play(world, chosen, press)
+                    except (DtsError, WaitTimeout) as error:
+                        self._report_failure(error, world)
+                        if world.redis_url and watched:
+                            self._keep_running(world, pressed)
+                        elif world.redis_url:
+                            self._advise("demo.repeat", command=f"{repeat} --from {self._step}")
+                        return ExitCode.FAILED
             except Quit:
                 self._print("demo.ended")
                 self._print_next_step()
                 return ExitCode.OK
-        if held is None:
-            return ExitCode.FAILED
         self._print_summary(held, time.monotonic() - begun)
         self._print_next_step()
         return ExitCode.OK
 
-    def _play(self, world: "World", pace: "Pace", press: Callable[[str], None]) -> int | None:
-        """Return how many claims were checked, or None if one was false."""
+    def _play(self, world: "World", pace: "Pace", press: Callable[[str], None]) -> int:
+        """Return how many claims were checked. Raises ClaimFailed, or the error of an act."""
         from dts_tools.demo.engine.observer import Observer
         from dts_tools.demo.engine.worlds import names_of
 
@@ -226,19 +249,18 @@ class _DemoRun:
             shown.rest(self._texts("intro"))
             return self._narrate(world, observer, view.look, shown, view)
 
-    def _record(self, world: "World", observer: "Observer", pace: "Pace", file: Path) -> int | None:
+    def _record(self, world: "World", observer: "Observer", pace: "Pace", file: Path) -> int:
         """Play the steps, and write the recording unless a claim was false. Return as `_play`."""
         from dts_tools.demo.projector.recording import Recorder
 
         recorder = Recorder(self._spec, self._scenario, self._language, world, observer.look)
         with recorder.watching():
             held = self._narrate(world, observer, recorder.look, pace, recorder)
-        if held is not None:
-            try:
-                file.write_text(recorder.html(), encoding="utf-8")
-            except OSError as error:
-                raise click.FileError(str(file), error.strerror) from error
-            self._console.print(self._phrases("demo.recorded", file=file), style="bold", soft_wrap=True, markup=False)
+        try:
+            file.write_text(recorder.html(), encoding="utf-8")
+        except OSError as error:
+            raise click.FileError(str(file), error.strerror) from error
+        self._console.print(self._phrases("demo.recorded", file=file), style="bold", soft_wrap=True, markup=False)
         return held
 
     def _narrate(
@@ -248,10 +270,10 @@ class _DemoRun:
         look: "Callable[[], SystemSnapshot]",
         pace: "Pace",
         *others: "ScenarioListener",
-    ) -> int | None:
+    ) -> int:
         """Play the steps, and tell them here and to the `others`. Return as `_play`."""
         from common.clock import SystemClock
-        from dts_tools.demo.engine.player import ClaimFailed, Player
+        from dts_tools.demo.engine.player import Player
         from dts_tools.demo.engine.repair import manual_faults_of
         from dts_tools.demo.engine.scenario import Claim
         from dts_tools.demo.terminal.narrator import Narrator, SkipUntil
@@ -265,13 +287,12 @@ class _DemoRun:
         listener = SkipUntil(narrator, first, *others)
         player = Player(world, observer, SystemClock(), listener)
         player.allow(manual_faults_of(world))
+        outcomes = []
         try:
-            outcomes = player.play(beats)
+            for beat in beats:
+                self._step = 1 + self._scenario.beats.index(beat)
+                outcomes += player.play_beat(beat)
             return sum(isinstance(outcome.step, Claim) and outcome.held for outcome in outcomes)
-        except ClaimFailed as broken:
-            narrator.close()
-            self._report_failed_claim(broken, "demo.broken" if world.redis_url else "demo.broken_fake")
-            return None
         finally:
             narrator.close()
 
@@ -303,13 +324,33 @@ class _DemoRun:
     def _starting(self, name: str) -> None:
         self._console.print(self._phrases("demo.starting", name=name), style="dim")
 
-    def _report_failed_claim(self, broken: "ClaimFailed", advice: str) -> None:
+    def _report_failure(self, error: Exception, world: "World") -> None:
+        """Show the false claim or the error of an act, and save the logs."""
+        from dts_tools.demo.engine.player import ClaimFailed
+        from dts_tools.demo.terminal.failure import save_logs
         from dts_tools.demo.terminal.narrator import verdict
 
-        for line in verdict(broken.outcome, self._texts, self._phrases):
-            self._console.print(line, soft_wrap=True)
+        if isinstance(error, ClaimFailed):
+            for line in verdict(error.outcome, self._texts, self._phrases):
+                self._console.print(line, soft_wrap=True)
+        else:
+            print_error(str(error))
         self._console.print()
-        self._console.print(self._phrases(advice, number=self._spec.number), style="bold red")
+        self._console.print(self._phrases("demo.broken", number=self._spec.number), style="bold red")
+        try:
+            self._advise("demo.logs", folder=save_logs(world))
+        except OSError as unsaved:
+            self._advise("demo.no_logs", why=unsaved)
+
+    def _keep_running(self, world: "World", pressed: "Pressed") -> None:
+        from dts_tools.demo.terminal.failure import KEPT_MINUTES, wait_for_quit
+
+        self._advise("demo.kept", home=shlex.quote(str(world.home)), minutes=KEPT_MINUTES)
+        wait_for_quit(pressed)
+        self._advise("demo.removing")
+
+    def _advise(self, phrase: str, **values: object) -> None:
+        self._console.print(self._phrases(phrase, **values), soft_wrap=True, markup=False)
 
     def _print_summary(self, held: int, seconds: float) -> None:
         from dts_tools.demo.terminal.narrator import show

@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -146,7 +147,33 @@ def test_a_false_claim_stops_the_demo_and_shows_expected_and_actual_values(
     )
     assert re.search(r"^    redis-cli -p \d+ HMGET task:hello status$", ended.output, re.MULTILINE)
     assert "2/13" not in ended.output
-    assert list(dts.tmp.iterdir()) == []
+    assert ended.output.endswith("\n  dts demo 1 --step --profile embedded --lang en --from 1\n")
+    (logs,) = dts.tmp.iterdir()
+    assert f"saved in {logs}\n" in ended.output
+    assert sorted(log.name for log in logs.iterdir() if log.read_text()) == ["agent-1.log", "redis.log"]
+
+
+@pytest.mark.long
+@pytest.mark.timed
+@pytest.mark.needs("redis-cli")
+def test_after_a_failure_on_a_terminal_the_system_runs_until_q_and_only_the_logs_stay(dts: Dts) -> None:
+    with Screen(["demo", "1", "--step", "--from", "2"], dts.environment(), size=(40, 200)) as screen:
+        screen.shows("any key: continue")
+        (home,) = dts.tmp.glob("dts-*")
+        client = re.findall(r"redis-cli -p \d+", CONTROL.sub("", screen.raw))[0]
+        # The next step can't push its task.
+        script = f'eval "$({DTS} env)"; {client} CONFIG SET min-replicas-to-write 1'
+        subprocess.run(["sh", "-c", script], env=dts.environment(DTS_HOME=str(home)), check=True)
+        screen.press(" ")
+        screen.shows("The system still runs")
+        screen.shows(f"export DTS_HOME={home};")
+        screen.press(" ")
+        assert "SUCCESS" in dts("get", "hello", DTS_HOME=str(home)).stdout
+        screen.press("q")
+        assert screen.ends() == 1
+    (logs,) = dts.tmp.glob("dts-demo-logs-*")
+    shutil.rmtree(logs)
+    dts.leaves_nothing()
 
 
 @contextlib.contextmanager
