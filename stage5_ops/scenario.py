@@ -226,7 +226,7 @@ SCENARIO = Scenario(
         "dts up 5 -d --profile real",
         'eval "$(dts env)"',
         'curl -H "Authorization: Bearer $DTS_API_TOKEN" "$DTS_API_URL/metrics/targets"',
-        "dts trace <ID of a task>",
+        "dts submit --task-id mine --wait date && dts trace mine",
         "dts look",
         "dts fault kill agent-1",
         "dts diff 4 5",

@@ -51,7 +51,7 @@ class Program:
         port: int = 0,
     ) -> None:
         self.name, self.command, self.port = name, command, port
-        self._folder, self._settings, self._log, self._lines = folder, settings, log, lines
+        self._folder, self._settings, self.log, self._lines = folder, settings, log, lines
         self._child: subprocess.Popen[bytes] | None = None
         self._ended_by_us = False
         self.direct = 0
@@ -61,7 +61,7 @@ class Program:
 
     def start(self) -> None:
         """Start it, and return at once. Raises OSError if its folder is missing."""
-        self._child = spawn(["sh", "-c", self.command], self._environment(), self._folder, self._log)
+        self._child = spawn(["sh", "-c", self.command], self._environment(), self._folder, self.log)
         self._ended_by_us = False
 
     def gets_ready(self, within: float) -> bool:
@@ -118,7 +118,7 @@ class Program:
     def lines(self) -> list[str]:
         """Return all lines that it has printed, except empty ones."""
         try:
-            text = self._log.read_text(errors="replace")
+            text = self.log.read_text(errors="replace")
         except OSError:
             return []
         return [line.rstrip() for line in text.splitlines() if line.strip()]

@@ -9,4 +9,4 @@ class Profile(StrEnum):
     EMBEDDED = "embedded"
     """Only Redis: Valkey from a wheel, or the redis-server of this machine. No ZooKeeper or Kafka."""
     REAL = "real"
-    """The servers for production: redis-server, and ZooKeeper and Kafka if the stage uses them."""
+    """The servers for production: redis-server (or else Valkey), and ZooKeeper and Kafka if the stage uses them."""

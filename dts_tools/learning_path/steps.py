@@ -32,7 +32,6 @@ PATH = tuple(
 )
 PREPARATIONS = {
     PathStep(1, "course"): "mkdir -p ~/dts-course && cd ~/dts-course",
-    # Without --only, it would also ask for a redis-server, which the path doesn't need.
     PathStep(2, "tiny"): "dts infra install --only zookeeper,kafka",
 }
 """Commands that are needed once, before a step."""

@@ -177,11 +177,11 @@ class KafkaConnections:
             # Kafka checks the permission to create a topic before it checks whether the topic exists.
             existing = [found["name"] for found in admin.describe_topics(names) if found["partitions"]]
             if new := {name: topic for name, topic in zip(names, missing, strict=True) if name not in existing}:
-                _create(admin, new)
+                _create(admin, new, self._servers[0])
             # A client that asks for the topic before all brokers know it would cache the answer that it does not exist.
             admin.wait_for_topics(names, timeout_ms=int(ANSWER_WITHIN * 1000))
             if existing:
-                correct_settings(admin, existing, LARGEST)
+                correct_settings(admin, existing, LARGEST, self._servers[0])
         self._made.update(topic.name for topic in missing)
 
     def uncreatable(self, topics: Sequence[Topic]) -> dict[str, str]:
@@ -303,7 +303,7 @@ class KafkaConnections:
             return self._producer
 
 
-def _create(admin: KafkaAdminClient, topics: Mapping[str, Topic]) -> None:
+def _create(admin: KafkaAdminClient, topics: Mapping[str, Topic], broker: str) -> None:
     """Create topics under these names. Raises Unready without the permission, otherwise KafkaError."""
     answers = admin.create_topics({name: topic.settings for name, topic in topics.items()}, raise_errors=False)
     for answer in answers["topics"]:
@@ -312,16 +312,16 @@ def _create(admin: KafkaAdminClient, topics: Mapping[str, Topic]) -> None:
         if issubclass(error, kafka_error.AuthorizationError):
             raise Unready(
                 f"Kafka refuses to create the topic {name}: the user lacks the permission Create. Grant it, or run: "
-                f"{_create_command(name, topics[name])}. If the topic exists, grant Read and Write on it"
+                f"{_create_command(name, topics[name], broker)}. If the topic exists, grant Read and Write on it"
             )
         if error not in (kafka_error.NoError, kafka_error.TopicAlreadyExistsError):
             raise error(f"{name}: {answer.get('error_message') or 'not created'}")
 
 
-def _create_command(name: str, topic: Topic) -> str:
+def _create_command(name: str, topic: Topic, broker: str) -> str:
     configs = " ".join(f"--config {key}={value}" for key, value in topic.settings["configs"].items())
     create = f"--create --topic {name} --partitions {topic.partitions}"
-    return f"`kafka-topics.sh --bootstrap-server BROKER {create} {configs}`"
+    return f"`kafka-topics.sh --bootstrap-server {broker} {create} {configs}`"
 
 
 def _renamed(topics: Sequence[Topic], there: Collection[str]) -> dict[str, str]:

@@ -22,10 +22,11 @@ NEEDED: Mapping[str, str] = {
 }
 
 
-def correct_settings(admin: KafkaAdminClient, names: Sequence[str], largest: int) -> None:
+def correct_settings(admin: KafkaAdminClient, names: Sequence[str], largest: int, broker: str = "BROKER") -> None:
     """Set NEEDED on existing topics, and log a warning where Kafka does not allow that. Raises KafkaError.
 
     Topics without their own limit also get `largest` as the size of their largest message, in bytes.
+    `broker` is the address in the command that the warning suggests.
     """
     queries = [ConfigResource("topic", name, [*NEEDED, "max.message.bytes"]) for name in names]
     # A topic whose settings we may not read is listed without any.
@@ -39,7 +40,7 @@ def correct_settings(admin: KafkaAdminClient, names: Sequence[str], largest: int
         if answer == "OK":
             log.info("set %s on the topic %s", listed, name)
         else:
-            advice = f"kafka-configs.sh --bootstrap-server BROKER --alter --topic {name} --add-config {listed}"
+            advice = f"kafka-configs.sh --bootstrap-server {broker} --alter --topic {name} --add-config {listed}"
             log.warning("dts can't change the settings of the topic %s (%s); run: %s", name, answer, advice)
 
 

@@ -82,7 +82,7 @@ def infra() -> None:
 @only_option
 @json_option
 def install(only: tuple[str, ...], as_json: bool) -> None:
-    """Download the jars of ZooKeeper and Kafka, and check that Java and redis-server are installed.
+    """Download the jars of ZooKeeper and Kafka, and check that Java and a Redis server are installed.
 
     Each jar is checked against the SHA-256 that dts was tested with. Jars in Maven's local repository are copied; the
     others are downloaded from Maven Central, from the mirror in Maven's settings.xml, or from $DTS_MAVEN_URL. Proxies

@@ -94,7 +94,7 @@ def install_programs(roles: Sequence[str], jars: Path, maven: "Maven") -> dict[s
     from dts_tools.lab.servers.java.install import install
     from dts_tools.lab.servers.keycloak import install_keycloak
     from dts_tools.lab.servers.postgres import postgres_programs
-    from dts_tools.lab.servers.redis import redis_binary
+    from dts_tools.lab.servers.redis import available_binary
     from dts_tools.lab.servers.s3 import install_weed
 
     def download(file: "Jar", folder: Path) -> None:
@@ -104,7 +104,7 @@ def install_programs(roles: Sequence[str], jars: Path, maven: "Maven") -> dict[s
     ways: dict[str, Callable[[], Path]] = {
         "keycloak": lambda: install_keycloak(jars, download, lambda: print_note("Building Keycloak, once ...")),
         "s3": lambda: install_weed(jars, lambda: print_note("Installing SeaweedFS with micromamba ...")),
-        "redis": lambda: redis_binary(Profile.REAL),
+        "redis": lambda: available_binary(Profile.REAL),
         "postgres": lambda: postgres_programs() / "postgres",
     }
     return {role: {"path": str(find())} for role, find in ways.items() if role in roles}

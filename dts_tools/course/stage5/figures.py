@@ -109,7 +109,7 @@ def _logged(trial: CheckRun, count: int) -> Expectation:
         last = "".join(trial.programs["manager-1"].printed()[-1:])
         return f'"{ENDED}": {count}}}' in last, last
 
-    return Expectation(str(count), look, "tail -1 manager-1.log")
+    return Expectation(str(count), look, f"tail -1 {trial.programs['manager-1'].log}")
 
 
 STEP = Step("figures", check, show, (SourceRef("stage5_ops/system/metrics/manager.py"),), ALL)

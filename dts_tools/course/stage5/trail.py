@@ -56,7 +56,7 @@ def _named(program: Program, task: JournaledTask) -> Expectation:
             return isinstance(entry, dict) and entry.get("taskId") == task.id
         return False
 
-    return Expectation(f'{{… "taskId": "{task.id}" …}}', look, f"grep {task.id} {program.name}.log")
+    return Expectation(f'{{… "taskId": "{task.id}" …}}', look, f"grep {task.id} {program.log}")
 
 
 def _outage(trial: CheckRun) -> None:
@@ -105,12 +105,12 @@ def show(trial: CheckRun) -> None:
     tasks = [submitted(trial, trial.task(name, "echo done")) for name in ("pay", "mail", "report")]
     trial.await_(ended(trial, *tasks), within=ENDED_WITHIN)
     agent = trial.programs["agent-1"]
-    trial.audience.saw("tail -2 agent-1.log", "\n".join(agent.printed()[-2:]))
+    trial.audience.saw(f"tail -2 {agent.log}", "\n".join(agent.printed()[-2:]))
     trial.ask("show.ask")
     found = [line for program in trial.programs.values() for line in program.lines() if tasks[0].id in line]
     if found:
         raise CheckFailed("", seen=found[0])
-    trial.audience.saw(f"grep {tasks[0].id} *.log", "")
+    trial.audience.saw(f"grep {tasks[0].id} {trial.servers.notes}/*.log", "")
     trial.tell("show.end")
 
 

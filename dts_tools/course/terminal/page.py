@@ -124,7 +124,7 @@ class StepPage:
         self._console.print()
         self._aside("hint", f"dts learn {self._lesson} --hint")
         self._aside("read", self._texts(f"{self._name}.read"))
-        self._aside("seed", f"dts learn {self._lesson} --seed {verdict.seed}")
+        self._aside("seed", f"dts learn {self._lesson} --seed {verdict.seed} --stay")
 
     def passed(self, done: Sequence[str]) -> None:
         """Print the progress, and where dts does the same."""

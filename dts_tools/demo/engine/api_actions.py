@@ -142,7 +142,7 @@ class RequestStart:
 
     def command(self, names: ScenarioNames) -> str:
         outgoing = {"attempts": [[names.id(self.task), 1]], "agent": "agent-1", "boot": "long-gone"}
-        return f'python -m stage4_api ask "$MANAGER" start {shlex.quote(json.dumps(outgoing))}'
+        return f"python -m stage4_api ask {names.manager_address()} start {shlex.quote(json.dumps(outgoing))}"
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         found = world.registry.members(provider_group(TASK_MANAGER)) if world.registry else {}
@@ -163,7 +163,7 @@ class CallWithWrongSecret:
     name: str
 
     def command(self, names: ScenarioNames) -> str:
-        return 'DTS_RPC_SECRET=guessed python -m stage4_api ask "$MANAGER" counts'
+        return f"DTS_RPC_SECRET=guessed python -m stage4_api ask {names.manager_address()} counts"
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         names.answers.ask(self.name, self.command(names))

@@ -23,7 +23,7 @@ class Browse:
     path: str
 
     def command(self, names: ScenarioNames) -> str:
-        return f"xdg-open {names.door.url}{self.path}   # token: {names.door.token}"
+        return f"python -m webbrowser {names.door.url}{self.path}   # token: {names.door.token}"
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         url = f"{world.api.url}{self.path}"
@@ -45,7 +45,7 @@ class LogIn:
     path: str
 
     def command(self, names: ScenarioNames) -> str:
-        return f"xdg-open {names.door.url}{self.path}   # after the login"
+        return f"python -m webbrowser {names.door.url}{self.path}   # after the login"
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         names.answers.ask(self.name, self.command(names))

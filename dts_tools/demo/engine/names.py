@@ -13,6 +13,7 @@ from dts_tools.lab.ports import LOOPBACK
 
 REDIS_CLI = "redis-cli"
 DEFAULT_PORT = 6379
+UNKNOWN_MANAGER = '"$MANAGER"'
 STATUS_TOPIC, HEARTBEAT_TOPIC = "task-status-update-topic", "agent-heartbeat-topic"
 """The topics in common/messaging/kafka/bus.py, without a namespace."""
 
@@ -41,6 +42,8 @@ class ScenarioNames:
         """The requests to the API and to task-managers so far, with their answers."""
         self.show_page: Callable[[str], object] = lambda _: None
         """Opens a page in a browser. By default it does nothing."""
+        self.manager_address: Callable[[], str] = lambda: UNKNOWN_MANAGER
+        """Returns the address at which a task-manager answers calls now."""
         self.home = home or Path(".dts")
         self._prefix = prefix
         self._client = client or client_command(redis_url)

@@ -1,6 +1,7 @@
 """Worlds: the systems on which scenarios are played, with their servers, members and faults."""
 
 import contextlib
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from importlib.util import find_spec
 from pathlib import Path
@@ -10,12 +11,14 @@ from urllib.parse import urlsplit
 from redis import Redis
 
 from common.contracts import Registry
+from common.domain.errors import Unavailable
 from common.process.settings import Settings
+from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 from common.store.keys import Keys
 from common.transports.redis.client import connect
 from dts_tools.demo.engine.api_endpoint import ApiEndpoint
 from dts_tools.demo.engine.log_lines import readable
-from dts_tools.demo.engine.names import REDIS_CLI, ScenarioNames
+from dts_tools.demo.engine.names import REDIS_CLI, UNKNOWN_MANAGER, ScenarioNames
 from dts_tools.demo.engine.snapshot import MemberSnapshot
 from dts_tools.lab.cluster.bus_tap import BusTap
 from dts_tools.lab.cluster.cluster import Cluster
@@ -208,7 +211,7 @@ def names_of(
     """
     if isinstance(world, ClusterWorld) and not client:
         client = f"{REDIS_CLI} -p {urlsplit(world.redis_url).port}"
-    return ScenarioNames(
+    names = ScenarioNames(
         keys or Keys(),
         world.redis_url,
         prefix,
@@ -218,6 +221,16 @@ def names_of(
         door=world.api,
         client=client,
     )
+    names.manager_address = lambda: _manager_address(world)
+    return names
+
+
+def _manager_address(world: World) -> str:
+    with contextlib.suppress(Unavailable):
+        providers = world.registry.members(provider_group(TASK_MANAGER)) if world.registry else {}
+        if addresses := provider_addresses(providers):
+            return shlex.quote(addresses[0])
+    return UNKNOWN_MANAGER
 
 
 def fail_fast_client(redis_url: str) -> Redis:

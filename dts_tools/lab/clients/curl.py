@@ -64,7 +64,7 @@ def _send_with_retries(options: Namespace) -> HTTPResponse:
         if answer.status not in TRANSIENT:
             return answer
         answer.close()
-        time.sleep(2**retry)
+        time.sleep(2**retry)  # noqa: TID251  curl's own pauses
     return _send(options)
 
 

@@ -28,7 +28,7 @@ class RedisServer:
 
     def command(self, site: ServerConfig) -> list[str]:
         # A restart uses the same binary, because another one may not read its data.
-        binary = Path(site.member.argv[0]) if site.member.argv else redis_binary(site.profile)
+        binary = Path(site.member.argv[0]) if site.member.argv else available_binary(site.profile)
         program, *options = redis_command(binary, site.member.port, site.data)
         # All users can read a command line, so the password is in a file.
         config = site.data / "redis.conf"
@@ -43,8 +43,16 @@ class RedisServer:
         return redis_answers(site.member.port, site.member.pid, site.password)
 
 
+def available_binary(profile: Profile) -> Path:
+    """Like `redis_binary`, but fall back to Valkey: a user without root can't install a redis-server."""
+    try:
+        return redis_binary(profile)
+    except MissingServer:
+        return redis_binary(Profile.EMBEDDED)
+
+
 def redis_binary(profile: Profile) -> Path:
-    """Return the server to run. Raises MissingServer, which says what to install."""
+    """Return the server of this profile. Raises MissingServer, which says what to install."""
     candidates: dict[Profile, tuple[Callable[[], Path | None], ...]] = {
         Profile.EMBEDDED: (wheel_binary, path_binary),
         # macOS has no package manager of its own, and is only used for learning.
