@@ -186,13 +186,13 @@ def _peers(state: LocalClusterState, role: str) -> list[ClusterMember]:
 
 def _quorum_runs(state: LocalClusterState, member: ClusterMember) -> bool:
     # Without a majority of its ensemble, a ZooKeeper can only wait for the others. That counts as ready.
-    peers = _peers(state, member.role)
-    return len(peers) == 1 or 2 * sum(peer.state == "running" for peer in peers) > len(peers)
+    return len(_peers(state, member.role)) == 1 or _runs(state, member.role)
 
 
 def _runs(state: LocalClusterState, role: str) -> bool:
+    """Return whether a majority of these servers runs, or the cluster has none of them."""
     peers = _peers(state, role)
-    return not peers or any(peer.state == "running" for peer in peers)
+    return not peers or 2 * sum(peer.state == "running" for peer in peers) > len(peers)
 
 
 def _cut_off(state: LocalClusterState, member: ClusterMember) -> bool:
