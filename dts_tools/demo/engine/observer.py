@@ -69,27 +69,28 @@ class Observer:
         registry, election = self._registered()
         if registry and registry.epoch:
             self._epochs.add(registry.epoch)
-        agents = [member.name for member in members if member.role == "agent"]
         local: dict[str, Any] = {
             "members": members,
             # These take most of the time, and few claims need them.
             "find_processes": cache(lambda: task_processes(home) if home else []),
             "read_said": cache(partial(self._log_tails, members)),
-            "read_topics": cache(partial(read_topics, self._world, self._keys, agents)),
             "registry": registry,
             "election": election,
             "epochs": sorted(self._epochs),
             "figures": cache(partial(scrape, self._world.registry)),
             "read_problems": cache(partial(read_problems, self._world.api)),
         }
-        if self._world.tap:
-            local["beats"], local["read_traffic"] = self._world.tap.beats(), cache(self._world.tap.traffic)
         try:
-            return SystemSnapshot(self.names, **local, **self._store_breaker.call(partial(self._read_store, members)))
+            stored = self._store_breaker.call(partial(self._read_store, members))
         except Unavailable as error:
-            if not self._world.kafka:
-                del local["read_topics"]
-            return SystemSnapshot(self.names, away=str(error), **local)
+            stored = {"away": str(error)}
+        tap = self._world.tap
+        if tap and (self._world.kafka or "away" not in stored):
+            agents = [member.name for member in members if member.role == "agent"]
+            local["beats"] = tap.beats()
+            local["read_traffic"] = cache(tap.traffic)
+            local["read_topics"] = cache(partial(read_topics, self._world, self._keys, agents))
+        return SystemSnapshot(self.names, **local, **stored)
 
     def _log_tails(self, members: Sequence[MemberSnapshot]) -> dict[str, Sequence[str]]:
         return {member.name: self._world.said(member.name)[-LOG_LINES:] for member in members if member.role in ROLES}

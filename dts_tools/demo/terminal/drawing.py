@@ -18,7 +18,21 @@ def drawing(
     panels: Sequence[Panel], phrases: Texts, fresh: Collection[tuple[str, str]] = (), *, commands: int = 9
 ) -> RenderableType:
     """Draw all panels below each other. Mark the `fresh` rows, and show up to `commands` commands for each panel."""
-    return Group(*(part for panel in panels for part in _panel(panel, phrases, fresh, commands)))
+    parts: list[RenderableType] = []
+    for panel in panels:
+        parts += [_title(panel, phrases, commands), _table(panel, phrases, fresh), _more(panel, phrases)]
+    return Group(*parts)
+
+
+def dense_drawing(panels: Sequence[Panel], phrases: Texts, fresh: Collection[tuple[str, str]]) -> RenderableType:
+    """Like `drawing`, but without a line below each panel: its title says how many rows are hidden. Internal."""
+    parts: list[RenderableType] = []
+    for panel in panels:
+        parts += [
+            _title(panel, phrases, len(panel.commands), _more(panel, phrases).plain),
+            _table(panel, phrases, fresh),
+        ]
+    return Group(*parts)
 
 
 def text(content: Content, style: str = "") -> Text:
@@ -31,24 +45,35 @@ def text(content: Content, style: str = "") -> Text:
     return joined
 
 
-def _panel(panel: Panel, phrases: Texts, fresh: Collection[tuple[str, str]], commands: int) -> Sequence[RenderableType]:
+def _title(panel: Panel, phrases: Texts, commands: int, note: str = "") -> Text:
     title = Text(no_wrap=True, overflow="ellipsis")
     title.append(phrases(f"panel.{panel.id}"), style="bold")
+    title.append(note)
     title.append("   " + " ; ".join(map(one_line, panel.commands[:commands])), style="dim")
+    return title
+
+
+def _table(panel: Panel, phrases: Texts, fresh: Collection[tuple[str, str]]) -> RenderableType:
+    if panel.problem:
+        return text(f"   {panel.problem}", "bold red")
     grid = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim", show_edge=False)
     grid.add_column("", width=1)
     for column in panel.columns:
         # rich shrinks only columns that may wrap.
-        grid.add_column(phrases(f"column.{column}"), overflow="ellipsis", no_wrap=column not in _ELASTIC)
+        grid.add_column(text(phrases(f"column.{column}")), overflow="ellipsis", no_wrap=column not in _ELASTIC)
     for row in panel.rows:
         _add(grid, row, new=(panel.id, row.key) in fresh, width=len(panel.columns))
     if not panel.rows:
         grid.add_row("", Text(phrases("panel.none"), style="dim"))
+    return grid
+
+
+def _more(panel: Panel, phrases: Texts) -> Text:
     more = f"   {phrases('panel.more', count=panel.hidden)}" if panel.hidden else ""
-    return title, grid, Text(more, style="dim")
+    return Text(more, style="dim")
 
 
-_ELASTIC = ("last_change", "output", "first", "boot", "process", "log")
+_ELASTIC = ("last_change", "output", "first", "boot", "process", "log", "message", "next_message", "watches")
 
 
 def _add(grid: Table, row: Row, *, new: bool, width: int) -> None:

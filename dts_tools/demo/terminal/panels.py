@@ -1,7 +1,7 @@
 """Converts a picture of a system to panels of rows. Each panel names commands that show the same data."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
@@ -9,11 +9,20 @@ from urllib.parse import unquote
 from common.rpc.providers import TASK_MANAGER, provider_group
 from common.text.formatting import json_object
 from dts_tools.demo.engine.scenario import AGENTS, BUS, LOGS, MANAGERS, PROCESSES, QUEUES, SCHEDULERS, TASKS
-from dts_tools.demo.engine.snapshot import RegistrySnapshot, SystemSnapshot, TaskSnapshot
+from dts_tools.demo.engine.snapshot import (
+    PartitionSnapshot,
+    RegistrySnapshot,
+    SystemSnapshot,
+    TaskSnapshot,
+    TopicSnapshot,
+)
 from dts_tools.demo.engine.texts import Texts, load
 from dts_tools.output.console import STATUS_STYLES, Cell, status_cell
 
-ALL = (TASKS, QUEUES, MANAGERS, BUS, SCHEDULERS, AGENTS, PROCESSES)
+TOPICS = "topics"
+"""The panel that BUS stands for if the bus is Kafka."""
+MESSAGES = "messages"
+ALL = (TASKS, QUEUES, MANAGERS, BUS, MESSAGES, SCHEDULERS, AGENTS, PROCESSES)
 """The panels of `dts look`, in this order."""
 STATE_STYLES = {"running": "green", "frozen": "cyan", "stopped": "yellow", "dead": "bold red"}
 MANY, FEW = 4, 2
@@ -45,6 +54,8 @@ class Panel:
     rows: Sequence[Row]
     hidden: int = 0
     """How many more rows there are."""
+    problem: str = field(default="", kw_only=True)
+    """Why its rows can't be read."""
 
     def brief(self, rows: int) -> "Panel":
         """Return the panel with at most `rows` rows, and without empty queues."""
@@ -65,15 +76,27 @@ def panels(
         QUEUES: _queues,
         SCHEDULERS: lambda picture: _schedulers(picture, words),
         BUS: lambda picture: _bus(picture, words),
+        MESSAGES: lambda picture: _messages(picture, words),
         MANAGERS: _api,
         AGENTS: lambda picture: _agents(picture, words),
         PROCESSES: lambda picture: _processes(picture, words),
         LOGS: _logs,
     }
+    return [makers[name](picture) for name in which if _has_panel(picture, name)]
+
+
+def _has_panel(picture: SystemSnapshot, name: str) -> bool:
+    if name in (PROCESSES, LOGS):
+        return True
+    if name == SCHEDULERS and picture.names.zookeeper:
+        return True
+    if name == BUS and picture.names.kafka:
+        return True
+    if name == MESSAGES:
+        return bool(picture.names.kafka and picture.topics)
     known = picture.registry or RegistrySnapshot()
     has = {SCHEDULERS: bool(known.schedulers), BUS: bool(picture.beats), MANAGERS: bool(known.managers)}
-    there = [name for name in which if has.get(name, True)]
-    return [makers[name](picture) for name in there if not picture.away or name in (PROCESSES, LOGS)]
+    return has.get(name, True) and not picture.away
 
 
 def counts(picture: SystemSnapshot) -> list[Cell]:
@@ -158,27 +181,114 @@ def _dead_letter(text: str) -> Content:
 
 
 def _schedulers(picture: SystemSnapshot, words: Texts) -> Panel:
-    known, names = picture.registry or RegistrySnapshot(), picture.names
-    rows = []
-    for name, info in sorted(known.schedulers.items()):
-        leads = name == known.leader
-        role = Cell(words("cell.leads"), "bold green") if leads else Cell(words("cell.stands_by"), "dim")
-        rows.append(Row(name, (name, role, str(known.epoch) if leads else "", str(info.get("pid", "")))))
-    commands = (names.members("live-schedulers"), names.leader("scheduler"))
-    return Panel(SCHEDULERS, commands, ("scheduler", "role", "epoch", "pid"), rows)
+    known = picture.registry
+    commands = (picture.names.members("live-schedulers"), picture.names.leader("scheduler"))
+    columns = ("scheduler", "role", "epoch", "pid")
+    if known is None:
+        return Panel(SCHEDULERS, commands, columns, (), problem=words("panel.unreadable", server="ZooKeeper"))
+    candidates = {node.owner for node in picture.election}
+    rows = list(_election_rows(picture, known, words))
+    for name in sorted(known.schedulers.keys() - candidates):
+        role = _role(known, words, leads=name == known.leader)
+        rows.append(Row(name, (name, *role, str(known.schedulers[name].get("pid", "")))))
+    if picture.election:
+        return Panel(SCHEDULERS, commands[::-1], (*columns, "node", "watches"), rows)
+    return Panel(SCHEDULERS, commands, columns, rows)
+
+
+def _election_rows(picture: SystemSnapshot, known: RegistrySnapshot, words: Texts) -> Iterator[Row]:
+    owners = {node.name: node.owner for node in picture.election}
+    # A scheduler that was restarted has two nodes until its old session expires.
+    newest = {node.owner: node for node in picture.election}
+    for place, node in enumerate(picture.election):
+        info = known.schedulers.get(node.owner, {}) if node is newest[node.owner] else {}
+        role = _role(known, words, leads=place == 0 and node.owner == known.leader)
+        number: Content = node.number
+        if place == 1:
+            number = Cell(words("cell.leads_next", node=node.number), "yellow")
+        watched = ", ".join(owners[name] for name in node.watches)
+        yield Row(node.name, (node.owner, *role, str(info.get("pid", "")), number, watched))
+
+
+def _role(known: RegistrySnapshot, words: Texts, *, leads: bool) -> tuple[Cell, str]:
+    if leads:
+        return Cell(words("cell.leads"), "bold green"), str(known.epoch)
+    return Cell(words("cell.stands_by"), "dim"), ""
 
 
 def _bus(picture: SystemSnapshot, words: Texts) -> Panel:
     names = picture.names
+    if names.kafka:
+        return _topics(picture, words)
     rows = []
     for one in picture.traffic:
         style = "bold" if one.waiting else "dim"
         sent = "" if one.sent is None else str(one.sent)
         rows.append(Row(one.name, (one.name, Cell(str(one.waiting), style)), moving=sent, notable=bool(one.waiting)))
-    refused = ", ".join(f"{answer} {count}" for answer, count in sorted(picture.refused.items()))
-    if refused:
+    if refused := _refused(picture):
         rows.append(Row("refused", (Cell(words("cell.refused"), "dim"), Cell(refused, "dim")), notable=True))
     return Panel(BUS, (names.waiting_for_managers(), names.heartbeats()), ("destination", "waiting", "sent"), rows)
+
+
+def _refused(picture: SystemSnapshot) -> str:
+    return ", ".join(f"{answer} {count}" for answer, count in sorted(picture.refused.items()))
+
+
+def _topics(picture: SystemSnapshot, words: Texts) -> Panel:
+    commands = (picture.names.waiting_for_managers(), picture.names.heartbeats())
+    columns = ("topic", "partition", "end", "committed", "lag", "next_message")
+    if not picture.topics:
+        return Panel(TOPICS, commands, columns, (), problem=words("panel.unreadable", server="Kafka"))
+    rows = [row for topic in _reports_first(picture.topics) for row in _topic_rows(topic, words)]
+    if refused := _refused(picture):
+        cells = (Cell(words("cell.refused"), "dim"), "", "", "", "", Cell(refused, "dim"))
+        rows.append(Row("refused", cells, notable=True))
+    return Panel(TOPICS, commands, columns, rows)
+
+
+def _reports_first(topics: Sequence[TopicSnapshot]) -> list[TopicSnapshot]:
+    return sorted(topics, key=lambda topic: ("status", "logs", "heartbeats", "orders").index(topic.kind))
+
+
+def _topic_rows(topic: TopicSnapshot, words: Texts) -> Iterator[Row]:
+    """Yield a row for each partition with messages, one for all empty partitions, and one for dead letters."""
+    for partition in topic.partitions:
+        if partition.end:
+            cells = (topic.name, str(partition.number), *_partition_cells(partition, words))
+            yield Row(f"{topic.name} {partition.number}", cells, notable=bool(partition.lag))
+    if empty := [partition for partition in topic.partitions if not partition.end]:
+        numbers = ",".join(str(partition.number) for partition in empty)
+        yield Row(topic.name, (topic.name, numbers, *_partition_cells(empty[0], words)))
+    if topic.dead_letters:
+        name = f"{topic.name}.dlq"
+        letters = Cell(words("cell.dead_letters", count=topic.dead_letters), "red")
+        yield Row(name, (name, "", "", "", "", letters), notable=True)
+
+
+def _partition_cells(partition: PartitionSnapshot, words: Texts) -> Sequence[Content]:
+    """Return the end, the committed offset, the lag, and the first uncommitted message or otherwise the last one."""
+    offset = partition.end - (partition.lag or 1)
+    message = next((f"{offset}: {one.summary}" for one in partition.messages if one.offset == offset), "")
+    if partition.lag is None:
+        return str(partition.end), Cell(words("cell.no_group"), "dim"), "-", Cell(message, "dim")
+    committed = "-" if partition.committed is None else str(partition.committed)
+    style = "bold yellow" if partition.lag else "dim"
+    return str(partition.end), committed, Cell(str(partition.lag), style), Cell(message, style)
+
+
+def _messages(picture: SystemSnapshot, words: Texts) -> Panel:
+    rows = []
+    for topic in _reports_first(picture.topics):
+        for partition in topic.partitions:
+            for message in reversed(partition.messages):
+                uncommitted = partition.is_uncommitted(message)
+                if uncommitted:
+                    state = Cell(words("cell.uncommitted"), "bold yellow")
+                else:
+                    state = Cell(words("cell.committed" if topic.group else "cell.no_group"), "dim")
+                place = (topic.name, str(partition.number), str(message.offset))
+                rows.append(Row(" ".join(place), (*place, state, message.summary), notable=uncommitted))
+    return Panel(MESSAGES, (picture.names.told_managers(),), ("topic", "partition", "offset", "state", "message"), rows)
 
 
 def _api(picture: SystemSnapshot) -> Panel:
@@ -207,7 +317,7 @@ def _agents(picture: SystemSnapshot, words: Texts) -> Panel:
             if known
             else []
         )
-        facts = [lease.fields.get(field, "") for field in ("slots", "pid", "boot")]
+        facts = [lease.fields.get(fact, "") for fact in ("slots", "pid", "boot")]
         left = words("cell.seconds", seconds=f"{lease.left:.1f}") if lease.fields else ""
         holds = str(picture.held.get(name, 0))
         beat = picture.beats.get(name)
@@ -236,7 +346,10 @@ def _processes(picture: SystemSnapshot, words: Texts) -> Panel:
     for process in picture.processes:
         what = words("cell.process", task=process.task_id, attempt=process.attempt, name=process.name)
         rows.append(Row(what, (what, Cell(words("state.running"), "green"), str(process.pid)), notable=True))
-    return Panel(PROCESSES, ("dts ps", "ps axeww | grep '[T]ASK_ID='"), ("process", "state", "pid"), rows)
+    commands = ["ps axeww | grep '[T]ASK_ID='"]
+    if picture.members:
+        commands.insert(0, "dts ps")
+    return Panel(PROCESSES, commands, ("process", "state", "pid"), rows)
 
 
 def _logs(picture: SystemSnapshot) -> Panel:

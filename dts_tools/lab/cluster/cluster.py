@@ -221,12 +221,14 @@ class Cluster:
     def registry(self) -> "Registry | None":
         """Return the registry of live members and leaders, or None if the stage has none. The caller closes it."""
         state = self._home.read()
-        return launch.registry(state) if any(member.role == "scheduler" for member in state.members) else None
+        roles = {member.role for member in state.members}
+        return launch.registry(state) if roles & {"scheduler", "zookeeper"} else None
 
     def tap(self) -> "BusTap | None":
         """Return an observer of the message bus, or None if the stage has none. The caller closes it."""
         state = self._home.read()
-        return launch.tap(state) if any(member.role == "manager" for member in state.members) else None
+        roles = {member.role for member in state.members}
+        return launch.tap(state) if roles & {"manager", "kafka"} else None
 
     def down(self, *, keep_data: bool = False) -> TeardownResult:
         """Stop all members and delete their files, except the data if `keep_data`. Does nothing if none runs."""

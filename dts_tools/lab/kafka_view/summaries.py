@@ -24,7 +24,9 @@ def _report(raw: bytes) -> str:
     report = StatusUpdate.decode(raw)
     if report.agent.startswith(MARKER):
         return f"marker ({report.agent.removeprefix(MARKER)})"
-    updates = [f"{_status(update)} {update.task.task_id}#{update.task.attempt}" for update in report.updates]
+    # The start and the end of a short task are in the same message.
+    latest = {f"{update.task.task_id}#{update.task.attempt}": _status(update) for update in report.updates}
+    updates = [f"{status} {attempt}" for attempt, status in latest.items()]
     return f"{_first_two(updates)} ({report.agent})".lstrip()
 
 
@@ -43,6 +45,8 @@ def _output(raw: bytes) -> str:
 
 def _heartbeat(raw: bytes) -> str:
     beat = Heartbeat.decode(raw)
+    if beat.agent.startswith(MARKER):
+        return f"marker ({beat.agent.removeprefix(MARKER)})"
     return f"running={beat.running} free={beat.free} ({beat.agent})"
 
 

@@ -61,6 +61,7 @@ def test_all_phrases_are_used_and_all_used_phrases_exist() -> None:
     used |= {
         f"panel.{name}" for name in ("tasks", "queues", "bus", "managers", "schedulers", "agents", "processes", "logs")
     }
+    used |= {"panel.topics", "panel.messages"}
     used |= {f"verify.{name}" for name in ("held", "broken", "unknown")}
     used |= {f"column.{name}" for name in _columns()}
     # These are looked up by stored values, which are shown as they are if they have no text.
@@ -104,19 +105,27 @@ def _columns() -> set[str]:
     from common.domain.messages import Heartbeat
     from common.store.keys import Keys
     from dts_tools.demo.engine.names import ScenarioNames
-    from dts_tools.demo.engine.scenario import AGENTS, BUS, LOGS, MANAGERS, PROCESSES, QUEUES, SCHEDULERS, TASKS
-    from dts_tools.demo.engine.snapshot import QueueSnapshot, RegistrySnapshot, SystemSnapshot
-    from dts_tools.demo.terminal.panels import panels
+    from dts_tools.demo.engine.scenario import LOGS
+    from dts_tools.demo.engine.snapshot import (
+        ElectionNode,
+        QueueSnapshot,
+        RegistrySnapshot,
+        SystemSnapshot,
+        TopicSnapshot,
+    )
+    from dts_tools.demo.terminal.panels import ALL, panels
 
     keys = Keys()
     order = (keys.tasks_queue, keys.pending, keys.delayed, keys.dead_letters(keys.tasks_queue))
     known = RegistrySnapshot(schedulers={"scheduler-1": {}}, managers={"rpc%3A%2F%2F127.0.0.1%3A1": {}})
     empty = SystemSnapshot(ScenarioNames(keys), queues={key: QueueSnapshot(key, 0) for key in order}, registry=known)
     beat = Heartbeat("agent-1", "b", 1, 0, 0, 4, 0.0, 0.0, 0.0, 0.0, False, frozenset(), frozenset())
-    pictures = (empty, replace(empty, beats={"agent-1": beat}))
-    shown = [
-        panel
-        for picture in pictures
-        for panel in panels(picture, (TASKS, QUEUES, BUS, MANAGERS, SCHEDULERS, AGENTS, PROCESSES, LOGS))
-    ]
+    real = replace(
+        empty,
+        names=ScenarioNames(keys, zookeeper="127.0.0.1:1", kafka="127.0.0.1:2"),
+        election=[ElectionNode("scheduler-1-a-0000000000", "scheduler-1")],
+        read_topics=lambda: [TopicSnapshot("status", "status")],
+    )
+    pictures = (empty, replace(empty, beats={"agent-1": beat}), real)
+    shown = [panel for picture in pictures for panel in panels(picture, (*ALL, LOGS))]
     return {column for panel in shown for column in panel.columns}
