@@ -24,6 +24,7 @@ def until(
     within: float = 30.0,
     every: float | None = None,
     what: str = "",
+    clock: Callable[[], float] | None = None,
 ) -> T:
     """Call `predicate` until it returns a true value, and return that value.
 
@@ -34,14 +35,16 @@ def until(
         every: the time between two calls, in seconds. By default it grows from 0.01 to 0.05 during the first second,
             and is longer after a call that needed much processor time.
         what: a description of the condition for the error message, which begins with "waited … for".
+        clock: returns the seconds in which `within` is counted; real ones by default.
 
     Raises:
         WaitTimeout: after the time limit. Its message has `what` and the last value.
     """
-    begun = time.monotonic()
+    clock = clock or time.monotonic
+    begun = clock()
     deadline = begun + within
     while True:
-        late, worked = time.monotonic() >= deadline, time.thread_time()
+        late, worked = clock() >= deadline, time.thread_time()
         failed: AssertionError | None = None
         try:
             seen: T = predicate()
@@ -54,7 +57,7 @@ def until(
             last = f"{failed}" if failed else f"{seen!r}"
             expected = what or getattr(predicate, "__name__", repr(predicate))
             raise WaitTimeout(f"waited {within:g} s for {expected}; seen last: {last}") from failed
-        now = time.monotonic()
+        now = clock()
         pause = _pause(now - begun, time.thread_time() - worked) if every is None else every
         time.sleep(min(pause, max(0.0, deadline - now)))
 

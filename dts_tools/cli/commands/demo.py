@@ -183,12 +183,14 @@ class _DemoRun:
         web: bool = False,
         record: Path | None = None,
     ) -> None:
+        from dts_tools.demo.engine.slow_machine import settings_for_load
         from dts_tools.demo.engine.texts import load
 
         self._language, self._web, self._recording = language, web, record
         self._spec, self._scenario, self._selected_steps = spec, scenario, part
         self._texts, self._phrases = load(scenario.texts, language), load("dts_tools.demo.terminal.phrases", language)
         self._console = page_console()
+        self._settings = settings_for_load(scenario.settings)
         self._step = 1
         """The number of the step that is being played."""
 
@@ -206,7 +208,7 @@ class _DemoRun:
         with _remote(self._web) as (remote, press), keyboard(remote) as pressed:
             chosen = _pace(pace or ("step" if self._web else None), pressed, web=self._web)
             try:
-                with private_world(self._spec, profile, self._scenario.settings, self._starting) as world:
+                with private_world(self._spec, profile, self._settings, self._starting) as world:
                     try:
                         held = self._play(world, chosen, press)
                     except (DtsError, WaitTimeout) as error:
@@ -306,7 +308,7 @@ class _DemoRun:
         self._console.print()
         settings = [
             self._phrases("demo.setting", name=name, here=here, production=_production(name))
-            for name, here in self._scenario.settings.items()
+            for name, here in self._settings.items()
         ]
         self._console.print(wrapped_text(self._phrases(f"demo.{profile}"), self._console), style="dim")
         short = self._phrases("demo.settings", settings=", ".join(settings))
@@ -327,6 +329,7 @@ class _DemoRun:
     def _report_failure(self, error: Exception, world: "World") -> None:
         """Show the false claim or the error of an act, and save the logs."""
         from dts_tools.demo.engine.player import ClaimFailed
+        from dts_tools.demo.engine.slow_machine import is_busy
         from dts_tools.demo.terminal.failure import save_logs
         from dts_tools.demo.terminal.narrator import verdict
 
@@ -337,6 +340,8 @@ class _DemoRun:
             print_error(str(error))
         self._console.print()
         self._console.print(self._phrases("demo.broken", number=self._spec.number), style="bold red")
+        if is_busy():
+            self._advise("demo.busy")
         try:
             self._advise("demo.logs", folder=save_logs(world))
         except OSError as unsaved:

@@ -20,7 +20,12 @@ if TYPE_CHECKING:
 @click.argument("stage", shell_complete=complete_stage)
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
 @click.option(
-    "--within", type=float, default=15.0, show_default=True, metavar="SECONDS", help="The time limit for each check."
+    "--within",
+    type=float,
+    default=15.0,
+    show_default=True,
+    metavar="SECONDS",
+    help="The time limit for each check; up to four times as long on a busy machine.",
 )
 @json_option
 @server_option

@@ -18,12 +18,12 @@ from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.names import STATUS_TOPIC, ScenarioNames
 from dts_tools.demo.engine.responses import RecordedResponse
+from dts_tools.demo.engine.slow_machine import wait_until
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.aliases import LEADER
 from dts_tools.lab.clients.kafka_commands import produce
 from dts_tools.lab.cluster.bus_tap import BusTap
 from dts_tools.lab.errors import WrongState
-from dts_tools.lab.until import until
 
 LEADS_WITHIN = 30.0
 """How long to wait until a scheduler leads, in seconds."""
@@ -233,7 +233,7 @@ class InjectFault:
         registry = world.registry
         if self.member == LEADER and registry:
             # On a busy machine, there may be no leader for a moment. Then wait for the next one.
-            until(lambda: registry.leader("scheduler"), within=LEADS_WITHIN, what="a scheduler to lead")
+            wait_until(lambda: registry.leader("scheduler"), within=LEADS_WITHIN, what="a scheduler to lead")
         member = self.member or self._member_of_task(world, names)
         if not self.releases:
             world.fault(self.kind, member)

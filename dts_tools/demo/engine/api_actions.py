@@ -22,10 +22,11 @@ from dts_tools.demo.engine.api_endpoint import ApiEndpoint
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.responses import RecordedResponse
 from dts_tools.demo.engine.scenario import Disrupt, Do
+from dts_tools.demo.engine.slow_machine import wait_until
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.errors import WrongState
 from dts_tools.lab.http import open_url
-from dts_tools.lab.until import WaitTimeout, until
+from dts_tools.lab.until import WaitTimeout
 
 WITHIN = 15.0
 """The time limit for an answer, in seconds."""
@@ -79,7 +80,7 @@ class SendRequest:
 
         # The claim about the answer reports a 503 that remains.
         with contextlib.suppress(WaitTimeout):
-            until(served, WITHIN)
+            wait_until(served, WITHIN)
         return answers[-1]
 
     def _path(self, names: ScenarioNames) -> str:
@@ -124,7 +125,7 @@ class SubmitInBackground:
         for _ in range(FEW):
             threading.Thread(target=self._submit, args=(endpoint, names, _shared(bodies, lock)), daemon=True).start()
         try:
-            until(lambda: len(names.answers.to(self.name)) >= enough, WITHIN)
+            wait_until(lambda: len(names.answers.to(self.name)) >= enough, WITHIN)
         except WaitTimeout as late:
             raise Unavailable("the API does not answer") from late
 

@@ -11,7 +11,8 @@ from dts_tools.demo.engine.actions import Action
 from dts_tools.demo.engine.observer import Observer
 from dts_tools.demo.engine.probe import Probe
 from dts_tools.demo.engine.repair import Repair, has_recovered
-from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Do, Gap, Step
+from dts_tools.demo.engine.scenario import AT_ONCE, Beat, Claim, Disrupt, Do, Gap, Step
+from dts_tools.demo.engine.slow_machine import wait_until
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.cluster.manual_faults import ManualFaults
@@ -214,24 +215,40 @@ class Player:
     def _claim(self, beat: Beat, claim: Claim) -> ClaimOutcome:
         begun = self._clock.monotonic()
         probe, never = claim.probe, claim.never
-        held, picture = self._await(lambda now: probe.passes(now) or bool(never and never.passes(now)), claim.within)
+        held, picture = self._await(
+            lambda now: probe.passes(now) or bool(never and never.passes(now)),
+            claim.within,
+            exact=claim.within <= AT_ONCE,
+        )
         held = held and probe.passes(picture)
         if held and claim.lasts:
-            # If Redis misses one look, that proves nothing.
-            ended, later = self._await(lambda now: probe.readable(now) and not probe.passes(now), claim.lasts)
-            held, picture = not ended, later if probe.readable(later) else picture
+            held, picture = self._stays_true(probe, picture, claim.lasts)
         return self._outcome(beat, claim, claim.probe, picture, begun, held=held)
+
+    def _stays_true(self, probe: Probe, first: SystemSnapshot, seconds: float) -> tuple[bool, SystemSnapshot]:
+        def is_complete(picture: SystemSnapshot) -> bool:
+            # If Redis or the registry misses one look, that proves nothing.
+            lacks_registry = first.registry and not picture.registry
+            return probe.readable(picture) and not lacks_registry
+
+        ended, last = self._await(lambda now: is_complete(now) and not probe.passes(now), seconds, exact=True)
+        return not ended, last if is_complete(last) else first
 
     def _gap(self, beat: Beat, gap: Gap) -> ClaimOutcome:
         begun = self._clock.monotonic()
         held, picture = self._await(gap.when.passes, gap.within)
         if not held:
             return self._outcome(beat, gap, gap.when, picture, begun, held=False)
-        closed, picture = self._await(gap.missing.passes, gap.patience)
+        closed, picture = self._await(gap.missing.passes, gap.patience, exact=True)
         return self._outcome(beat, gap, gap.missing, picture, begun, held=not closed and gap.missing.readable(picture))
 
-    def _await(self, passes: Callable[[SystemSnapshot], bool], within: float) -> tuple[bool, SystemSnapshot]:
-        """Wait until a picture passes. A manual fault also ends the wait, and makes the result meaningless."""
+    def _await(
+        self, passes: Callable[[SystemSnapshot], bool], within: float, *, exact: bool = False
+    ) -> tuple[bool, SystemSnapshot]:
+        """Wait until a picture passes. A manual fault also ends the wait, and makes the result meaningless.
+
+        `within` grows on a busy machine, unless it is `exact` because it is part of what is claimed.
+        """
         picture = SystemSnapshot(self._names)
         if self._excused:
             within = min(within, DISTURBED)
@@ -242,10 +259,12 @@ class Player:
             self._audience.saw(picture)
             return self._repair.is_due or passes(picture)
 
+        wait = until if exact else wait_until
         try:
-            return until(holds, min(within, self._patience)), picture
+            wait(holds, min(within, self._patience))
         except WaitTimeout:
             return False, picture
+        return True, picture
 
     def _outcome(
         self, beat: Beat, step: Claim | Gap, probe: Probe, picture: SystemSnapshot, begun: float, *, held: bool

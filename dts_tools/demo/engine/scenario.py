@@ -23,7 +23,7 @@ REAL_PROCESSES = "processes"
 """A value of `needs`: the beat only works if each role has its own process."""
 
 WITHIN = 15.0
-"""The time limit for a claim in seconds, also on a slow and busy machine."""
+"""The time limit for a claim in seconds. It grows on a busy machine."""
 AT_ONCE = 0.7
 """The time limit for a claim that would also become true when a lease or a session expires, in seconds."""
 A_WHILE = 0.5

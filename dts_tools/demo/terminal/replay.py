@@ -13,6 +13,7 @@ from common.domain.errors import DtsError
 from dts_tools.demo.engine.observer import Observer
 from dts_tools.demo.engine.player import ClaimFailed, ClaimOutcome, Player, QuietListener
 from dts_tools.demo.engine.scenario import Beat, Claim, Scenario
+from dts_tools.demo.engine.slow_machine import LONG_LEASES, is_busy
 from dts_tools.demo.engine.texts import load
 from dts_tools.demo.engine.worlds import World, in_process, names_of
 from dts_tools.demo.terminal.narrator import verdict
@@ -21,10 +22,6 @@ from dts_tools.lab.stages import StageSpec
 from dts_tools.lab.until import WaitTimeout
 
 SERVERS = {"kafka": "Kafka", "zookeeper": "ZooKeeper"}
-LEASES = {"DTS_LEASE": "5", "DTS_SESSION": "5"}
-"""Longer than in a demo, because all roles share one core, and nobody watches them expire."""
-BUSY = 4
-"""With a higher load for each core, roles may miss even these leases."""
 WARNINGS = 10
 """How many of the roles' last warnings and errors are shown after a failure."""
 
@@ -64,7 +61,8 @@ class StageReplay(QuietListener):
         self._print(Text(self._phrases("demo.title", number=self._spec.number, title=self._texts("title")), "bold"))
         begun = time.monotonic()
         try:
-            with in_process(self._spec, {**self._scenario.settings, **LEASES}) as world:
+            # All roles share one core, and nobody watches the leases expire.
+            with in_process(self._spec, {**self._scenario.settings, **LONG_LEASES}) as world:
                 try:
                     self._play(world)
                 except (DtsError, WaitTimeout) as error:
@@ -108,7 +106,8 @@ class StageReplay(QuietListener):
         else:
             self._result.failure = str(error)
             self._print(Text(f"✗ {error}", "red"), indent=4)
-        if (busy := os.getloadavg()[0]) > BUSY * (os.cpu_count() or 1):
+        if is_busy():
+            busy = os.getloadavg()[0]
             self._print(Text(self._phrases("replay.busy", load=busy, number=self._spec.number), "yellow"), indent=4)
         if warnings := self._warnings(world):
             self._print(Text(self._phrases("replay.warnings")), *(Text(line, "dim") for line in warnings), indent=4)

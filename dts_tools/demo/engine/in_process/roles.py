@@ -11,6 +11,7 @@ from common.domain.errors import DtsError, Unavailable
 from common.process.running import Lifecycle
 from dts_tools.demo.engine.in_process.logs import MemberLogs
 from dts_tools.demo.engine.in_process.network import RedisLink
+from dts_tools.demo.engine.slow_machine import wait_until
 from dts_tools.lab.errors import StartFailed, StopTimeout
 from dts_tools.lab.until import WaitTimeout, until
 
@@ -66,7 +67,7 @@ class Role:
         process.thread.start()
         try:
             # Like a real process, it waits by itself if it can't reach Redis.
-            until(lambda: process.begun or not (process.thread.is_alive() and process.reaches_redis()), WITHIN)
+            wait_until(lambda: process.begun or not (process.thread.is_alive() and process.reaches_redis()), WITHIN)
         except WaitTimeout as late:
             raise StartFailed(f"{self._name} is not ready after {WITHIN:g} s") from late
         if not process.thread.is_alive():
@@ -110,7 +111,7 @@ class _Process:
             return not self.thread.is_alive()
 
         try:
-            until(ended, WITHIN)
+            wait_until(ended, WITHIN)
         except WaitTimeout as late:
             raise StopTimeout(f"{self.thread.name} has not ended after {WITHIN:g} s") from late
 
