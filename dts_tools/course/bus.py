@@ -53,6 +53,10 @@ class CourseBus:
         self.address = address
         self.on_message: Callable[[str, str], None] = lambda *_: None
         """Called when the check reads a report or an order, with the sender's name or role, and a summary."""
+        self.on_send: Callable[[str, str], None] = lambda *_: None
+        """Called before the check sends a report or an order, with the receiver's name or role, and a summary."""
+        self.on_commit: Callable[[int], None] = lambda _: None
+        """Called with the offset when `settled` first finds it committed."""
         self._begin()
 
     @property
@@ -63,11 +67,14 @@ class CourseBus:
     def order(self, agent: str, boot: str, *tasks: tuple[str, int]) -> str:
         """Send tasks, each with its attempt, to one boot of an agent. Returns the message."""
         message = Dispatch(agent, boot, tasks).encode()
+        self.on_send(agent, ", ".join(f"dispatch {task_id} attempt={attempt}" for task_id, attempt in tasks))
         self._link.send([(f"{DISPATCH}.{agent}", None, message.encode(), [])])
         return message
 
     def report(self, message: bytes) -> None:
         """Send a message to the managers. Messages arrive in the order in which they are sent."""
+        summary = ", ".join(map(_summary, ReceivedMessage(0, message).updates))
+        self.on_send("manager", f"offset {self._sent}: {summary or message.decode(errors='backslashreplace')}")
         self._link.send([(STATUS, b"agent-1", message, [])])
         self._sent += 1
 
@@ -76,7 +83,12 @@ class CourseBus:
         with self._link.admin() as admin:
             groups = [one["group_id"] for one in admin.list_groups()]
             found = admin.list_group_offsets(groups) if groups else {}
-        return any(sum(at.offset for at in places.values() if at.offset > 0) >= self._sent for places in found.values())
+        offsets = [sum(at.offset for at in places.values() if at.offset > 0) for places in found.values()]
+        settled = any(offset >= self._sent for offset in offsets)
+        if settled and self._committed < self._sent:
+            self._committed = self._sent
+            self.on_commit(self._committed)
+        return settled
 
     def reports(self) -> Sequence[ReceivedMessage]:
         """Return all messages to the managers in this check, in the order in which they were received."""
@@ -126,6 +138,7 @@ class CourseBus:
         self._consumer: Consumer | None = None
         self._received: defaultdict[str, list[ReceivedMessage]] = defaultdict(list)
         self._sent = 0
+        self._committed = 0
         _with_retries(lambda: self._link.make(TOPICS))
         # Some checks depend on short delays, so the first message must not take longer than the others.
         self._link.warm([topic.name for topic in TOPICS])
@@ -142,10 +155,7 @@ class CourseBus:
         if topic.startswith(DISPATCH):
             self.on_message("scheduler", f"{topic} {message.body.decode(errors='replace')}")
         for update in message.updates if topic == STATUS else ():
-            what = "began" if isinstance(update, StartedAttempt) else "update"
-            if isinstance(update, FinishedAttempt):
-                what = update.result.status
-            text = f"{what} {update.task.task_id} attempt={update.task.attempt} partition={message.partition}"
+            text = f"{_summary(update)} partition={message.partition}"
             self.on_message(StatusUpdate.decode(message.body).agent, text)
 
     def _reader(self) -> Consumer:
@@ -156,6 +166,13 @@ class CourseBus:
             )
             self._consumer.seek_to_beginning()
         return self._consumer
+
+
+def _summary(update: Update) -> str:
+    what = "began" if isinstance(update, StartedAttempt) else "update"
+    if isinstance(update, FinishedAttempt):
+        what = update.result.status
+    return f"{what} {update.task.task_id} attempt={update.task.attempt}"
 
 
 def _with_retries(request: Callable[[], object]) -> None:

@@ -9,8 +9,9 @@ from random import Random
 
 from redis import Redis
 
-from dts_tools.course.expectations import Expectation, format_fields, trimmed
+from dts_tools.course.expectations import Cause, Expectation, format_fields, trimmed
 from dts_tools.course.programs import Program
+from dts_tools.course.spelling import misspelt_field
 from dts_tools.course.student_programs import CheckFailed, StudentPrograms
 from dts_tools.course.tasks import BEGIN, JournaledTask
 from dts_tools.course.trace import KAFKA
@@ -34,6 +35,8 @@ class CheckRun(StudentPrograms):
         self.dice = Random(self.seed)
         if self.servers.bus:
             self.servers.bus.on_message = self._trace_message
+            self.servers.bus.on_send = self.trace.produced
+            self.servers.bus.on_commit = self.trace.committed
 
     def _trace_message(self, sender: str, text: str) -> None:
         """Record a message in Kafka, if exactly one of the student's programs has this name or role."""
@@ -85,6 +88,8 @@ class CheckRun(StudentPrograms):
         """Wait until `sight` is as expected. Raises CheckFailed after the time limit, or if a program ends."""
         there, seen = self.wait_for(sight, within)
         if not there:
+            if cause := sight.cause():
+                raise CheckFailed(cause.claim, sight, seen, **cause.values)
             raise CheckFailed(claim, sight, seen, **values)
         self.audience.held(claim, values)
 
@@ -147,7 +152,10 @@ class CheckRun(StudentPrograms):
             seen = {name: there[name] for name in wanted if name in there}
             return _comparable(seen) == _comparable(wanted), format_fields(seen)
 
-        return Expectation(format_fields(wanted), look, f"redis-cli HMGET {task.key} {' '.join(wanted)}")
+        def cause() -> Cause | None:
+            return misspelt_field(self._hash(task), wanted, task.key)
+
+        return Expectation(format_fields(wanted), look, f"redis-cli HMGET {task.key} {' '.join(wanted)}", cause)
 
     def one_of(self, task: JournaledTask, field: str, wanted: Collection[str]) -> Expectation:
         """Expect one of these values in a field of a task."""

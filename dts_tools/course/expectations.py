@@ -1,12 +1,20 @@
 """Expectation: what a check expects, how it looks, and the command with which a person sees the same."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from dts_tools.course.processes import command_of, process_of, processes_of
 
 MOST = 400
 """How many characters of a value are shown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """Internal. A mistake that any step can find: the id of its text in the section `program`, and its values."""
+
+    claim: str
+    values: Mapping[str, object]
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +25,8 @@ class Expectation:
     look: Callable[[], tuple[bool, str]]
     command: str = ""
     """The command with which a person sees the same."""
+    cause: Callable[[], Cause | None] = lambda: None
+    """Called if the expectation is not met. A cause replaces the step's own explanation, which would mislead."""
 
 
 def process_gone(run: str, pid: int) -> Expectation:

@@ -35,12 +35,14 @@ def check(trial: CheckRun) -> None:
     trial.expect("all", sleeping(trial.run, seconds, 0), within=0.3, seconds=seconds)
     alone.go_on()
     trial.expect("ended", trial.fields(alone, status="SUCCESS"))
-    _ends_meanwhile(trial)
+    _ends_meanwhile(trial, "true")
+    _ends_meanwhile(trial, f"[ $TASK_ATTEMPT -gt 1 ] || (sleep {seconds} &)")
+    trial.expect("orphan", sleeping(trial.run, seconds, 0), within=0.3, seconds=seconds)
 
 
-def _ends_meanwhile(trial: CheckRun) -> None:
-    """The old command ends while the agent is dead, so there is nothing left to kill."""
-    task = trial.push(trial.task("short", "true", held=True))
+def _ends_meanwhile(trial: CheckRun, command: str) -> None:
+    """The shell of the old command ends while the agent is dead."""
+    task = trial.push(trial.task("short", command, held=True))
     trial.expect("began", trial.runs(task, 1))
     _await_stored_pid(trial, task)
     trial.kill()

@@ -1,9 +1,12 @@
 """1.5: a command that never ends."""
 
+from dataclasses import replace
+
 from dts_tools.course.check_run import CheckRun
-from dts_tools.course.expectations import process_gone, sleeping
+from dts_tools.course.expectations import Expectation, process_gone, sleeping
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
+from dts_tools.course.tasks import JournaledTask
 
 KILLS_WITHIN = 20.0
 """In seconds. An agent may send SIGTERM first, and wait for a while."""
@@ -13,11 +16,12 @@ def check(trial: CheckRun) -> None:
     """A shell with a time limit has started a process in the background. Other commands stay within their limits."""
     trial.start()
     seconds = str(trial.dice.randint(10_000, 99_999))
-    endless = trial.push(trial.task("endless", f"sleep {seconds} & sleep {seconds}"), timeout=1)
+    endless = trial.push(trial.task("endless", f"echo connecting; sleep {seconds} & sleep {seconds}"), timeout=1)
     trial.expect("began", trial.runs(endless, 1))
     trial.expect("shell", process_gone(trial.run, endless.seen()[0].pid), within=5)
     trial.expect("all", sleeping(trial.run, seconds, 0), within=2, seconds=seconds)
     trial.expect("stored", trial.fields(endless, status="FAILED", reason="TIMEOUT"))
+    trial.expect("output", _result_contains(trial, endless, "connecting"), within=2)
     after = trial.push(trial.task("next", "echo next"), timeout=5)
     trial.expect("next", trial.fields(after, status="SUCCESS"))
     slow = trial.push(trial.task("slow", "sleep 1.3"), timeout=30)
@@ -32,6 +36,12 @@ def check(trial: CheckRun) -> None:
     stubborn = trial.push(trial.task("stubborn", f'trap "" TERM; sleep {seconds}'), timeout=1)
     trial.expect("stubborn", trial.fields(stubborn, status="FAILED"), within=KILLS_WITHIN)
     trial.expect("stubborn", sleeping(trial.run, seconds, 0), within=KILLS_WITHIN)
+
+
+def _result_contains(trial: CheckRun, task: JournaledTask, text: str) -> Expectation:
+    """Expect this text in the result. A shell or an agent may add that the command was killed."""
+    exact = trial.fields(task, result=text)
+    return replace(exact, look=lambda: (text in str(trial.redis.hget(task.key, "result")), exact.look()[1]))
 
 
 def show(trial: CheckRun) -> None:

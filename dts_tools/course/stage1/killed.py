@@ -19,7 +19,7 @@ def check(trial: CheckRun) -> None:
     """Kill the agent after its first Redis command for a task and restart it, then after the second, and so on."""
     trial.start()
     for moment in range(1, MOST + 1):
-        task = trial.task("crash", "sleep 0.1")
+        task = trial.task("crash", "sleep 0.1; echo done")
         last = kill_after(trial, task, moment)
         if not last:
             trial.audience.held("each", {"count": moment - 1})
@@ -28,6 +28,7 @@ def check(trial: CheckRun) -> None:
     trial.expect("removed", trial.length(OWN, 0), within=2)
     _no_text(trial)
     _in_the_middle(trial)
+    _another_id(trial)
 
 
 class _KillTrigger:
@@ -94,6 +95,7 @@ def _restart(trial: CheckRun, task: JournaledTask, last: str) -> None:
     trial.expect("lost", trial.fields(task, status="SUCCESS"), within=6, last=last, task=task.id)
     if not task.seen(END):
         raise CheckFailed("halfway", last=last)
+    trial.expect("partial", trial.fields(task, exitCode="0", result="done\n"), within=2, last=last)
     if ended:
         trial.wait_for(trial.length(OWN, 0), within=2)
         trial.expect("repeated", trial.runs(task, runs), within=0, last=last)
@@ -120,6 +122,17 @@ def _in_the_middle(trial: CheckRun) -> None:
     if first.attempt != "1":
         raise CheckFailed("numbers", seen=f"TASK_ATTEMPT={first.attempt}")
     trial.expect("attempt", trial.fields(task, attempt=second.attempt), within=2)
+
+
+def _another_id(trial: CheckRun) -> None:
+    """Start the agent with another id. Raises CheckFailed unless it uses the list of that id."""
+    trial.kill()
+    trial.did(f"redis-cli DEL {OWN}")
+    trial.redis.delete(OWN)
+    trial.start("agent-2")
+    task = trial.push(trial.task("other", "sleep 60"))
+    trial.expect("middle", trial.runs(task, 1))
+    trial.expect("own", trial.length("queue:agent:agent-2", 1), within=0)
 
 
 def _expect_numbers(task: JournaledTask) -> None:

@@ -3,6 +3,9 @@
 from dts_tools.course.check_run import WITHIN, CheckRun
 from dts_tools.course.step import SourceRef, Step
 
+BINARY = r'printf "caf\351 \000\377"'
+"""A command whose output is not UTF-8."""
+
 
 def check(trial: CheckRun) -> None:
     """Look at the hash while a command runs, after a success and after a failure."""
@@ -20,7 +23,7 @@ def check(trial: CheckRun) -> None:
     trial.wait_for(trial.fields(both, status="FAILED"), WITHIN)
     trial.expect("both", trial.fields(both, result="half\nno more\n"), within=0.5)
     _only_the_exit_code_decides(trial)
-    binary = trial.push(trial.task("binary", r'printf "caf\351 \000\377"'))
+    binary = trial.push(trial.task("binary", BINARY))
     trial.expect("binary", trial.fields(binary, status="SUCCESS"))
 
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.step import SourceRef, Step
+from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
 
 IDLE = 5.5
@@ -12,7 +13,7 @@ IDLE = 5.5
 
 
 def check(trial: CheckRun) -> None:
-    """Push five tasks with random output. Before the third one, the queue is empty for a while."""
+    """Push tasks with random output. Before the third one, the queue is empty for a while."""
     trial.start()
     hello, stored = _echo(trial, "hello")
     once = trial.runs(hello, 1)
@@ -27,6 +28,21 @@ def check(trial: CheckRun) -> None:
     lines = trial.push(trial.task("lines", "echo one; echo two"))
     trial.expect("lines", trial.fields(lines, result="one\ntwo\n"))
     trial.expect("taken", trial.length("queue:tasks", 0), within=1)
+    _oldest_first(trial)
+
+
+def _oldest_first(trial: CheckRun) -> None:
+    """Push two tasks while the agent is busy. Raises CheckFailed if it takes the newer one first."""
+    busy = trial.push(trial.task("busy", "echo 0", held=True))
+    trial.expect("ran", trial.runs(busy, 1))
+    older = trial.push(trial.task("older", "echo 1", held=True))
+    newer = trial.push(trial.task("newer", "echo 2", held=True))
+    busy.go_on()
+    begun = replace(trial.runs(older, 1), look=lambda: (bool(older.seen() or newer.seen()), ""))
+    trial.expect("ran", begun)
+    # An agent that runs several tasks at once may start them in any order. So only the queue counts.
+    if any(older.id in message for message in trial.redis.lrange("queue:tasks", 0, -1)):
+        raise CheckFailed("oldest", older=older.id, newer=newer.id)
 
 
 def _echo(trial: CheckRun, name: str) -> tuple[JournaledTask, Expectation]:

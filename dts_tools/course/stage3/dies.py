@@ -28,6 +28,8 @@ def check(trial: CheckRun) -> None:
     agent = _working(trial, *MANAGERS)
     # Otherwise the other manager gets all messages anyway, and the fault proves nothing.
     trial.expect("group", _one_group(trial), within=12)
+    # For the diagram: it shows a commit only after the check has looked for it.
+    bus_of(trial).settled()
     tasks, victim = _killed_between(trial, agent, 1.5 if trial.brief else SETTLES)
     settled = bus_of(trial).settled()
     expectation = all_ended(trial, tasks)
@@ -78,6 +80,7 @@ def _killed_between(trial: CheckRun, agent: FakeAgent, within: float) -> tuple[l
         def writes(command: Command, name: str = name) -> bool:
             found = command[0].upper() not in READS and any(task.key in command for task in tasks)
             if found and not writers:
+                trial.trace.infer_read(name, command)
                 writers.append(name)
             # The other managers may write what they receive later.
             return found and name == writers[0]

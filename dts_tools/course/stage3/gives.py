@@ -1,19 +1,25 @@
 """3.6: a student's scheduler sends tasks to agents by Kafka."""
 
 import threading
+from collections.abc import Set
+from dataclasses import replace
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
+from dts_tools.course.readiness import entries, start_ready
 from dts_tools.course.redis_proxy import Command
 from dts_tools.course.servers import SESSION
-from dts_tools.course.stage2.election import READS, TAKEOVER
+from dts_tools.course.stage1.nonsense import DEAD, MESSAGES
+from dts_tools.course.stage2.election import READS, TAKEOVER, moves
 from dts_tools.course.stage3.fake_scheduler import bus_of
+from dts_tools.course.stage3.formats import ORDER
 from dts_tools.course.step import BOTH, MANAGER, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import ONLY_FIRST, JournaledTask
 from dts_tools.lab.fair_clock import FairClock, poll_until
 
 AGENT, OTHER, SCHEDULER = "agent-1", "agent-2", "scheduler-1"
+STANDBY = "scheduler-2"
 WORKERS = (AGENT, "manager-1", SCHEDULER)
 TRIES = 3
 """How often the scheduler is killed before it sends, until the agent keeps its lease meanwhile."""
@@ -26,9 +32,13 @@ def check(trial: CheckRun) -> None:
     trial.start_all(*WORKERS)
     word = trial.word()
     first = trial.push(trial.task("hello", f"echo {word}"))
-    trial.expect("works", trial.fields(first, status="SUCCESS", result=f"{word}\n"), within=20)
+    ended = trial.fields(first, status="SUCCESS", result=f"{word}\n")
+    trial.expect("works", replace(ended, cause=lambda: ORDER.mistake_in(bus_of(trial).orders(AGENT))), within=20)
+    if not poll_until(lambda: _candidates(trial), within=SESSION + 1):
+        raise CheckFailed("election")
     trial.expect("removed", trial.length(f"queue:agent:{AGENT}", 0), task=first.id)
     _stores_first(trial)
+    _unusual_messages(trial, first)
     for _ in range(TRIES):
         unsent = _killed_before_it_sends(trial)
         trial.start(SCHEDULER)
@@ -46,6 +56,37 @@ def check(trial: CheckRun) -> None:
     again = trial.fields(long, status="SUCCESS", attempt="2", result="by 2\n")
     trial.expect("again", again, within=SESSION + 13, task=long.id)
     _dies_unseen(trial)
+    _standby_waits(trial)
+
+
+def _candidates(trial: CheckRun) -> Set[str]:
+    """Return the ephemeral nodes that are not registrations of agents. An election may use any path."""
+    return {entry for entry in entries(trial) if entry.startswith("/") and not entry.startswith("/live-agents/")}
+
+
+def _standby_waits(trial: CheckRun) -> None:
+    """Start a second scheduler, and pause the leader. Raises CheckFailed if the second one assigns a task."""
+    leader_nodes = _candidates(trial)
+    start_ready(trial, STANDBY)
+    trial.cables[SCHEDULER].pause()
+    trial.push(trial.task("waiting", "echo x"))
+    moved = poll_until(lambda: any(map(moves, tuple(trial.cables[STANDBY].seen))), within=1.5)
+    # On a busy machine, the leader's session may have ended. Then the second scheduler is right to lead.
+    if moved and leader_nodes and leader_nodes <= _candidates(trial):
+        raise CheckFailed("standby")
+    trial.audience.held("standby", {})
+
+
+def _unusual_messages(trial: CheckRun, ended: JournaledTask) -> None:
+    """Push half a message, a copy of a task that has ended, and a task that fails. Raises CheckFailed."""
+    trial.push_raw(MESSAGES[0])
+    trial.expect("torn", trial.length(DEAD, 1))
+    runs = len(ended.seen())
+    trial.push(ended)
+    bad = trial.push(trial.task("bad", "exit 3"))
+    trial.expect("behind", trial.fields(bad, status="FAILED"), within=20, task=bad.id)
+    trial.expect("copy", trial.runs(ended, runs), within=0, task=ended.id)
+    trial.expect("removed", trial.length(f"queue:agent:{AGENT}", 0), task=bad.id)
 
 
 def _stores_first(trial: CheckRun) -> None:

@@ -12,6 +12,8 @@ from dts_tools.course.check_run import CheckRun
 from dts_tools.course.dts_processes import addresses, start_dts_processes
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.stage3.fake_scheduler import FakeScheduler, bus_of
+from dts_tools.course.stage3.formats import HEARTBEAT
+from dts_tools.course.stage3.report import describe_end, reported
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.clients.kafka_commands import consume_next
@@ -32,6 +34,7 @@ def check(trial: CheckRun) -> None:
     # Both must exist before the agent registers.
     trial.expect("lease", _leased(trial, leader), within=2)
     trial.expect("known", _known(trial), within=2)
+    _second_attempt(trial, leader)
     start_dts_processes(trial, "manager-1", "scheduler-1")
     first = trial.push(trial.task("hello", f"echo {word}"))
     trial.expect("works", trial.fields(first, status="SUCCESS", agent="agent-1", result=f"{word}\n"), within=20)
@@ -48,6 +51,17 @@ def check(trial: CheckRun) -> None:
     within = 25 if int(trial.redis.pttl(LEASE)) < LONGEST else 0
     taken_over = trial.fields(long, status="SUCCESS", agent=OURS, result="by 2\n")
     trial.expect("takeover", taken_over, within=within, task=long.id)
+
+
+def _second_attempt(trial: CheckRun, leader: FakeScheduler) -> None:
+    """Send two attempts of one task. Raises CheckFailed unless both run."""
+    task = trial.task("flaky", "[ $TASK_ATTEMPT -gt 1 ]")
+    leader.assign(task, leader.boot())
+    trial.expect("ordered", reported(trial, task, "RUNNING", describe_end("FAILED", 1, "")), task=task.id)
+    leader.assign(task, leader.boot(), attempt=2)
+    trial.expect("retry", trial.runs(task, 2), within=6, task=task.id)
+    # The processes of dts start next, and this hash lacks fields that they need.
+    trial.redis.delete(task.key)
 
 
 def _leased(trial: CheckRun, leader: FakeScheduler) -> Expectation:
@@ -86,7 +100,7 @@ def _beats(trial: CheckRun, task: JournaledTask) -> Expectation:
         return len(numbers) > 1, last
 
     held = f'{{… "agent": "agent-1", "held": [{{"taskId": "{task.id}", "attempt": 1}}]}}'
-    return Expectation(f"{held}  2 ×", look, TOPIC)
+    return Expectation(f"{held}  2 ×", look, TOPIC, lambda: HEARTBEAT.mistake_in(bus_of(trial).heartbeats()))
 
 
 def _current(trial: CheckRun, task: JournaledTask) -> Expectation:

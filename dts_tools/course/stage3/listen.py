@@ -6,8 +6,9 @@ from dataclasses import replace
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
+from dts_tools.course.stage1.status import BINARY
 from dts_tools.course.stage3.fake_scheduler import FakeScheduler
-from dts_tools.course.stage3.report import describe_end, reported
+from dts_tools.course.stage3.report import describe_end, reported, reported_success
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
 
@@ -40,12 +41,18 @@ def check(trial: CheckRun) -> None:
         trial.expect("old", trial.runs(task, 0), within=0.1, task=task.id)
     trial.expect("once", trial.runs(first, 1), within=0.1, task=first.id)
     trial.expect("result", _result(trial, both[1], f"{word} 2\n"), task=both[1].id)
+    binary = leader.assign(trial.task("binary", BINARY), leader.boot())
+    trial.expect("binary", _stored_or_sent(trial.fields(binary, status="SUCCESS"), reported_success(trial, binary)))
 
 
 def _result(trial: CheckRun, task: JournaledTask, output: str) -> Expectation:
-    """Expect the result of a task in its hash. From the next step on, agents report it instead."""
     stored = trial.fields(task, status="SUCCESS", result=output)
     sent = reported(trial, task, "RUNNING", describe_end("SUCCESS", 0, output))
+    return _stored_or_sent(stored, sent)
+
+
+def _stored_or_sent(stored: Expectation, sent: Expectation) -> Expectation:
+    """Expect the result of a task in its hash. From the next step on, agents report it instead."""
 
     def look() -> tuple[bool, str]:
         there, seen = stored.look()

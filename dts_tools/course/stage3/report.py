@@ -7,8 +7,10 @@ from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.messages import StartedAttempt, StatusUpdate, Update
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation, format_fields, trimmed
+from dts_tools.course.stage1.status import BINARY
 from dts_tools.course.stage2.election import READS
 from dts_tools.course.stage3.fake_scheduler import FakeScheduler, bus_of
+from dts_tools.course.stage3.formats import REPORT
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.clients.kafka_commands import consume
@@ -43,6 +45,8 @@ def check(trial: CheckRun) -> None:
     price = leader.assign(trial.task("price", "printf 5€ >&2"), boot)
     trial.expect("done", reported(trial, price, "RUNNING", describe_end("SUCCESS", 0, "5€")))
     trial.expect("log", _log(trial, price, "5€"), within=0)
+    trial.expect("binary", reported_success(trial, leader.assign(trial.task("binary", BINARY), boot)))
+    trial.expect("huge", reported_success(trial, leader.assign(trial.task("huge", "seq 300000"), boot)))
 
 
 def describe_end(status: str, code: int, output: str) -> str:
@@ -65,7 +69,18 @@ def reported(trial: CheckRun, task: JournaledTask, *wanted: str) -> Expectation:
         found = [_describe(update) for one in received for update in one.updates if update.task.task_id == task.id]
         return sorted(found) == sorted(wanted) and not bad, bad or "\n".join(found)
 
-    return Expectation("\n".join(wanted), look, f"{TOPIC} | grep {task.id}")
+    command = f"{TOPIC} | grep {task.id}"
+    return Expectation("\n".join(wanted), look, command, lambda: REPORT.mistake_in(bus_of(trial).reports()))
+
+
+def reported_success(trial: CheckRun, task: JournaledTask) -> Expectation:
+    """Internal. Expect a report that a task has succeeded, with any output."""
+
+    def look() -> tuple[bool, str]:
+        found = [update.result.status for update in _updates(trial, task.id) if isinstance(update, FinishedAttempt)]
+        return found == ["SUCCESS"], "  ".join(found)
+
+    return replace(reported(trial, task, "SUCCESS"), look=look)
 
 
 def _all(expectations: Sequence[Expectation]) -> Expectation:

@@ -1,7 +1,11 @@
 """3.3: write down what you are told."""
 
+import threading
+
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
+from dts_tools.course.redis_proxy import LOOKS, Command
+from dts_tools.course.stage2.election import READS
 from dts_tools.course.stage3.fake_agent import FakeAgent
 from dts_tools.course.stage3.fake_scheduler import FakeScheduler
 from dts_tools.course.step import MANAGER, SourceRef, Step
@@ -46,6 +50,27 @@ def check(trial: CheckRun) -> None:
     agent.ended(*both, output="x\n")
     for task in both:
         trial.expect("several", _ended(trial, task, "x\n"), task=task.id)
+    _reassigned_meanwhile(trial, leader, agent)
+
+
+def _reassigned_meanwhile(trial: CheckRun, leader: FakeScheduler, agent: FakeAgent) -> None:
+    """Assign a task again just before the manager's write reaches Redis. Raises CheckFailed if the write succeeds."""
+    task = leader.store(trial.task("moved", "echo done"), agent.boot)
+    reassigned = threading.Event()
+
+    def reassign(command: Command) -> bool:
+        # Called by the threads of the cable, before they forward a command.
+        if task.key in command and command[0].upper() not in READS | LOOKS and not reassigned.is_set():
+            reassigned.set()
+            leader.store(task, agent.boot, attempt=2)
+        return False
+
+    trial.cables["manager-1"].holds = reassign
+    agent.ended(task, output="by 1\n")
+    trial.expect("next", _good(trial, leader, agent))
+    # A script may build the key itself. Then no command names it.
+    if reassigned.is_set():
+        trial.expect("atomic", trial.fields(task, status="SCHEDULED", attempt="2"), within=0.1, task=task.id)
 
 
 def _ended_elsewhere(trial: CheckRun, leader: FakeScheduler, agent: FakeAgent) -> None:

@@ -47,6 +47,23 @@ def test_other_tasks_do_not_push_out_the_one_that_failed(tmp_path: Path) -> None
     assert [event.text for event in trace.last("t10 is lost")] == ["DEL t10"]
 
 
+def test_the_set_up_takes_one_line_and_reads_and_commits_are_drawn(tmp_path: Path) -> None:
+    trace = Trace()
+    for number in range(10):
+        trace.follow(JournaledTask(f"t{number}", "true", tmp_path / "journal"))
+        trace.did(f"redis-cli HSET task:t{number} attempt 1", [])
+    trace.produced("manager", "offset 0: t0, t1")
+    for program in ("agent-1", "manager-1", "manager-1"):
+        trace.infer_read(program, ["HGETALL", "task:t0"])
+    trace.committed(1)
+    assert [(event.source, event.target, event.count, event.text) for event in trace.last("")] == [
+        ("dts", "Redis", 10, "HSET task:t0…t9 attempt 1"),
+        ("dts", "Kafka", 1, "offset 0: t0, t1"),
+        ("Kafka", "manager-1", 1, "read offset 0: t0, t1"),
+        ("manager-1", "Kafka", 1, "commit offset 1"),
+    ]
+
+
 def test_changes_in_zookeeper_are_reported_and_all_bytes_pass() -> None:
     # The first request opens the session, and the second one reads.
     sent = b"".join(struct.pack(">iiii2s", 14, 0, operation, 2, b"/a") for operation in (1, 4, 1, 2))

@@ -35,7 +35,13 @@ END_LATER = f'run(task["content"], None, 2, key); {END_OLD}'
 FAILS = '\n    status = "FAILED" if done.returncode'
 APART = "stderr=subprocess.PIPE, text=True, check=False\n    )\n    done.stdout += done.stderr"
 BY_CONTENT = '    if not redis.sadd("seen", task["content"]):\n        return\n'
+STORE_END = 'redis.hset(key, mapping=run(task["content"], task.get("timeout"), attempt))'
+ONE_BY_ONE = 'for field in run(task["content"], task.get("timeout"), attempt).items(): redis.hset(key, *field)'
 MISTAKES = [
+    ("takes the newest task first", "1.1", 1, "redis.brpop", "redis.blpop", "oldest"),
+    ("drops the output at a timeout", "1.5", 5, ', "result": command.communicate()[0]', "", "output"),
+    ("stores the status before the result", "1.6", 6, STORE_END, ONE_BY_ONE, "partial"),
+    ("always calls itself agent-1", "1.6", 6, "{os.environ['DTS_AGENT']}", "agent-1", "own"),
     ("judges by stderr", "1.2", 2, JOINED + FAILS, APART + FAILS.replace("returncode", "stderr"), "warned"),
     ("appends stderr to stdout", "1.2", 2, JOINED, APART, "order"),
     ("takes the command as the id", "1.4", 4, DONE, BY_CONTENT, "other"),
@@ -68,6 +74,8 @@ MISTAKES = [
     ("ends the old command too late", "1.7", 7, END_OLD, END_LATER, "gone"),
 ]
 MORE = [
+    ("asks the old shell for its group", "1.7", 7, "int(group)", "os.getpgid(int(group))", "orphan"),
+    ("writes exit_code for exitCode", "1.2", 2, '"exitCode"', '"exit_code"', "misspelt"),
     ("stores the first line", "1.1", 1, "done.stdout", "done.stdout.splitlines()[0]", "lines"),
     ("fails only with a message", "1.2", 2, FAILS, f"{FAILS} and done.stdout", "quiet"),
     ("succeeds only with output", "1.2", 2, FAILS, f"{FAILS} or not done.stdout", "quiet"),

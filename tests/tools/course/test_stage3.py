@@ -23,7 +23,35 @@ GIVE = "if attempt := give("
 # Not for the first task: its order could be early enough to end the agent, before the check looks for this mistake.
 SEND_THEN_GIVE = """sent and send(agent, boot, task["taskId"], int(redis.hget(keys[3], "attempt") or 0) + 1)
             if attempt := give("""
+READ_THEN_WRITE = """key = f"task:{of['task_id']}"
+        *owner, status = (value.decode() for value in redis.hmget(key, "attempt", "agent", "boot", "status"))
+        if owner == [str(of["attempt"]), of["agent"], of["boot"]] and status not in ("SUCCESS", "FAILED"):
+            redis.hset(key, mapping=fields)"""
+WATCH_THEN_WRITE = """key = f"task:{of['task_id']}"
+        def write(pipe):
+            *owner, status = (value.decode() for value in pipe.hmget(key, "attempt", "agent", "boot", "status"))
+            if owner == [str(of["attempt"]), of["agent"], of["boot"]] and status not in ("SUCCESS", "FAILED"):
+                pipe.multi()
+                pipe.hset(key, mapping=fields)
+        redis.transaction(write, key)"""
+LENIENT = """errors="replace",
+            env=environment,
+            check=False,
+        )
+    except (OSError, ValueError)"""
+STRICT = "text=True, env=environment)\n    except OSError"
+ACQUIRE = "office.acquire()"
+STAND = 'office.node = zookeeper.create("/scheduler/election/n", ephemeral=True, sequence=True, makepath=True)'
+SKIP_ENDED = "if status == 'SUCCESS' or status == 'FAILED' then return 0 end"
 MISTAKES = [
+    ("dies of output that is not UTF-8", "3.1", 1, LENIENT, STRICT, "binary"),
+    ("sends all of a huge output", "3.2", 2, "[-30_000:]", "", "huge"),
+    ("reads, compares, then writes", "3.3", 3, STORE, READ_THEN_WRITE, "atomic"),
+    ("runs each task once, not each attempt", "3.5", 5, '(task["taskId"], task["attempt"])', 'task["taskId"]', "retry"),
+    ("has no election", "3.6", 6, ACQUIRE, 'office.node = "1"', "election"),
+    ("dies of half a task", "3.6", 6, ":= read(message)", ":= json.loads(message)", "torn"),
+    ("assigns a task that has ended", "3.6", 6, SKIP_ENDED, "", "copy"),
+    ("keeps failed tasks in the list", "3.6", 6, 'in {"SUCCESS", "FAILED"}', '== "SUCCESS"', "removed"),
     ("begins at the end, and ignores boots", "3.1", 1, FROM_THE_START, FROM_NOW, "old"),
     ("always reports attempt 1", "3.2", 2, '"attempt": task["attempt"]', '"attempt": 1', "sender"),
     ("uses the task as the key", "3.2", 2, ", me.encode())", ', task["taskId"].encode())', "key"),
@@ -65,6 +93,9 @@ MISTAKES = [
     ("believes older attempts", "3.3", 3, "task[1] ~= ARGV[1] or", "", "older"),
 ]
 MORE = [
+    ("fails a task for output that is not UTF-8", "3.2", 2, ' errors="replace",', " text=True,", "binary"),
+    ("writes taskId for task_id", "3.2", 2, '"task_id":', '"taskId":', "misspelt"),
+    ("stands for election, and does not wait", "3.6", 6, ACQUIRE, STAND, "standby"),
     ("counts characters as bytes", "3.2", 2, "len(done.stdout.encode())", "len(done.stdout)", "log"),
     ("sends no log", "3.2", 2, 'log=result["output"]', 'log=""', "log"),
     ("fails only with a message", "3.2", 2, '"FAILED" if ', '"FAILED" if done.stdout and ', "failed"),
@@ -97,6 +128,16 @@ def test_a_wrong_program_is_told_its_mistake(done: Done, job: Check, claim: str)
 @pytest.mark.parametrize("job", played([Check("3.1", 2)]))
 def test_an_agent_that_only_reports_still_passes_the_step_before(done: Done, job: Check) -> None:
     assert_verdict(done(job))
+
+
+@pytest.mark.parametrize("job", played([Check("3.3", 3, STORE, WATCH_THEN_WRITE)]))
+def test_a_manager_may_use_a_transaction_instead_of_a_script(done: Done, job: Check) -> None:
+    assert_verdict(done(job))
+
+
+@pytest.mark.parametrize("job", played([Check("3.4", 3)]))
+def test_the_diagram_of_an_early_commit_ends_with_read_commit_and_kill(done: Done, job: Check) -> None:
+    assert [event.text.split()[0] for event in done(job).events[-3:]] == ["read", "commit", "kill"]
 
 
 @pytest.mark.parametrize("job", shown(3))
