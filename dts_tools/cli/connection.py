@@ -1,5 +1,6 @@
 """Finds the server for a command: from the options or settings, the one that `dts up` runs, or the saved login."""
 
+import json
 import os
 import socket
 from collections.abc import Iterator, Mapping, Sequence
@@ -36,6 +37,8 @@ __all__ = [
     "open_connection", "open_tasks", "record_audit", "settings_for", "warn_of_settings", "with_archive",
 ]  # fmt: skip
 
+STATE_FILE = ENV_FILE.with_name("state.json")
+"""It is written by dts_tools/lab/home.py, which the commands of stage 5 must not import."""
 PLACES = ("zookeeper", "kafka", "registry", "bus", "api_url", "api_token", "rpc_secret")
 
 
@@ -115,13 +118,10 @@ def local_stage(place: TaskConnection, redis_url: str | None) -> int:
     addresses = local_cluster_env(home)
     if not addresses:
         return 0
-    from dts_tools.lab.errors import LabError
-    from dts_tools.lab.home import Home
-
     address = place.api.urls if place.api else settings_for(redis_url).redis_url
     if address in addresses.values():
-        with suppress(LabError):
-            return Home(home).read().stage
+        with suppress(OSError, ValueError, TypeError, KeyError):
+            return int(json.loads((home / STATE_FILE).read_text())["stage"])
     return 0
 
 

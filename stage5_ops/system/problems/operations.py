@@ -101,7 +101,10 @@ class StoreProblems(Operations):
                     return scan.listed()
         listed = last.listed()
         summary = phrase("scan.none", "No task-manager checks for problems, so this list may be out of date.")
-        text = "Start or restart `dts server`, or a task-manager of stage 5 that is newer than 0.5.0."
+        text = (
+            "Start or restart `dts server`, or a task-manager of stage 5 that is newer than 0.5.0. "
+            "On stages 1 to 4, use `dts doctor` instead."
+        )
         advice = phrase("scan.none-do", text)
         if not last.at:
             text = "On stages 1 to 4, use `dts doctor` instead. On stage 5, start a task-manager newer than 0.5.0."

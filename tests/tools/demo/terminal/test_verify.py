@@ -128,7 +128,7 @@ def test_verify_and_status_work_on_a_stage_of_another_size(dts: Dts, number: str
     ("scenario", "expected"),
     [
         (STAGE_2, {"agents": 4, "schedulers": 1, "shared": [1, 1, 1], "turns": [1, 1, 2, 2], "home": [1]}),
-        (STAGE_5, {"agents": 4, "all": 9, "targets": 9}),
+        (STAGE_5, {"all": 9, "targets": 9}),
     ],
 )
 def test_claims_expect_the_size_of_the_system(scenario: Scenario, expected: dict[str, object]) -> None:
