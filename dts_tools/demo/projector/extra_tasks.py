@@ -7,12 +7,12 @@ from contextlib import contextmanager, suppress
 
 from common.domain.errors import Unavailable
 from dts_tools.demo.engine.actions import Push
-from dts_tools.demo.engine.worlds import World, names_of
+from dts_tools.demo.engine.worlds import World
 from dts_tools.demo.projector.view import ProjectorView
 from dts_tools.lab.cluster.manual_faults import ManualFaults
 
 TASKS = 8
-"""How many tasks follow a fault. The observer shows this many in addition to those of the scenario."""
+"""How many tasks follow a fault."""
 EVERY = 1.0
 """Seconds between two tasks."""
 
@@ -23,6 +23,8 @@ def sending_extra_tasks(world: World, manual: ManualFaults, view: ProjectorView)
     ended = threading.Event()
 
     def send() -> None:
+        # The observer follows the tasks that got their ids from its own names.
+        names = view.look().names
         numbers = itertools.count(1)
         known = left = 0
         while not ended.wait(EVERY):
@@ -36,7 +38,7 @@ def sending_extra_tasks(world: World, manual: ManualFaults, view: ProjectorView)
             if left:
                 left -= 1
                 with suppress(Unavailable):
-                    Push(f"extra-{next(numbers)}", "sleep 0.3; echo extra").perform(world, names_of(world))
+                    Push(f"extra-{next(numbers)}", "sleep 0.3; echo extra").perform(world, names)
 
     sender = threading.Thread(target=send, name="projector-tasks", daemon=True)
     sender.start()

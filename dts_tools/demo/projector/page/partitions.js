@@ -35,14 +35,19 @@ export class Partitions {
       head.append(make("span", say("kafka.committed_offset", { offset: partition.committed ?? "–" })));
       head.append(make("span", say("kafka.lag", partition), partition.lag ? "lags" : ""));
     }
-    element.append(head, ...partition.messages.map((message) => this.message(message, partition)));
+    element.append(head);
+    partition.messages.forEach((message, place) => {
+      const count = place && message.offset - partition.messages[place - 1].offset - 1;
+      if (count) element.append(this.message({ offset: message.offset - 1, summary: say("kafka.more", { count }) }, partition, "⋮"));
+      element.append(this.message(message, partition));
+    });
     return element;
   }
 
-  message({ offset, summary }, { end, lag }) {
+  message({ offset, summary }, { end, lag }, label = offset) {
     const { say, make } = this, row = make("div", "", "record");
     row.title = summary;
-    row.append(make("b", offset, "offset"), make("span", summary, "summary"));
+    row.append(make("b", label, "offset"), make("span", summary, "summary"));
     if (lag === null) return row;
     const state = offset >= end - lag ? "uncommitted" : "committed";
     row.classList.add(state);

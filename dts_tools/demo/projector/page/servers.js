@@ -5,7 +5,7 @@ import { draw } from "./svg.js";
 const MESSAGE = 9, GAP = 3;
 /** The groups of the registry: the path of each, and the stage that adds it. */
 const GROUPS = { schedulers: ["live-schedulers", 2], agents: ["live-agents", 2], providers: ["dts/task-manager/providers", 4] };
-const LEFT = 172, ELECTION = 716;
+const ELECTION = 172, MEMBERS = 822;
 
 export function drawTopics(picture, parent, topics) {
   const { say, places } = picture, answers = picture.runs("bus");
@@ -53,11 +53,11 @@ export function drawRegistry(picture, parent, registry) {
   const groups = Object.entries(GROUPS).filter(([, [, stage]]) => stage <= picture.stage), pitch = 96 / groups.length;
   groups.forEach(([id, [path]], row) => {
     const group = draw(parent, "g", { class: id }), y = 4 + pitch * (row + 0.5);
-    const key = draw(group, "text", { class: "key", x: LEFT, y: y + 6 }, root + path);
-    drawEntries(picture, group, id, known && known[id], [LEFT + Math.max(180, key.getComputedTextLength() + 12), y]);
+    const key = draw(group, "text", { class: "key", x: MEMBERS, y: y + 6 }, root + path);
+    drawEntries(picture, group, id, known && known[id], [MEMBERS + Math.max(180, key.getComputedTextLength() + 12), y]);
   });
   const group = draw(parent, "g", { class: "election", transform: `translate(${ELECTION} 0)` });
-  const width = picture.places.registry.width - ELECTION - 12;
+  const width = MEMBERS - ELECTION - 26;
   draw(group, "text", { class: "key", y: 24 }, `${root}scheduler/election`);
   if (!known || !known.nodes.length) return drawEntries(picture, group, "election", known && known.election, [0, 60]);
   draw(group, "text", { class: "note end", x: width, y: 24 }, say("election.rule"));
