@@ -63,6 +63,20 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         _shows(chrome, "#where", "小结")
 
 
+def test_the_picture_shows_who_leads_next_and_which_messages_are_not_committed(dts: Dts) -> None:
+    with _page(dts, "3", "--registry", "zookeeper", "--bus", "kafka") as chrome:
+        _shows(chrome, ".candidate.next", "leads next")
+        _shows(chrome, ".watch", "watches")
+        _cause(chrome, "stop", "manager-1")
+        _cause(chrome, "stop", "manager-2")
+        _shows(chrome, ".record.uncommitted", "extra-")
+        _cause(chrome, "kill", "scheduler-1")
+        _shows(chrome, ".candidate.election", "scheduler-2")
+        _click(chrome, "#next")
+        _shows(chrome, ".candidate.next", "leads next")
+        _shows(chrome, "#kafka:not(:has(.uncommitted))", "✓ committed")
+
+
 def test_the_picture_of_the_bus_shows_a_backlog_that_nobody_reads(dts: Dts) -> None:
     # The manual shows ZooKeeper and Kafka, which take longer to start and add a step.
     servers = ("--registry", "zookeeper", "--bus", "kafka") if PICTURES else ()
@@ -79,6 +93,7 @@ def test_the_picture_of_the_bus_shows_a_backlog_that_nobody_reads(dts: Dts) -> N
         _shows(chrome, "#next:enabled", "Continue")
         _shows(chrome, ".topic.status.backlog", "nobody reads")
         assert not chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status]")
+        _click(chrome, "#notes")
         for name in ("demo-3-zh", "demo-3"):
             _click(chrome, "#language")
             until(lambda: not chrome.execute_script(OVERLAPPING), PATIENCE, EVERY, what="labels to stand apart")
@@ -161,6 +176,12 @@ def _save_picture(chrome: Chrome, file: Path) -> None:
 def _shows(chrome: Chrome, selector: str, text: str) -> None:
     script = "return document.querySelector(arguments[0])?.textContent ?? ''"
     until(lambda: text in chrome.execute_script(script, selector), PATIENCE, EVERY, what=f"{text!r} in {selector}")
+
+
+def _cause(chrome: Chrome, kind: str, member: str) -> None:
+    _click(chrome, f".node[aria-label={member}]")
+    chrome.find_element(By.XPATH, f"//*[@id='menu']/button[code='dts fault {kind} {member}']").click()
+    _shows(chrome, f".node[aria-label={member}]:not(.running)", member)
 
 
 def _click(chrome: Chrome, selector: str) -> None:
