@@ -2,8 +2,8 @@
 
 import re
 from dataclasses import dataclass
+from http.client import HTTPException
 from http.cookiejar import CookieJar
-from urllib.error import URLError
 from urllib.parse import urlencode, urlsplit
 from urllib.request import Request
 
@@ -32,7 +32,7 @@ class Browse:
             with open_url(Request(url, headers={"Accept": "text/html"}), timeout=WITHIN) as answer:  # noqa: S310
                 kind = answer.headers.get_content_type()
             names.answers.note(self.name, RecordedResponse(kind))
-        except URLError as error:
+        except (OSError, HTTPException) as error:
             names.answers.note(self.name, RecordedResponse(getattr(error, "code", 0)))
         names.show_page(url)
 
@@ -59,5 +59,5 @@ class LogIn:
             target, body = (url, urlencode(form).encode()) if world.api.token else (world.api.url + self.path, None)
             with open_url(Request(target, body, headers), WITHIN, cookies) as answer:  # noqa: S310
                 names.answers.note(self.name, RecordedResponse(urlsplit(answer.url).path))
-        except URLError as error:
+        except (OSError, HTTPException) as error:
             names.answers.note(self.name, RecordedResponse(getattr(error, "code", 0)))

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from urllib.error import URLError
+from http.client import HTTPException
 
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -38,7 +38,7 @@ def _scrape_one(address: str, name: str) -> list[MetricSample]:
     try:
         with open_url(f"http://{address}/metrics", timeout=WITHIN) as answer:
             text = answer.read().decode()
-    except (URLError, OSError):
+    except (OSError, HTTPException):
         return []
     if name:
         # To parse all lines takes much longer than to get them.

@@ -29,7 +29,6 @@ class Repair:
     def restore(self, saved: Mapping[str, str]) -> list[str]:
         """Undo all manual faults, and return to the saved states. Returns the members that had been changed."""
         faults = self._new_faults()
-        self._undone += len(faults)
         # A member's first fault has the state that the scenario needs.
         wanted = {**saved, **dict(reversed(faults))}
         changed = self._return_to(wanted) if wanted else []
@@ -37,6 +36,9 @@ class Repair:
             # Only now, because a fault that is still under way may have waited for a server.
             self._manual.wait()
             self._return_to(wanted)
+        # A further fault may have spoiled this repair. Then the next one covers all of them.
+        if self._new_faults() == faults:
+            self._undone += len(faults)
         return sorted({*changed, *dict(faults)})
 
     def _new_faults(self) -> list[tuple[str, str]]:

@@ -15,6 +15,7 @@ from selenium.webdriver.common.keys import Keys
 from dts_tools.demo.projector.recording import _standalone_page
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.stage5.console.chromium import chromium
 from tests.support.needs import skip_or_fail
 from tests.tools.demo.terminal.conftest import Dts
@@ -152,7 +153,11 @@ def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
     """Open the page of a demo. Afterwards, nothing may be left."""
     demo = dts.start("demo", *arguments, "--web")
     assert demo.stdout
-    address = next(found[0] for line in demo.stdout if (found := re.search(r"http://\S+", line)))
+    address = next((found[0] for line in demo.stdout if (found := re.search(r"http://\S+", line))), "")
+    if not address:
+        _, errors = demo.communicate()
+        assert demo.returncode == ExitCode.UNAVAILABLE, errors
+        skip_or_fail(errors)
     try:
         with _browser(address) as chrome:
             yield chrome
