@@ -235,6 +235,7 @@ def fault(kind: str, names: tuple[str, ...]) -> None:
 
     NAME is a name from `dts ps`, `leader` for the leading scheduler, or `dead` or `frozen` for the first such one.
     In stage 2, the last agent is connected to the servers through `cable`: freeze it to simulate a network failure.
+    A frozen agent is restarted by its fence when its lease has expired.
 
     \b
       dts fault kill agent-1
