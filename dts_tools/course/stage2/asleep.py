@@ -3,9 +3,10 @@
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.redis_proxy import LOOKS, Command
 from dts_tools.course.stage2.agents import SURVIVOR, TARGET, await_absence, start_agents
-from dts_tools.course.stage2.dies import agent_of
+from dts_tools.course.stage2.dies import agent_of, lists_with
 from dts_tools.course.stage2.election import READS
 from dts_tools.course.step import BOTH, SourceRef, Step
+from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import END, JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 
@@ -26,10 +27,15 @@ def _wakes_early(trial: CheckRun) -> None:
     """Continue the frozen agent while the second attempt runs. The status alone can't tell the attempts apart then."""
     task, sleeper = _frozen_at_the_end(trial, "import")
     trial.expect("again", trial.runs(task, 2), sleeper=sleeper)
+    # The scheduler would take this task back before the agent wakes.
+    trial.kill("scheduler-1")
+    waiting = trial.give(sleeper, trial.task("mail", "echo sent"))
     _wake(trial, sleeper)
     trial.expect("back", trial.live(TARGET, SURVIVOR), within=15, sleeper=sleeper)
     trial.wait_for(trial.fields(trial.give(sleeper, trial.task("next", "echo next")), status="SUCCESS"), 8)
     trial.expect("early", trial.fields(task, status="RUNNING"), within=0.1, sleeper=sleeper)
+    if not poll_until(lambda: lists_with(trial, waiting) or waiting.seen(), within=1):
+        raise CheckFailed("removed", sleeper=sleeper, task=waiting.id)
     task.go_on()
     trial.expect("ended", trial.fields(task, status="SUCCESS", result="by 2\n"))
 

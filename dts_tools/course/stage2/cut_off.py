@@ -23,19 +23,21 @@ def check(trial: CheckRun) -> None:
     trial.mend(lonely)
     trial.expect("back", trial.live(TARGET, SURVIVOR), within=20, lonely=lonely)
     # When it has begun a new task, it has also handled the end of the old one.
-    second, _ = _long_task(trial, "export")
+    second, seconds = _long_task(trial, "export", prefix="trap '' TERM; ")
     trial.expect("kept", trial.fields(task, status="SUCCESS", result="by 2\n"), within=0.1, lonely=lonely)
     # Now nothing but the agent itself keeps it from storing that its command was killed.
     lonely = agent_of(trial, second)
     trial.cut_from_zookeeper(lonely)
     await_absence(trial, lonely)
     trial.expect("unstored", trial.fields(second, status="SUCCESS"), lonely=lonely)
+    trial.expect("stubborn", sleeping(trial.run, seconds, 0), within=0.1, lonely=lonely)
 
 
-def _long_task(trial: CheckRun, name: str) -> tuple[JournaledTask, str]:
+def _long_task(trial: CheckRun, name: str, prefix: str = "") -> tuple[JournaledTask, str]:
     """Return a task whose first attempt is running, and the seconds of the `sleep` that its shell has started."""
     seconds = str(trial.dice.randint(10_000, 99_999))
-    task = trial.give(TARGET, trial.task(name, f"[ $TASK_ATTEMPT -gt 1 ] || sleep {seconds}; echo by $TASK_ATTEMPT"))
+    command = f"{prefix}[ $TASK_ATTEMPT -gt 1 ] || sleep {seconds}; echo by $TASK_ATTEMPT"
+    task = trial.give(TARGET, trial.task(name, command))
     trial.expect("began", trial.runs(task, 1), within=15, agent=TARGET)
     trial.wait_for(sleeping(trial.run, seconds, 1), 5)
     return task, seconds

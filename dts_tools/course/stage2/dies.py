@@ -52,13 +52,18 @@ def _expect_again(trial: CheckRun, task: JournaledTask, victim: str) -> None:
     expectation = trial.fields(task, status="SUCCESS", agent=SURVIVOR if victim == TARGET else TARGET)
     there, seen = trial.wait_for(expectation, WITHIN)
     if not there:
-        holders = [key for key in trial.redis.scan_iter("queue:*", _type="list") if _has(trial, key, task)]
+        holders = lists_with(trial, task)
         if f"queue:agent:{victim}" in holders:
             raise CheckFailed("left", expectation, seen, task=task.id, victim=victim)
         if not holders and len(task.seen()) == 1:
             raise CheckFailed("lost", expectation, seen, task=task.id, victim=victim)
         raise CheckFailed("again", expectation, seen, victim=victim)
     trial.audience.held("again", {"victim": victim})
+
+
+def lists_with(trial: CheckRun, task: JournaledTask) -> list[str]:
+    """Return the keys of the lists that contain the message of a task."""
+    return [key for key in trial.redis.scan_iter("queue:*", _type="list") if _has(trial, key, task)]
 
 
 def _has(trial: CheckRun, key: str, task: JournaledTask) -> bool:

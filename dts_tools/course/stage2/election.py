@@ -5,9 +5,9 @@ from contextlib import suppress
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
-from dts_tools.course.readiness import entries, sessions, start_ready
+from dts_tools.course.readiness import await_entries, entries, sessions, start_ready
 from dts_tools.course.redis_proxy import Command, RedisFaultProxy
-from dts_tools.course.servers import SESSION
+from dts_tools.course.servers import CALM, SESSION
 from dts_tools.course.stage2.agents import TARGET, await_absence, start_agents
 from dts_tools.course.stage2.share import all_ended
 from dts_tools.course.step import BOTH, SourceRef, Step
@@ -27,7 +27,7 @@ TRIES = 6
 
 
 def check(trial: CheckRun) -> None:
-    """Kill an agent and the leader. Then break the connection of each scheduler to ZooKeeper for a moment."""
+    """Kill an agent and the leader. Break each scheduler's connection for a moment, then end the leader's session."""
     start_agents(trial, *SCHEDULERS)
     leader = leading(trial)
     _kill_agent_and_leader(trial, leader)
@@ -38,6 +38,9 @@ def check(trial: CheckRun) -> None:
         _break_connection(trial, name)
     movers = _movers(trial)
     trial.expect("still", _at_most_one(movers), within=0)
+    if movers:
+        _end_session(trial, movers[0])
+        trial.expect("expired", _at_most_one(_movers(trial)), within=0, leader=movers[0])
 
 
 def _kill_agent_and_leader(trial: CheckRun, leader: str) -> None:
@@ -69,6 +72,18 @@ def _break_connection(trial: CheckRun, name: str) -> None:
         # On a busy machine, a session may end meanwhile. That removes the old node too.
         if noticed and alive <= sessions(trial):
             return
+
+
+def _end_session(trial: CheckRun, leader: str) -> None:
+    """Cut the leader off from ZooKeeper until its session has ended, and give it time to stand for election again."""
+    count = len(entries(trial))
+    alive = sessions(trial)
+    # Exiting is a safe way to stop leading.
+    trial.programs[leader].may_end = True
+    trial.cut_from_zookeeper(leader)
+    trial.wait_for(Expectation("", lambda: (bool(alive - sessions(trial)), "")), CALM + SESSION)
+    trial.mend(leader)
+    await_entries(trial, count)
 
 
 def _changes(trial: CheckRun, before: Set[str]) -> bool:

@@ -7,13 +7,20 @@ from functools import partial
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
-from dts_tools.course.redis_proxy import Command
+from dts_tools.course.redis_proxy import LOOKS, Command
 from dts_tools.course.servers import SESSION
 from dts_tools.course.stage2.election import READS, SCHEDULERS, TAKEOVER
 from dts_tools.course.step import BOTH, SourceRef, Step
+from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
+from dts_tools.lab.fair_clock import poll_until
 
 VICTIM = "agent-2"
+ELECTION = "/scheduler/election"
+FIRST_TERM = 9
+"""The next term is higher as a number, but lower as a text."""
+MOST_TERMS = 20
+"""A leader that needs more terms for one task is refused again and again. Compared as a text, only 90 follows 9."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +37,7 @@ class DelayedCommand:
 
 def check(trial: CheckRun) -> None:
     """Hold back a command of the leader until another scheduler leads: one that assigns, and one that takes back."""
+    _skip_terms(trial)
     _start(trial)
     _assigns_late(trial)
     task, late = _until_another_leads(trial)
@@ -40,6 +48,14 @@ def check(trial: CheckRun) -> None:
     trial.mend(late.sender)
     trial.expect("ended", trial.fields(task, status="SUCCESS", attempt="1"))
     trial.expect("once", trial.runs(task, 1), within=0.1)
+
+
+def _skip_terms(trial: CheckRun) -> None:
+    """Use up the numbers of the election nodes below FIRST_TERM, like earlier leaders."""
+    zookeeper = trial.servers.zookeeper
+    assert zookeeper  # noqa: S101  the checks of this stage start one
+    for _ in range(FIRST_TERM):
+        zookeeper.delete(zookeeper.create(f"{ELECTION}/earlier-", sequence=True, makepath=True))
 
 
 def _start(trial: CheckRun) -> None:
@@ -56,16 +72,48 @@ def _start(trial: CheckRun) -> None:
 def _assigns_late(trial: CheckRun) -> None:
     """Deliver a command that assigns a task when another scheduler leads. Raises CheckFailed if Redis executes it."""
     task = trial.task("order", "echo ordered")
+    terms = _record_terms(trial)
     held_back = _hold_back(trial, _between_lists)
     trial.push(task)
     trial.expect("gives", _one_of(held_back), TAKEOVER)
     late = held_back[0]
     trial.did(f"# the network holds back: {late}")
+    # The new leader finds nothing to move, and still has to send its term.
+    trial.did("redis-cli DEL queue:tasks")
+    removed = trial.redis.delete("queue:tasks")
     trial.cut_from_zookeeper(late.sender)
-    trial.expect("other", trial.fields(task, status="SUCCESS"), within=SESSION + 10)
+    new_terms = terms[late.other]
+    if not poll_until(lambda: new_terms, SESSION + 10):
+        raise CheckFailed("announced", other=late.other)
+    if removed:
+        trial.push(task)
+    ran = trial.fields(task, status="SUCCESS")
+    trial.wait_for(ran, SESSION + 10)
+    for name in SCHEDULERS:
+        trial.cables[name].delays = None
+    if len(new_terms) > MOST_TERMS:
+        raise CheckFailed("reelected", other=late.other, count=len(new_terms))
+    trial.expect("other", ran, within=0)
     with _delivered(trial, late, trial.task("next", "echo next")):
         trial.expect("given", trial.length("queue:tasks", 1), within=0.1, late=late)
     trial.mend(late.sender)
+
+
+def _record_terms(trial: CheckRun) -> dict[str, set[int]]:
+    """Return a set for each scheduler. It gets one entry for each term in which the scheduler writes to Redis."""
+    terms = {name: set[int]() for name in SCHEDULERS}
+    zookeeper = trial.servers.zookeeper
+
+    def record(name: str, command: Command) -> bool:
+        if zookeeper and command[0].upper() not in READS | LOOKS:
+            # This version changes whenever an election node comes or goes.
+            terms[name].add(zookeeper.exists(ELECTION).cversion)
+        return False
+
+    for name in SCHEDULERS:
+        # Unlike `seen`, this also gets the commands with an empty answer.
+        trial.cables[name].delays = partial(record, name)
+    return terms
 
 
 def _until_another_leads(trial: CheckRun) -> tuple[JournaledTask, DelayedCommand]:

@@ -35,17 +35,17 @@ def check(trial: CheckRun) -> None:
     trial.start("agent-1")
     trial.expect("started", trial.live("agent-1"), within=15)
     trial.kill("agent-1")
-    with _old_entry(trial, "agent-1"):
+    with old_node(trial, "/live-agents/agent-1"):
         trial.start("agent-1")
         poll_until(trial.gave_up, SESSION)
     trial.expect("back", trial.live("agent-1"))
 
 
 @contextmanager
-def _old_entry(trial: CheckRun, agent: str) -> Iterator[None]:
-    """Keep the node of the earlier life during the block, even if the agent takes long to start."""
-    zookeeper, path = trial.servers.zookeeper, f"/live-agents/{agent}"
-    assert zookeeper  # noqa: S101  the checks of this stage start one
+def old_node(trial: CheckRun, path: str) -> Iterator[None]:
+    """Keep the node of a killed program during the block, even if the program takes long to start."""
+    zookeeper = trial.servers.zookeeper
+    assert zookeeper  # noqa: S101  checks with nodes start one
     with suppress(NoNodeError):
         zookeeper.delete(path)
     zookeeper.create(path, ephemeral=True)

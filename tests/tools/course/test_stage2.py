@@ -43,6 +43,14 @@ WORK_FOR_EVER = """import threading
 TERM = "int(office.node[-10:])"
 SAME_ATTEMPT = "redis.call('HGET', KEYS[1], 'attempt') ~= ARGV[1]"
 NOT_ENDED = "redis.call('HGET', KEYS[1], 'status') ~= 'RUNNING'"
+ELECTED_ONCE = """while True:
+            time.sleep(0.05)
+            with __import__("contextlib").suppress(KazooException):
+                take_back(), assign()
+        while False:"""
+AS_NUMBERS = "tonumber(redis.call('GET', KEYS[1]) or 0) > tonumber(ARGV[1])"
+AS_TEXTS = "(redis.call('GET', KEYS[1]) or '0') > ARGV[1]"
+REMOVE = 'redis.lrem(in_hand, -1, message.encode(errors="surrogateescape"))'
 MISTAKES = [
     ("still takes from the queue", "2.1", 1, OWN_LIST, ANY_LIST, "own"),
     ("needs no scheduler", "2.2", 2, OWN_LIST, ANY_LIST, "own"),
@@ -63,8 +71,13 @@ MISTAKES = [
     ("overwrites the result", "2.6", 5, "", "", "kept"),
     ("compares first, writes then", "2.6", 6, STORE, LOOK_THEN_STORE, "kept"),
     ("waits to be told", "2.7", 6, "", "", "alone"),
+    ("removes whichever message is oldest", "2.6", 6, REMOVE, "redis.rpop(in_hand)", "removed"),
+    ("only asks its command to end", "2.7", 7, "signal.SIGKILL", "signal.SIGTERM", "stubborn"),
+    ("compares terms as texts", "2.5", 5, AS_NUMBERS, AS_TEXTS, "reelected"),
 ]
 MORE = [
+    ("leads on after its session", "2.4", 4, WORK, ELECTED_ONCE, "expired"),
+    ("sends its term only with a task", "2.5", 5, READ, f'redis.llen("queue:tasks") and ({READ})', "announced"),
     ("always stores agent-1", "2.1", 1, '"agent": me', '"agent": "agent-1"', "named"),
     ("ignores the session timeout", "2.1", 1, 'float(os.environ["DTS_SESSION"])', "30", "killed"),
     ("gives tasks to nobody", "2.2", 2, READ, NOBODY, "waited"),
