@@ -1,5 +1,6 @@
 """4.1: stored, then answered."""
 
+import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -11,6 +12,7 @@ from dts_tools.course.stage4.providers import kill_api, start_api, writer
 from dts_tools.course.stage4.requests import CREATED, Reply, get, pending, post, post_until_accepted, queued
 from dts_tools.course.step import API, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
+from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 from dts_tools.lab.until import WaitTimeout, until
 
@@ -35,7 +37,9 @@ def check(trial: CheckRun) -> None:
     _killed(trial, lambda command: "queue:tasks" in command)
     start_api(trial)
     _read(trial, reply.task_id)
-    _redis_away(trial)
+    _quoted(trial)
+    _taken_at_once(trial)
+    _redis_away(trial, reply.task_id)
 
 
 def _fresh(trial: CheckRun) -> None:
@@ -58,6 +62,33 @@ def _read(trial: CheckRun, task_id: str) -> None:
     reply = get(trial, task_id)
     trial.expect("status", reply.is_one_of([200], "SUCCESS"), within=0)
     trial.expect("result", reply.is_one_of([200], word), within=0)
+
+
+def _quoted(trial: CheckRun) -> None:
+    """Submit a command with characters that JSON has to escape."""
+    content = r'printf "%s\n" "a b"'
+    reply = post_until_accepted(trial, {"content": content})
+    trial.expect("quoted", queued(trial, reply.task_id, content=content), within=0)
+
+
+def _taken_at_once(trial: CheckRun) -> None:
+    """Start a task like an agent, as soon as its message is in the queue. The API must not reset its status."""
+
+    def take(_: Command) -> bool:
+        # Called by the threads of the cable, before the API gets the answer of Redis.
+        if message := trial.redis.rpop("queue:tasks"):
+            key = f"task:{json.loads(str(message))['taskId']}"
+            trial.did(f"redis-cli HSET {key} status RUNNING")
+            trial.redis.hset(key, "status", "RUNNING")
+        return False
+
+    trial.redis.delete("queue:tasks")
+    cable = trial.cables[writer(trial)]
+    cable.delays = take
+    reply = post_until_accepted(trial, {"content": "echo quick"})
+    cable.delays = None
+    task = JournaledTask(reply.task_id, "", trial.servers.notes)
+    trial.expect("overwritten", trial.fields(task, status="RUNNING"), within=0)
 
 
 def _killed(trial: CheckRun, slow: Callable[[Command], bool]) -> None:
@@ -90,7 +121,7 @@ def _answer_on_a_slow_network(trial: CheckRun, slow: Callable[[Command], bool]) 
     return post_until_accepted(trial, {"content": "echo again"}) if reply.status == 503 else reply, early
 
 
-def _redis_away(trial: CheckRun) -> None:
+def _redis_away(trial: CheckRun, task_id: str) -> None:
     cable = trial.cables[writer(trial)]
     trial.did("# Redis is stopped")
     cable.take_away()
@@ -98,6 +129,7 @@ def _redis_away(trial: CheckRun) -> None:
     if reply.status in CREATED:
         raise CheckFailed("lied", reply.is_one_of([503]), str(reply))
     trial.expect("away", reply.is_one_of([503]), within=0)
+    trial.expect("unreadable", get(trial, task_id).is_one_of([503]), within=0)
     cable.bring_back()
     trial.did("# Redis is back")
     trial.expect("back", _accepts_again(trial), within=BACK_WITHIN)

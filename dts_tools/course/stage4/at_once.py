@@ -39,6 +39,15 @@ def check(trial: CheckRun) -> None:
     trial.expect("queued", queued(trial, task_id), within=0)
     other = post(trial, {"requestId": f"{request}-2", "content": "./pay.sh"})
     trial.expect("other", queued(trial, other.task_id if other.task_id != task_id else ""), within=0)
+    _repeat_with_task_id(trial)
+
+
+def _repeat_with_task_id(trial: CheckRun) -> None:
+    """Repeat a request that has a requestId and a taskId. It finds its own task, which is no conflict."""
+    task_id = f"rent-{trial.word()}"
+    body = {"requestId": f"bill-{trial.word()}", "taskId": task_id, "content": "./pay.sh"}
+    post(trial, body)
+    trial.expect("conflict", post(trial, body).is_one_of(CREATED, task_id), within=0)
 
 
 def _start(trial: CheckRun) -> None:

@@ -4,12 +4,15 @@ from redis import Redis
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
-from dts_tools.course.servers import CALM
-from dts_tools.course.stage4.providers import FIRST, PROVIDERS, SECOND, address, start_providers
+from dts_tools.course.servers import CALM, SESSION
+from dts_tools.course.stage2.seen import old_node
+from dts_tools.course.stage4.providers import FIRST, PROVIDERS, SECOND, address, listed, start_providers
 from dts_tools.course.stage4.requests import API as NAME
 from dts_tools.course.stage4.requests import CREATED, Reply, get, pending, post, post_until_accepted, queued
 from dts_tools.course.step import API_AND_SERVICE, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
+from dts_tools.lab.fair_clock import poll_until
+from dts_tools.lab.ports import free_ports
 
 MANY = 12
 """How many requests follow a kill. An API that chooses at random almost surely tries the dead provider."""
@@ -30,6 +33,7 @@ def check(trial: CheckRun) -> None:
     _expect_stored(trial, reply)
     _read(trial, reply.task_id)
     _failover(trial)
+    _restart(trial)
     _expect_no_redis(trial)
     trial.audience.held("direct", {})
 
@@ -65,6 +69,16 @@ def _failover(trial: CheckRun) -> None:
     reply = post_until_accepted(trial, {"content": f"echo {trial.word()}"})
     trial.expect("new", reply.is_one_of(CREATED, "taskId"), within=0)
     _expect_stored(trial, reply)
+
+
+def _restart(trial: CheckRun) -> None:
+    """Start a killed provider while a node with its address exists. It has to register when that node is gone."""
+    # Some servers can't listen on their old port for a minute after a kill.
+    trial.programs[FIRST].port = next(free_ports())
+    with old_node(trial, f"{PROVIDERS}/{address(trial, FIRST)}"):
+        trial.start(FIRST)
+        poll_until(trial.gave_up, SESSION)
+    trial.expect("back", listed(trial, FIRST))
 
 
 def _expect_stored(trial: CheckRun, reply: Reply) -> None:

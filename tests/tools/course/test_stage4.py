@@ -16,6 +16,9 @@ SEEN_BEFORE = "int(globals().setdefault(request, task_id) != task_id)"
 DIRECT = 'return 201, __import__("redis").from_url(os.environ["DTS_REDIS_URL"]).lpush("queue:tasks", "{}")'
 ONCE = 'globals().setdefault("known", found)'
 NAMED = 'task.setdefault("requestId", uuid.uuid4().hex)'
+STORE = 'redis.hset(f"task:{task_id}", "status", "PENDING")'
+BY_HAND = """redis.lpush("queue:tasks", '{"taskId":"%s","type":"SHELL","content":"%s"}' % (task_id, task["content"]))"""
+ID_FIRST = f'not redis.exists(f"task:{{task_id}}") and {FIRST}'
 MISTAKES = [
     ("queues no type", "4.1", 1, '"type": "SHELL", ', "", "typed"),
     ("refuses 0 retries", "4.2", 2, "value >= 0", "value > 0", "valid"),
@@ -36,6 +39,11 @@ MISTAKES = [
     ("tries one provider", "4.5", 5, "random.sample(found, len(found))", "sorted(found)[:1]", "failover"),
     ("repeats a call without an id", "4.6", 5, "", "", "twice"),
     ("names only calls without a taskId", "4.6", 6, NAMED, f'"taskId" in task or {NAMED}', "conflict"),
+    ("queues before it stores", "4.1", 1, f"{STORE}\n    {PUSH}", f"{PUSH}; {STORE}", "overwritten"),
+    ("writes its JSON by hand", "4.1", 1, PUSH, BY_HAND, "quoted"),
+    ("finds no task without Redis", "4.1", 1, "= 503", '= 404 if self.command == "GET" else 503', "unreadable"),
+    ("looks at the taskId before the requestId", "4.3", 3, FIRST, ID_FIRST, "conflict"),
+    ("takes its old node for its own", "4.5", 5, "time.sleep(0.5)", "return", "back"),
 ]
 MORE = [
     ("takes half a retry", "4.2", 2, "type(value) is int", "type(value) in (int, float)", "refused"),
