@@ -1,5 +1,6 @@
 """5.3: correct metrics."""
 
+import math
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -8,11 +9,12 @@ from common.domain.attempt import FinishedAttempt
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.stage3.fake_scheduler import bus_of
-from dts_tools.course.stage4.providers import kill_api, start_api
+from dts_tools.course.stage4.providers import kill_api, start_api, writer
 from dts_tools.course.stage4.requests import get_page
 from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, ONE_OF_EACH, ended, start_with_service, submitted
 from dts_tools.course.step import ALL, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
+from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 
 if TYPE_CHECKING:
@@ -28,16 +30,19 @@ def check(trial: CheckRun) -> None:
     agent = "agent-1"
     start_with_service(trial, *(name for name in ONE_OF_EACH if name != agent))
     trial.expect("there", _expect_metrics(trial, (ENDED, WAITING), {}), within=2)
-    good = [submitted(trial, trial.task(name, "echo done")) for name in ("pay", "mail", "report", "backup")]
-    bad = submitted(trial, trial.task("import", "exit 3"))
+    good = [submitted(trial, trial.task(name, "echo done", held=True)) for name in ("pay", "mail", "report", "backup")]
+    bad = submitted(trial, trial.task("import", "exit 3", held=True))
     trial.expect("waits", _expect_metrics(trial, (ENDED, WAITING), {ENDED: 0, WAITING: TASKS}))
     kill_api(trial)
     start_api(trial)
     trial.expect("forgot", _expect_metrics(trial, (WAITING,), {WAITING: TASKS}), within=2)
+    _push_directly(trial)
     trial.start(agent)
+    _look_while_running(trial, [*good, bad])
     trial.expect("works", ended(trial, *good), within=ENDED_WITHIN)
     trial.expect("works", ended(trial, bad, status="FAILED"), within=ENDED_WITHIN)
     trial.expect("counted", _expect_metrics(trial, (ENDED, WAITING), {ENDED: TASKS, WAITING: 0}), within=2)
+    _look_without_redis(trial)
     kill_api(trial)
     trial.kill("manager-1")
     start_with_service(trial, "api-1", "manager-1")
@@ -48,6 +53,57 @@ def check(trial: CheckRun) -> None:
     after = submitted(trial, trial.task("after", "echo done"))
     trial.expect("works", ended(trial, after), within=ENDED_WITHIN)
     trial.expect("twice", _expect_metrics(trial, (ENDED,), {ENDED: TASKS + 1}), within=2)
+    _kill_after_storing(trial)
+    trial.expect("between", _expect_metrics(trial, (ENDED,), {ENDED: TASKS + 3}))
+
+
+def _push_directly(trial: CheckRun) -> None:
+    """Push a task that the API has never seen, expect it in `waiting`, and remove it."""
+    trial.push(trial.task("direct", "echo done"))
+    trial.expect("pushed", _expect_metrics(trial, (WAITING,), {WAITING: TASKS + 1}), within=2)
+    trial.did("redis-cli LPOP queue:tasks")
+    trial.redis.lpop("queue:tasks")
+
+
+def _look_while_running(trial: CheckRun, tasks: Sequence[JournaledTask]) -> None:
+    """Expect that `ended` is 0 while the first of these held tasks runs. Then let all of them continue."""
+
+    def running() -> bool:
+        return any(trial.redis.hget(task.key, "status") == "RUNNING" for task in tasks)
+
+    poll_until(lambda: trial.gave_up() or running(), ENDED_WITHIN)
+    if running():
+        trial.expect("running", _expect_metrics(trial, (ENDED,), {ENDED: 0}), within=2)
+    for task in tasks:
+        task.go_on()
+
+
+def _look_without_redis(trial: CheckRun) -> None:
+    """Raise CheckFailed if `ended` is wrong while Redis is away. An error, or no such line, is right."""
+    cable = trial.cables[writer(trial)]
+    trial.did("# Redis is stopped")
+    cable.take_away()
+    reply = get_page(trial, "/metrics")
+    count = _read(reply.text).get(ENDED, TASKS)
+    # Prometheus reads NaN as an unknown value.
+    if reply.status == 200 and count != TASKS and not math.isnan(count):
+        raise CheckFailed("invented", reply.is_one_of([503]), str(reply))
+    cable.bring_back()
+    trial.did("# Redis is back")
+
+
+def _kill_after_storing(trial: CheckRun) -> None:
+    """Run two tasks. Kill the manager right after the command that stores the end of the first, and start it again."""
+    task = trial.task("invoice", "echo done")
+    cable = trial.cables["manager-1"]
+    cable.delays = lambda _: trial.redis.hget(task.key, "status") == "SUCCESS"
+    trial.expect("works", ended(trial, submitted(trial, task)), within=ENDED_WITHIN)
+    trial.kill("manager-1")
+    cable.delays = None
+    trial.start("manager-1")
+    # When this task has ended, the manager has also read the uncommitted report again.
+    last = submitted(trial, trial.task("last", "echo done"))
+    trial.expect("works", ended(trial, last), within=ENDED_WITHIN)
 
 
 def _all_reports(trial: CheckRun) -> "Sequence[ReceivedMessage]":

@@ -21,6 +21,7 @@ AWAY = 2.0
 """How long Redis is away, in seconds. No lease expires meanwhile: a second attempt would hide a lost report."""
 IDLE = 2.0
 """A pause without tasks, in seconds, in which nothing should be logged."""
+LEASE = "agent:agent-1"
 FLOOD = 30
 """More equal lines than this are a mistake."""
 
@@ -67,7 +68,7 @@ def _outage(trial: CheckRun) -> None:
     for cable in trial.cables.values():
         cable.take_away()
     # The outage takes longer on a busy machine, and the agent's lease has to outlast it.
-    trial.redis.persist("agent:agent-1")
+    trial.redis.persist(LEASE)
     running.go_on()
     trial.wait(AWAY)
     for name in trial.cables.keys() - {"manager-1"}:
@@ -79,6 +80,17 @@ def _outage(trial: CheckRun) -> None:
     after = submitted(trial, trial.task("after", "echo done"))
     trial.expect("back", ended(trial, after), within=ENDED_WITHIN)
     trial.expect("kept", ended(trial, running))
+    trial.expect("renewed", _renewed(trial))
+
+
+def _renewed(trial: CheckRun) -> Expectation:
+    """Expect that the agent's lease has an expiry again. The check has removed it, so only a renewal can set it."""
+
+    def look() -> tuple[bool, str]:
+        left = int(trial.redis.pttl(LEASE))
+        return left > 0, str(left)
+
+    return Expectation("> 0", look, f"redis-cli PTTL {LEASE}")
 
 
 def _reported(trial: CheckRun, task: JournaledTask) -> bool:

@@ -17,6 +17,16 @@ SINCE_START = """(
         int(redis.get("tasks:ended") or 0) - globals().setdefault("before", int(redis.get("tasks:ended") or 0))
     )"""
 WAITING_IN_MEMORY = 'redis.llen("queue:tasks") - globals().setdefault("before", redis.llen("queue:tasks"))'
+LEASE_ERROR = 'except RedisError:\n            change("Redis is away")'
+PENDING_HASHES = 'sum(redis.hget(key, "status") == "PENDING" for key in redis.keys("task:*"))'
+NOT_WAITING = 'sum(redis.hget(key, "status") != "PENDING" for key in redis.keys("task:*"))'
+UNAVAILABLE = "return json.dumps((503,"
+ZEROS = r'return json.dumps((200, "ended 0\nwaiting 0\n") if handle is metrics else (503,'
+STORE = """"tasks:ended"]
+        if store(keys, [of["attempt"], of["agent"], of["boot"], *values]) > 0:"""
+STORE_THEN_COUNT = (
+    STORE.replace("tasks:ended", "unused") + '\n            redis.incr("tasks:ended", int("result" in update))'
+)
 MISTAKES = [
     ("drops a report while Redis is away", "5.2", 2, "while not stored(", "if not stored(", "kept"),
     ("has a manager that names no task", "5.2", 2, 'log("stored", taskId=of["task_id"], ', 'log("stored", ', "named"),
@@ -34,13 +44,18 @@ MISTAKES = [
         "KazooException, KafkaError",
         "back",
     ),
+    ("counts hashes, not the queue", "5.3", 3, 'redis.llen("queue:tasks")', PENDING_HASHES, "pushed"),
+    ("counts running tasks as ended", "5.3", 3, 'redis.get("tasks:ended") or 0', NOT_WAITING, "running"),
+    ("answers zeros without Redis", "5.3", 3, UNAVAILABLE, ZEROS, "invented"),
 ]
 MORE = [
+    ("stores first, counts then", "5.3", 3, STORE, STORE_THEN_COUNT, "between"),
+    ("loses the thread of its lease", "5.2", 2, LEASE_ERROR, "finally:\n            pass", "renewed"),
     ("counts waiting tasks since it was started", "5.3", 3, 'redis.llen("queue:tasks")', WAITING_IN_MEMORY, "forgot"),
     ("names no task", "5.2", 1, "", "", "named"),
     ("throws away what a dead agent had", "5.4", 4, "return redis.call('RPUSH', KEYS[3], ARGV[2])", "return 1", "lost"),
 ]
-"""Wrong programs that prove nothing else. Only `python -m benchmarks.course_verdicts` checks them."""
+"""Wrong programs that are slow, or prove nothing else. Only `python -m benchmarks.course_verdicts` checks them."""
 
 
 @pytest.mark.parametrize(
