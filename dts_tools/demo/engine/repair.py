@@ -31,11 +31,11 @@ class Repair:
         faults = self._new_faults()
         # A member's first fault has the state that the scenario needs.
         wanted = {**saved, **dict(reversed(faults))}
-        changed = self._return_to(wanted) if wanted else []
         if self._manual and faults:
-            # Only now, because a fault that is still under way may have waited for a server.
+            # A fault that is still under way may be waiting for a server.
+            self._return_to({name: state for name, state in wanted.items() if alive(state)})
             self._manual.wait()
-            self._return_to(wanted)
+        changed = self._return_to(wanted) if wanted else []
         # A further fault may have spoiled this repair. Then the next one covers all of them.
         if self._new_faults() == faults:
             self._undone += len(faults)

@@ -156,7 +156,7 @@ def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
     address = next((found[0] for line in demo.stdout if (found := re.search(r"http://\S+", line))), "")
     if not address:
         _, errors = demo.communicate()
-        assert demo.returncode == ExitCode.UNAVAILABLE, errors
+        assert demo.returncode == ExitCode.UNREACHABLE, errors
         skip_or_fail(errors)
     try:
         with _browser(address) as chrome:
