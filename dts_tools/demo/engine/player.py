@@ -140,13 +140,13 @@ class Player:
 
     def play(self, beats: Sequence[Beat]) -> list[ClaimOutcome]:
         """Play all beats. Raises ClaimFailed at the first false claim, and DtsError if an act fails."""
-        # The page allows faults before the first step too.
-        self._restore({})
         return [outcome for beat in beats for outcome in self.play_beat(beat)]
 
     def play_beat(self, beat: Beat) -> list[ClaimOutcome]:
         """Play one beat. Raises the same errors as `play`."""
         self._excused = False
+        # The page allows faults before the first step too.
+        self._restore({})
         self._audience.opened(beat)
         outcomes = [outcome for step in beat.steps if (outcome := self._step(beat, step))]
         before = self._repair.states()
