@@ -38,7 +38,7 @@ def look(once: bool, as_json: bool, redis_url: str | None) -> None:
     With ZooKeeper, it shows the nodes of the election, and who watches whom. With Kafka, it shows each partition's end
     offset, committed offset and lag, and its last messages. It joins no consumer group and changes no offset.
 
-    A fault shows by its symptoms, as on real machines. `dts ps` and --json say which process of `dts up` has it.
+    On a terminal, a fault shows only by its symptoms. `dts ps`, a pipe and --json name the frozen or dead process.
 
     \b
     Examples:
@@ -131,11 +131,10 @@ def _headline(picture: "SystemSnapshot") -> "Text":
 
 def _print(picture: "SystemSnapshot") -> None:
     """Print tab-separated rows under headings that begin with #."""
-    from dts_tools.demo.terminal.overview import overview
-    from dts_tools.demo.terminal.panels import counts, plain
+    from dts_tools.demo.terminal.panels import counts, panels_for_scripts, plain
 
     click.echo("# counts\t" + "\t".join(cell.text for cell in counts(picture)))
-    for panel in overview(picture):
+    for panel in panels_for_scripts(picture):
         click.echo(f"# {panel.id}\t{one_line(' ; '.join(panel.commands))}")
         if panel.problem:
             click.echo(f"# {panel.problem}")

@@ -85,6 +85,14 @@ def panels(
     return [makers[name](picture) for name in which if _has_panel(picture, name)]
 
 
+def panels_for_scripts(picture: SystemSnapshot) -> list[Panel]:
+    """Return the panels of a pipe. Scripts find BUS there with every bus, also beside the partitions of Kafka."""
+    found = panels(picture)
+    if picture.names.kafka and picture.beats:
+        found.append(_traffic(picture, load("dts_tools.demo.terminal.phrases", "en")))
+    return found
+
+
 def _has_panel(picture: SystemSnapshot, name: str) -> bool:
     if name in (PROCESSES, LOGS):
         return True
@@ -217,9 +225,13 @@ def _role(known: RegistrySnapshot, words: Texts, *, leads: bool) -> tuple[Cell, 
 
 
 def _bus(picture: SystemSnapshot, words: Texts) -> Panel:
-    names = picture.names
-    if names.kafka:
+    if picture.names.kafka:
         return _topics(picture, words)
+    return _traffic(picture, words)
+
+
+def _traffic(picture: SystemSnapshot, words: Texts) -> Panel:
+    names = picture.names
     rows = []
     for one in picture.traffic:
         style = "bold" if one.waiting else "dim"

@@ -41,7 +41,8 @@ def test_a_snapshot_shows_all_panels_with_their_commands(running: Dts, redis: Re
     assert re.search(r"^queue:tasks:dead\t1\tnot JSON.* ← no task at all$", ended.stdout, re.MULTILINE)
     assert re.search(r"^# agents\tdts redis HGETALL agent:agent-1", ended.stdout, re.MULTILINE)
     assert re.search(r"^agent-1\theld\t0\t2\t\d+\t\w{26}\t[\d.]+ s$", ended.stdout, re.MULTILINE)
-    assert re.search(r"^# processes\tps axeww", ended.stdout, re.MULTILINE)
+    assert re.search(r"^# processes\tdts ps", ended.stdout, re.MULTILINE)
+    assert re.search(r"^redis\trunning\t\d+$", ended.stdout, re.MULTILINE)
 
 
 @pytest.mark.long
@@ -118,9 +119,13 @@ def test_an_outage_fails_a_snapshot_and_on_a_terminal_the_view_continues_afterwa
 
 
 @pytest.mark.long
-def test_only_the_json_document_gives_a_fault_away(up: Dts) -> None:
+def test_a_terminal_does_not_give_a_fault_away_but_scripts_can_read_it(up: Dts) -> None:
     up("fault", "kill", "agent-1")
-    assert "\tdead" not in up("look").stdout
+    with Screen(["look", "--once"], up.environment(), size=(50, 140)) as screen:
+        screen.shows("ps axeww")
+        assert screen.ends() == 0
+    assert not re.search(r"agent-1.*dead", screen.raw)
+    assert "agent-1\tdead" in up("look").stdout
     assert [member["state"] for member in json.loads(up("look", "--json").stdout)["members"]] == ["running", "dead"]
 
 
