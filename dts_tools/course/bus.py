@@ -57,6 +57,7 @@ class CourseBus:
         """Called before the check sends a report or an order, with the receiver's name or role, and a summary."""
         self.on_commit: Callable[[int], None] = lambda _: None
         """Called with the offset when `settled` first finds it committed."""
+        self._committed = 0
         self._begin()
 
     @property

@@ -43,6 +43,21 @@ class _Produced:
     readers: set[str] = field(default_factory=set)
 
 
+def _about(events: Sequence[Event], wanted: Collection[str], others: Collection[str]) -> list[Event]:
+    """Leave out the events of other tasks, and the messages that the check sent as the set-up of earlier tasks."""
+    kept: list[Event] = []
+    begun = False
+    for event in events:
+        if any(task_id in event.text for task_id in wanted):
+            begun = True
+            kept.append(event)
+        elif not any(task_id in event.text for task_id in others):
+            kept.append(event)
+        elif not begun and event.source == CHECK:
+            kept = [earlier for earlier in kept if earlier.source != CHECK or earlier.target not in (REDIS, KAFKA)]
+    return kept
+
+
 def _folded(events: Sequence[Event], task_ids: Collection[str]) -> list[Event]:
     """Join neighbours that differ only in their task. Otherwise the set-up of ten tasks would fill the diagram."""
 
@@ -154,12 +169,9 @@ class Trace:
         with self._lock:
             self._read_journals(self._tasks, time.monotonic())
             events, ids = sorted(self._events, key=lambda event: event.at), {task.id for task in self._tasks}
-
-        def named(text: str) -> set[str]:
-            return {task_id for task_id in ids if task_id in text}
-
-        if len(events) > ROWS and (wanted := named(mistake)):
-            events = [event for event in events if not (found := named(event.text)) or found & wanted]
+        wanted = {task_id for task_id in ids if task_id in mistake}
+        if len(events) > ROWS and wanted:
+            events = _about(events, wanted, ids - wanted)
         return _folded(events, ids)[-ROWS:]
 
     def _count_repeat(self, event: Event) -> bool:

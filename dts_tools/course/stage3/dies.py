@@ -28,16 +28,16 @@ def check(trial: CheckRun) -> None:
     agent = _working(trial, *MANAGERS)
     # Otherwise the other manager gets all messages anyway, and the fault proves nothing.
     trial.expect("group", _one_group(trial), within=12)
-    # For the diagram: it shows a commit only after the check has looked for it.
-    bus_of(trial).settled()
     tasks, victim = _killed_between(trial, agent, 1.5 if trial.brief else SETTLES)
     settled = bus_of(trial).settled()
     expectation = all_ended(trial, tasks)
     right, seen = trial.wait_for(expectation, SESSION + 6)
     if not right:
+        # The diagram shows only the tasks that a mistake names.
+        lost = [task.id for task in tasks]
         if settled:
-            raise CheckFailed("settled", expectation, seen, victim=victim)
-        raise CheckFailed("takeover", expectation, seen, victim=victim)
+            raise CheckFailed("settled", expectation, seen, victim=victim, lost=lost)
+        raise CheckFailed("takeover", expectation, seen, victim=victim, lost=lost)
     trial.audience.held("takeover", {"victim": victim})
     if not poll_until(bus_of(trial).settled, SETTLES + 2, every=0.2):
         raise CheckFailed("uncommitted")

@@ -47,6 +47,15 @@ def test_other_tasks_do_not_push_out_the_one_that_failed(tmp_path: Path) -> None
     assert [event.text for event in trace.last("t10 is lost")] == ["DEL t10"]
 
 
+def test_only_the_set_up_of_the_task_that_failed_is_drawn(tmp_path: Path) -> None:
+    trace = Trace()
+    for number in range(10, 20):
+        trace.follow(JournaledTask(f"t{number}", "true", tmp_path / "journal"))
+        trace.did(f"redis-cli LPUSH queue torn-{number}", [])
+        trace.did(f"redis-cli LPUSH queue t{number}", [])
+    assert [event.text for event in trace.last("t19 is lost")] == ["LPUSH queue torn-19", "LPUSH queue t19"]
+
+
 def test_the_set_up_takes_one_line_and_reads_and_commits_are_drawn(tmp_path: Path) -> None:
     trace = Trace()
     for number in range(10):
