@@ -61,7 +61,9 @@ class SceneBuilder:
         drawn: dict[str, Any] = {"name": name, "role": member.role if member else "", "state": member and member.state}
         if self._through.get(name):
             drawn["through"] = self._through[name]
-        if known and known.leader == name:
+        # The old node of a restarted leader is the lowest until its session expires, but the new process does not lead.
+        has_restarted = sum(node.owner == name for node in picture.election) > 1
+        if known and known.leader == name and not has_restarted:
             drawn["term"] = picture.term(known.epoch)
         if name in picture.beats:
             drawn["beat"] = picture.beats[name].number
