@@ -81,6 +81,8 @@ MOVED = {
     "tasks#when-its-agent-is-unreachable": "agents#outages",
     "teaching#frequent-questions": "teaching#when-a-student-is-stuck",
     "teaching.zh-CN#常见问题": "teaching.zh-CN#学生卡住时",
+    "teaching.zh-CN#第-1-阶段一个-agent": "teaching.zh-CN#第-1-阶段一个执行节点",
+    "teaching.zh-CN#第-2-阶段多个-agent-和一个领导者": "teaching.zh-CN#第-2-阶段多个执行节点和一个领导者",
     "upgrade#why-releases-work-together": "formats",
     "workflows#look-at-a-step-with-many-tasks": "workflows",
     "workflows#start-a-workflow-by-a-schedule": "schedules#fields",

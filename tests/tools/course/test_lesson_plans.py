@@ -30,9 +30,13 @@ def test_both_languages_have_the_same_minutes_and_numbers(stage: int) -> None:
 
 @pytest.mark.parametrize(("language", "session"), [("en", "session ends"), ("zh-CN", "会话结束")])
 def test_stage_2_begins_with_zookeeper_where_a_node_ends_with_its_session(language: str, session: str) -> None:
-    _, _, action, answer = _rows(2, language)[0]
-    assert "dts tiny 2 --show tour" in action
-    assert session in answer
+    assert session in _rows(2, language)[0][-1]
+
+
+@each_stage
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_lesson_uses_the_projector_and_the_real_servers(stage: int, language: str) -> None:
+    assert f"dts demo {stage} --web --profile real" in _rows(stage, language)[0][2]
 
 
 @pytest.mark.parametrize(
@@ -40,6 +44,7 @@ def test_stage_2_begins_with_zookeeper_where_a_node_ends_with_its_session(langua
     [
         (1, "steps 3 to 6", 6, "The same task twice"),
         (1, "steps 7 to 10", 8, "Kill the agent"),
+        (2, "step 4", 4, "Kill the leader"),
         (2, "steps 5 to 8", 8, "Cut off an agent"),
         (2, "step 9", 9, "Freeze the leader"),
         (3, "steps 3 to 6", 6, "Stop all task-managers"),
@@ -49,7 +54,8 @@ def test_stage_2_begins_with_zookeeper_where_a_node_ends_with_its_session(langua
         (4, "steps 7 and 8", 8, "Stop all task-managers"),
         (4, "steps 9 and 10", 10, "No metrics yet"),
         (5, "step 4", 4, "Open the console"),
-        (5, "--from 11", 11, "Stop Redis"),
+        (5, "steps 5 and 6", 6, "Kill the leader, then its successor"),
+        (5, "steps 7 to 11", 11, "Stop Redis"),
     ],
 )
 def test_a_question_is_asked_at_the_step_that_answers_it(stage: int, action: str, step: int, title: str) -> None:
