@@ -198,7 +198,7 @@ class KafkaConnections:
             answers = admin.create_topics(wanted, validate_only=True, raise_errors=False)
         errors = {answer["name"]: kafka_error.for_code(answer["error_code"]) for answer in answers["topics"]}
         return {
-            name: _create_command(name, topic)
+            name: _create_command(name, topic, self._servers[0])
             for name, topic in missing.items()
             if issubclass(errors[name], kafka_error.AuthorizationError)
         }
