@@ -46,11 +46,12 @@ def check(
     *,
     audience: CheckListener | None = None,
     brief: bool = False,
-    stay: Callable[[StepResult], object] | None = None,
+    stay: Callable[[], object] | None = None,
+    show: Callable[[StepResult], object] | None = None,
 ) -> StepResult:
     """Check one step. Afterwards, the programs have ended and the servers are empty.
 
-    If there is a mistake, `stay` is called with the result while everything still runs.
+    If there is a mistake, `show` gets the result, and then `stay` is called while everything still runs.
     """
     begun = time.monotonic()
     trial = CheckRun(servers, commands, folder, audience or NullListener(), seed=seed, brief=brief)
@@ -61,8 +62,10 @@ def check(
         outputs = [ProgramOutput(one.name, one.printed(), one.gave_up) for one in trial.programs.values()]
         events = trial.trace.last(f"{wrong} {wrong.values} {wrong.sight.command if wrong.sight else ''}")
         verdict = StepResult(lesson, seed, time.monotonic() - begun, wrong, trial.done, outputs, events)
+        if show:
+            show(verdict)
         if stay:
-            stay(verdict)
+            stay()
         return verdict
     finally:
         trial.close()

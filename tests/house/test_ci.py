@@ -17,7 +17,7 @@ HEAD = """
 import pathlib, psutil, pytest, shutil, time
 
 # The machine has no programs, and is always busy.
-shutil.which = lambda _: None
+shutil.which = lambda _, **_options: None
 psutil.cpu_percent = lambda seconds, percpu: time.sleep(seconds) or [100.0]
 
 def fail_first(times):

@@ -168,15 +168,21 @@ class CourseSession:
     def _verdict(self, lesson: Lesson, servers: Servers, page: StepPage | None = None) -> StepResult:
         """Check a step. A mistake is shown on `page` while the programs and servers still run."""
 
-        def stay(verdict: StepResult) -> None:
-            if page:
-                page.wrong(verdict)
-                if self.stay:
-                    self.stay(servers)
+        def stay() -> None:
+            if page and self.stay:
+                self.stay(servers)
 
         commands = self.folder.commands()
         return check(
-            lesson, servers, commands, self.folder.path, self._seed(), audience=page, brief=page is None, stay=stay
+            lesson,
+            servers,
+            commands,
+            self.folder.path,
+            self._seed(),
+            audience=page,
+            brief=page is None,
+            stay=stay,
+            show=page.wrong if page else None,
         )
 
     def _still_pass(self, lesson: Lesson, servers: Servers) -> bool:

@@ -47,6 +47,7 @@ class ProjectorView:
         self._taken = 0.0
         self._closed = threading.Event()
         self._over = False
+        self._acting = threading.Lock()
         self._reason = ""
         """Why the demo waits next, unless it is for the next step: guess, pause or fault."""
 
@@ -97,8 +98,14 @@ class ProjectorView:
         try:
             yield
         finally:
-            with self._changed:
+            with self._acting, self._changed:
                 self._put(waits="")
+
+    @contextmanager
+    def acting(self) -> Iterator[bool]:
+        """Keep the demo from continuing during the block. Yields False if it does not wait now. For older programs."""
+        with self._acting:
+            yield self._shown["waits"] not in ("", "over")
 
     def paced(self, pace: Pace) -> "ShownPace":
         """Return the same pace, which shows in the page that a key is awaited."""
