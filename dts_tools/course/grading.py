@@ -37,7 +37,7 @@ class StepResult:
     """What happened last before the mistake."""
 
 
-def check(
+def check(  # noqa: PLR0913  released with all but `show`
     lesson: Lesson,
     servers: Servers,
     commands: Mapping[str, str],
