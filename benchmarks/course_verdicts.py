@@ -15,7 +15,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from dts_tools.course.course import Lesson, lesson, lessons
+from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.servers import private_servers
 from tests.tools.course.parallel import Check
 
@@ -52,7 +52,7 @@ def say(*lines: str) -> None:
 def grade_all(checks: Sequence[tuple[Candidate, int]]) -> list[tuple[Candidate, float]]:
     """Check these programs, each with a seed. Returns those that got the right verdict, with the seconds it took."""
     right = []
-    kinds = max((lesson(play.number).servers for play, _ in checks), key=len)
+    kinds = max((play.job.server_kinds for play, _ in checks), key=len)
     with private_servers(kinds) as servers, tempfile.TemporaryDirectory() as folder:
         for play, seed in checks:
             verdict = replace(play.job, seed=seed, brief=False).run(servers, Path(folder))

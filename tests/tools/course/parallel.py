@@ -34,6 +34,11 @@ class Job(Protocol):
         """The step."""
         ...
 
+    @property
+    def server_kinds(self) -> Sequence[str]:
+        """The kinds of servers that it needs."""
+        ...
+
     def run(self, servers: Servers, folder: Path) -> object:
         """Return the result. `folder` is for files."""
         ...
@@ -49,6 +54,11 @@ class Check:
     new: str = ""
     seed: int = 7
     brief: bool = True
+
+    @property
+    def server_kinds(self) -> Sequence[str]:
+        one = lesson(self.number)
+        return one.servers_for(solutions_of(one.stage, self.solution))
 
     def run(self, servers: Servers, folder: Path) -> StepResult:
         """Return the verdict."""
@@ -67,6 +77,10 @@ class Demonstration:
     """Lets the damage of a step happen."""
 
     number: str
+
+    @property
+    def server_kinds(self) -> Sequence[str]:
+        return lesson(self.number).servers
 
     def run(self, servers: Servers, _: Path) -> bool:
         """Return whether the damage was explained afterwards."""
@@ -108,7 +122,7 @@ def assert_verdict(verdict: StepResult, claim: str | None = None) -> None:
 
 def run_in_parallel(jobs: Collection[Job]) -> Mapping[Job, "Future[object]"]:
     """Run these jobs of one stage in their order, and return when all have ended."""
-    kinds = max((lesson(job.number).servers for job in jobs), key=len)
+    kinds = max((job.server_kinds for job in jobs), key=len)
     free: SimpleQueue[Servers] = SimpleQueue()
     with ExitStack() as running:
 

@@ -1,5 +1,6 @@
 """No message ends our last solution of a stage. It would come again after each restart."""
 
+from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -31,6 +32,10 @@ class Poisoning:
 
     number: str
     roles: tuple[str, ...]
+
+    @property
+    def server_kinds(self) -> Sequence[str]:
+        return lesson(self.number).servers
 
     def run(self, servers: Servers, folder: Path) -> list[str]:
         """Return the problems: the last lines of programs that have ended, and whether the valid task is stuck."""
