@@ -34,6 +34,10 @@ def servers(survey: Survey) -> Iterator[Problem]:
     if down.get("Redis") == "no answer" and not survey.settings.registry:
         # The store has just answered this check, so the slow one is this process.
         del down["Redis"]
+    if any(server.get("kind") == "Kafka" and server.get("age", 0) is None for server in cluster["health"]):
+        # The first read is still connecting. If Kafka is down, that read fails at its time limit.
+        down.pop("Kafka", None)
+        yield from survey.earlier(ProblemKind.SERVER_DOWN, "Kafka")
     for name, why in down.items():
         summary = phrase("found.server", "{} is unavailable: {}.", name, why)
         text = (

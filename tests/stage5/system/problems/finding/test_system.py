@@ -117,6 +117,12 @@ def test_a_registry_that_is_down_explains_the_missing_leader(system: Watched) ->
     system.only("server-down:ZooKeeper")
 
 
+def test_kafka_is_neither_down_nor_back_during_the_first_read(system: Watched) -> None:
+    for age, problems in [(None, []), (0.1, ["server-down:Kafka"]), (None, ["server-down:Kafka"])]:
+        system.cluster["health"] = [{"name": "bus", "kind": "Kafka", "ok": False, "why": "no answer", "age": age}]
+        assert system.problems() == problems
+
+
 def test_the_archive_is_behind_until_it_has_caught_up(system: Watched) -> None:
     state = system.cluster["archive"] = ArchiveState(
         parts=[], waiting=9, bytes=0, seconds=0, why="", failed=0, failure=""
