@@ -1,7 +1,7 @@
 """`dts look`: a live view of a running system."""
 
 import time
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING
 
 import click
@@ -43,7 +43,7 @@ def look(once: bool, as_json: bool, redis_url: str | None) -> None:
     \b
     Examples:
       dts look                       until q or Ctrl-C
-      dts look --once                all rows, also those that don't fit on the screen
+      dts look --once                all rows and commands, also those that don't fit on the screen
       dts look --json | jq '.counts'
 
     Exit codes: 0 shown · 5 no server.
@@ -110,13 +110,20 @@ def _show_live(there: "AttachedSystem", phrases: "Texts") -> None:
 
 
 def _show_once(picture: "SystemSnapshot", phrases: "Texts") -> None:
-    from dts_tools.demo.terminal.drawing import drawing
+    from rich.text import Text
+
+    from dts_tools.demo.terminal.drawing import dense_drawing
     from dts_tools.demo.terminal.overview import overview
     from dts_tools.demo.terminal.panels import FEW, MANY
 
     console = terminal()
     console.print(_headline(picture))
-    console.print(drawing(overview(picture, MANY if console.width >= WIDE else FEW, phrases), phrases))
+    for panel in overview(picture, MANY if console.width >= WIDE else FEW, phrases):
+        console.print(dense_drawing([replace(panel, commands=())], phrases, ()))
+        for command in panel.commands:
+            # The terminal wraps a long command, so that it is copied as one line.
+            console.print(Text(f"   $ {one_line(command)}", style="dim"), soft_wrap=True)
+        console.print()
 
 
 def _headline(picture: "SystemSnapshot") -> "Text":

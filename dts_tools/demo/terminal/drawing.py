@@ -1,8 +1,10 @@
 """Draws panels with rich. Control characters are escaped, and long lines are cut to fit."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 
-from rich.console import Group, RenderableType
+from rich.cells import cell_len
+from rich.console import Console, ConsoleOptions, Group, RenderableType, RenderResult
 from rich.table import Table
 from rich.text import Text
 
@@ -45,12 +47,29 @@ def text(content: Content, style: str = "") -> Text:
     return joined
 
 
-def _title(panel: Panel, phrases: Texts, commands: int, note: str = "") -> Text:
+@dataclass(frozen=True, slots=True)
+class _Title:
+    """A heading with those commands that fit on its line, because a command that is cut can't be run."""
+
+    heading: Text
+    commands: Sequence[str]
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+        line = self.heading.copy()
+        separator = "   "
+        for command in map(one_line, self.commands):
+            if cell_len(line.plain + separator + command) > options.max_width:
+                break
+            line.append(separator + command, style="dim")
+            separator = " ; "
+        yield line
+
+
+def _title(panel: Panel, phrases: Texts, commands: int, note: str = "") -> _Title:
     title = Text(no_wrap=True, overflow="ellipsis")
     title.append(phrases(f"panel.{panel.id}"), style="bold")
     title.append(note)
-    title.append("   " + " ; ".join(map(one_line, panel.commands[:commands])), style="dim")
-    return title
+    return _Title(title, panel.commands[:commands])
 
 
 def _table(panel: Panel, phrases: Texts, fresh: Collection[tuple[str, str]]) -> RenderableType:

@@ -47,6 +47,13 @@ def test_each_server_can_be_away_by_itself() -> None:
     assert re.findall(r"(\w+) does not answer", only_redis) == ["Kafka", "ZooKeeper"]
 
 
+def test_a_command_is_shown_whole_or_left_out() -> None:
+    screen = _screen(_cluster(), 500)
+    shown = re.findall(r"((?:redis-cli|zkCli.sh|kafka-\S+) .*?)(?: ; |\n)", screen)
+    assert shown
+    assert set(shown) <= {command for panel in overview(_cluster()) for command in panel.commands}
+
+
 def _screen(picture: SystemSnapshot, lines: int, language: str = "en") -> str:
     phrases = load("dts_tools.demo.terminal.phrases", language)
     console = Console(width=100, color_system=None)
