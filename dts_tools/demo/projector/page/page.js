@@ -221,8 +221,10 @@ const tools = {
 };
 for (const [id, action] of Object.entries(tools)) at(id).addEventListener("click", action);
 document.documentElement.dataset.theme = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+// A button that kept the focus after a mouse click would take the space bar.
+document.addEventListener("click", (event) => event.detail && event.target.closest("button")?.blur());
 document.addEventListener("keydown", (event) => {
-  const own = event.key === " " ? "button, select, .node" : event.key.startsWith("Arrow") && "input, select";
+  const own = event.key === " " ? "button, select" : event.key.startsWith("Arrow") && "input, select";
   if ((own && event.target.closest(own)) || event.ctrlKey || event.metaKey || event.altKey) return;
   // Presenters' remote controls send PageDown and PageUp.
   const action = { " ": next, ArrowRight: next, PageDown: next, ArrowLeft: repeat, PageUp: repeat }[event.key];

@@ -59,7 +59,7 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         _click(chrome, ".node.agent")
         _click(chrome, "#menu button")
         _shows(chrome, ".node.agent.running", "agent-1")
-        _click(chrome, "#next")
+        chrome.switch_to.active_element.send_keys(Keys.SPACE)
         _shows(chrome, "#key", "演示结束")
         _shows(chrome, "#where", "小结")
 
