@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from rich.cells import cell_len
 from rich.console import Console, Group, RenderableType
 from rich.control import Control
 from rich.live import Live
@@ -24,6 +23,7 @@ from dts_tools.demo.terminal.drawing import drawing
 from dts_tools.demo.terminal.fitting import ASIDE, PROSE, ROWS, Fitting
 from dts_tools.demo.terminal.pace import Pace
 from dts_tools.demo.terminal.panels import FEW, MANY, ChangeTracker, Panel, panels
+from dts_tools.demo.terminal.shell_lines import continued
 from dts_tools.demo.terminal.wrapping import paragraphs
 from dts_tools.output.console import one_line
 from dts_tools.output.values import aligned, format_value
@@ -106,9 +106,8 @@ class Narrator:
 
     def doing(self, command: str, *, hurts: bool) -> None:
         line = one_line(command)
-        if self._live and cell_len(line) + len("$ ") > self._console.width:
-            # A shell still reads it as one command if somebody copies it.
-            line = line.replace(" '", " \\\n    '", 1)
+        if self._live:
+            line = continued(line, self._console.width - len("$ "))
         scene = self._scene if hurts and self._pace.asks else None
         if scene:
             self._wait(scene, Text.assemble(("? ", "bold cyan"), (line, "bold"), "  ", self._cue("demo.guess")))
@@ -190,10 +189,15 @@ class Narrator:
 
     def _narrate(self, *lines: Text) -> None:
         if self._live and self._scene:
-            self._scene.done += lines
+            self._scene.done += map(self._pasteable, lines)
         else:
             for line in lines:
                 self._console.print(line, soft_wrap=True)
+
+    def _pasteable(self, line: Text) -> Text:
+        if line.style != ASIDE:
+            return line
+        return Text(continued(line.plain, self._console.width), style=ASIDE)
 
     def _turn_page(self) -> None:
         """Scroll, so that the next output begins at the top of the screen."""

@@ -1,0 +1,56 @@
+"""Internal. Breaks a long command into lines that a shell still reads as that command."""
+
+from rich.cells import cell_len
+
+INDENT = "    "
+NARROWEST = 20
+"""On a terminal with fewer columns, a line has no room for both its indentation and its text."""
+
+
+def continued(command: str, width: int) -> str:
+    """Return the command in lines of at most `width` columns, joined by backslashes."""
+    width = max(width, NARROWEST)
+    places = _break_places(command)
+    lines = []
+    start = 0
+    prefix = ""
+    while cell_len(prefix + command[start:]) > width:
+        room = width - len(prefix) - len("'\\")
+        fitting = [end for end in places if start < end <= start + room and cell_len(command[start:end]) <= room]
+        between_words = [end for end in fitting if places[end] == INDENT and command[start:end].strip()]
+        end = max(between_words or fitting)
+        # A backslash has no effect within single quotes, so they are closed before it and opened again.
+        lines.append(f"{prefix}{command[start:end]}{places[end].strip()}\\")
+        prefix = places[end]
+        start = end
+    return "\n".join([*lines, prefix + command[start:]])
+
+
+def _break_places(command: str) -> dict[int, str]:
+    """Return the indexes at which a new line may begin, each with the prefix that such a line needs."""
+    places: dict[int, str] = {}
+    closers = [""]
+    escaped = False
+    for index, character in enumerate(command):
+        if escaped:
+            escaped = False
+            continue
+        closer = closers[-1]
+        places[index] = _prefix(closer, after_blank=index - 1 in places and command[index - 1] == " ")
+        if character == closer:
+            closers.pop()
+        elif closer == "'":
+            continue
+        elif character == "\\":
+            escaped = True
+        elif command.startswith("$(", index):
+            closers.append(")")
+        elif character in "'\"" and closer != '"':
+            closers.append(character)
+    return places
+
+
+def _prefix(closer: str, *, after_blank: bool) -> str:
+    if closer == "'":
+        return "'"
+    return INDENT if after_blank and closer != '"' else ""

@@ -1,0 +1,24 @@
+"""A command that was broken into lines can be pasted into a shell."""
+
+import subprocess
+
+import pytest
+from rich.cells import cell_len
+
+from dts_tools.demo.terminal.shell_lines import continued
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        r"""printf '<%s>' '{"taskId":"home","content":"echo \"任务  完成\" at home, it'"'"'s late"}' a\ b""",
+        r"""    for id in one two; do printf '<%s>' "task:$id is \"long\", and it's quoted" status; done""",
+        r'''printf '<%s>' "$(echo 'single quotes  within a substitution' | tr a b) and  more"''',
+    ],
+)
+def test_a_shell_reads_the_lines_as_the_same_command(command: str) -> None:
+    expected = subprocess.check_output(["sh", "-c", command])
+    for width in range(20, 100, 3):
+        broken = continued(command, width)
+        assert max(map(cell_len, broken.splitlines())) <= width
+        assert subprocess.check_output(["sh", "-c", broken]) == expected
