@@ -44,8 +44,8 @@ def test_a_lesson_uses_the_projector_and_the_real_servers(stage: int, language: 
     [
         (1, "steps 3 to 6", 6, "The same task twice"),
         (1, "steps 7 to 10", 8, "Kill the agent"),
-        (2, "step 4", 4, "Kill the leader"),
-        (2, "steps 5 to 8", 8, "Cut off an agent"),
+        (2, "steps 4 and 5", 4, "Kill the leader"),
+        (2, "steps 6 to 8", 8, "Cut off an agent"),
         (2, "step 9", 9, "Freeze the leader"),
         (3, "steps 3 to 6", 6, "Stop all task-managers"),
         (3, "step 7", 7, "Send every message twice"),
