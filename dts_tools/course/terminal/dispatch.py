@@ -210,6 +210,10 @@ def _start_step(one: Lesson, texts: Texts, wanted: LearnOptions) -> ExitCode:
         copied = copy_starters(one, folder, wanted.language)
     except BadFolder as error:
         raise error.translated(wanted.language) from error
+    step_page = StepPage(page, one, wanted.language)
+    step_page.title()
+    step_page.assignment(why=False, offer_starter=False)
+    page.print()
     for starter in copied:
         prose(page, texts(f"starter.{starter.outcome}", file=starter.file, role=starter.role, number=one))
     return ExitCode.OK

@@ -43,14 +43,14 @@ class StepPage:
         title = f"{self._lesson}  {self._texts(f'{self._name}.title')}"
         self._console.print(Rule(Text(title, style="bold"), align="left", style="cyan"))
 
-    def assignment(self, *, why: bool = True) -> None:
+    def assignment(self, *, why: bool = True, offer_starter: bool = True) -> None:
         """Print the assignment, after the problem that it solves."""
         if why:
             self.prose(self._texts(f"{self._name}.why"))
             self._console.print()
         self._console.print(Text(self._texts("step.task"), style="bold"))
         self.prose(self._texts(f"{self._name}.write"))
-        if self._lesson.starters():
+        if offer_starter and self._lesson.starters():
             self._console.print()
             self.prose(self._texts("starter.offer", number=self._lesson))
 

@@ -36,6 +36,12 @@ def test_a_starter_becomes_the_program_that_learn_toml_names_already() -> None:
     assert Path("learn.toml").read_text() == 'scheduler = "python scheduler.py"'
 
 
+def test_a_starter_comes_with_its_assignment() -> None:
+    printed = _start("3.3").output
+    assert "task-status-update-topic" in printed
+    assert "dts learn start 3.3" not in printed
+
+
 def test_a_starter_changes_no_program_of_the_student() -> None:
     Path("agent.py").write_text("mine")
     assert "agent_2_1.py" in _start("2.1").output
