@@ -8,15 +8,17 @@ from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.engine.texts import Texts
 from dts_tools.demo.terminal.panels import MANY, MESSAGES, TOPICS, Panel, panels
 
+TASK_PROCESSES = "task_processes"
 HEADINGS = 2
 """The lines of a panel above its rows."""
-ROWS = {SCHEDULERS: 3, TOPICS: 8, BUS: 4, TASKS: 3, AGENTS: 3, QUEUES: 2, MANAGERS: 2, MESSAGES: 3, PROCESSES: 2}
+ROWS = {SCHEDULERS: 3, TOPICS: 8, BUS: 4, TASKS: 3, AGENTS: 3, QUEUES: 2, MANAGERS: 2, MESSAGES: 3, TASK_PROCESSES: 2}
 """The panels by importance, with the rows that each gets before the next one gets any."""
 
 
 def overview(picture: SystemSnapshot, statuses: int = MANY, phrases: Texts | None = None) -> list[Panel]:
     """Return the panels, without the states of the cluster's members: students find a fault by its symptoms."""
-    return panels(replace(picture, members=()), statuses=statuses, phrases=phrases)
+    shown = panels(replace(picture, members=()), statuses=statuses, phrases=phrases)
+    return [replace(panel, id=TASK_PROCESSES) if panel.id == PROCESSES else panel for panel in shown]
 
 
 def fit(full: Sequence[Panel], lines: int) -> list[Panel]:

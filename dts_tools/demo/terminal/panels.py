@@ -253,7 +253,7 @@ def _topics(picture: SystemSnapshot, words: Texts) -> Panel:
         return Panel(TOPICS, commands, columns, (), problem=words("panel.unreadable", server="Kafka"))
     rows = [row for topic in _reports_first(picture.topics) for row in _topic_rows(topic, words)]
     if refused := _refused(picture):
-        cells = (Cell(words("cell.refused"), "dim"), "", "", "", "", Cell(refused, "dim"))
+        cells = (Cell(words("cell.ignored"), "dim"), "", "", "", "", Cell(refused, "dim"))
         rows.append(Row("refused", cells, notable=True))
     return Panel(TOPICS, commands, columns, rows)
 

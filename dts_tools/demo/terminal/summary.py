@@ -37,6 +37,7 @@ def _parts(
         )
         yield Text()
     yield Text(phrases("demo.next"), style="bold")
+    yield Text(phrases("demo.beside"), style="dim")
     for command in scenario.next_commands:
         yield Text(f"  {command}", overflow="fold")
     yield Text()

@@ -61,7 +61,7 @@ def test_all_phrases_are_used_and_all_used_phrases_exist() -> None:
     used |= {
         f"panel.{name}" for name in ("tasks", "queues", "bus", "managers", "schedulers", "agents", "processes", "logs")
     }
-    used |= {"panel.topics", "panel.messages"}
+    used |= {"panel.topics", "panel.messages", "panel.task_processes"}
     used |= {f"verify.{name}" for name in ("held", "broken", "unknown")}
     used |= {f"column.{name}" for name in _columns()}
     # These are looked up by stored values, which are shown as they are if they have no text.
