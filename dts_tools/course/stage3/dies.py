@@ -28,7 +28,8 @@ def check(trial: CheckRun) -> None:
     agent = _working(trial, *MANAGERS)
     # Otherwise the other manager gets all messages anyway, and the fault proves nothing.
     trial.expect("group", _one_group(trial), within=12)
-    tasks, victim = _killed_between(trial, agent, 1.5 if trial.brief else SETTLES)
+    tasks, victim = _held_before_write(trial, agent, MANY, 1.5 if trial.brief else SETTLES)
+    trial.kill(victim)
     settled = bus_of(trial).settled()
     expectation = all_ended(trial, tasks)
     right, seen = trial.wait_for(expectation, SESSION + 6)
@@ -67,13 +68,13 @@ def _working(trial: CheckRun, *managers: str) -> FakeAgent:
     return agent
 
 
-def _killed_between(trial: CheckRun, agent: FakeAgent, within: float) -> tuple[list[JournaledTask], str]:
-    """Report ten ends, and kill the manager that received them before it can store them.
+def _held_before_write(trial: CheckRun, agent: FakeAgent, count: int, within: float) -> tuple[list[JournaledTask], str]:
+    """Report the ends of `count` tasks, and hold back the writes of the manager that received them.
 
-    Before that, it has `within` seconds to commit their offsets. Returns the tasks and the manager.
+    It has `within` seconds to commit their offsets. Returns the tasks and the manager.
     """
     leader = FakeScheduler(trial)
-    tasks = [leader.store(trial.task(f"t{number}", "echo x"), agent.boot) for number in range(1, MANY + 1)]
+    tasks = [leader.store(trial.task(f"t{number}", "echo x"), agent.boot) for number in range(1, count + 1)]
     writers: list[str] = []
     for name in list(trial.programs):
 
@@ -94,14 +95,15 @@ def _killed_between(trial: CheckRun, agent: FakeAgent, within: float) -> tuple[l
     trial.programs[writers[0]].may_end = True
     with suppress(WaitTimeout):
         until(bus_of(trial).settled, within, every=0.2)
-    trial.kill(writers[0])
     return tasks, writers[0]
 
 
 def show(trial: CheckRun) -> None:
-    """The offsets of ten reports were committed, and the reports were never stored."""
+    """The offset of a report was committed, and the report was never stored."""
     agent = _working(trial, "manager-1")
-    tasks, victim = _killed_between(trial, agent, SETTLES)
+    tasks, victim = _held_before_write(trial, agent, 1, SETTLES)
+    trial.tell("show.committed", victim=victim)
+    trial.kill(victim)
     trial.ask("show.ask")
     trial.start("manager-2")
     trial.wait(SESSION + 2)
