@@ -102,7 +102,6 @@ def show(trial: CheckRun) -> None:
     """The offset of a report was committed, and the report was never stored."""
     agent = _working(trial, "manager-1")
     tasks, victim = _held_before_write(trial, agent, 1, SETTLES)
-    trial.tell("show.committed", victim=victim)
     trial.kill(victim)
     trial.ask("show.ask")
     trial.start("manager-2")
