@@ -193,6 +193,8 @@ class _DemoRun:
         self._settings = settings_for_load(scenario.settings)
         self._step = 1
         """The number of the step that is being played."""
+        self._excused = 0
+        """How many claims were skipped after manual faults."""
 
     def run(self, profile: str, pace: str | None, repeat: str) -> ExitCode:
         """`repeat` is the command that is advised after a failure that nobody watched."""
@@ -294,6 +296,7 @@ class _DemoRun:
             for beat in beats:
                 self._step = 1 + self._scenario.beats.index(beat)
                 outcomes += player.play_beat(beat)
+            self._excused = sum(not outcome.held for outcome in outcomes)
             return sum(isinstance(outcome.step, Claim) and outcome.held for outcome in outcomes)
         finally:
             narrator.close()
@@ -362,6 +365,8 @@ class _DemoRun:
         from dts_tools.demo.terminal.summary import summary
 
         show(self._console, summary(self._spec, self._scenario, self._texts, self._phrases, held, seconds))
+        if self._excused:
+            self._console.print(self._phrases("demo.unchecked", count=self._excused), style="yellow")
 
     def _print_next_step(self) -> None:
         from dts_tools.learning_path.directions import what_next
