@@ -63,6 +63,6 @@ def alert(kind: str, state: Literal["firing", "clear"]) -> Probe:
 
 SCRAPE = (
     'for at in $(curl -s -H "Authorization: Bearer $DTS_API_TOKEN" "$DTS_API_URL/metrics/targets" '
-    "| grep -o '[0-9.]*:[0-9]*'); do curl -s \"http://$at/metrics\"; done"
+    "| grep -oE '[0-9.]+:[0-9]+'); do curl -s \"http://$at/metrics\"; done"
 )
 """A shell command that prints the metrics of all processes."""
