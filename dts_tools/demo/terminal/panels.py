@@ -322,7 +322,9 @@ def _agents(picture: SystemSnapshot, words: Texts) -> Panel:
     if known:
         commands.append(names.members("live-agents"))
     rows = []
-    for name, lease in picture.leases.items():
+    # Shorter names come first, so that agent-2 is before agent-10.
+    for name in sorted(picture.leases, key=len):
+        lease = picture.leases[name]
         state = Cell(words("cell.held"), "green") if lease.fields else Cell(words("cell.over"), "bold red")
         seen = (
             ([Cell(words("cell.yes"), "green") if name in known.agents else Cell(words("cell.no"), "bold red")])
