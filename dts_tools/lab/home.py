@@ -176,7 +176,8 @@ class Home:
                 **{**values, "members": [ClusterMember(**member) for member in values["members"]]}
             )
         except (FileNotFoundError, NotADirectoryError):
-            raise NotUp(f"nothing runs in {self.path}; `dts up 1 -d` starts stage 1") from None
+            advice = "go to the folder in which you started the cluster, or start stage 1 here with `dts up 1 -d`"
+            raise NotUp(f"nothing runs in {self.path}; {advice}") from None
         except OSError as error:
             raise UnusableHome(f"can't read the cluster's state in {self.run}: {error.strerror}") from error
         except (ValueError, TypeError, KeyError) as error:

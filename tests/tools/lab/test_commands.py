@@ -214,7 +214,8 @@ def test_if_nothing_runs_every_command_says_so(dts: Dts, home: Path) -> None:
     for args in (("env",), ("fault", "kill", "redis")):
         done = dts(*args)
         assert (done.returncode, done.stdout) == (ExitCode.NOT_FOUND, "")
-        assert done.stderr == f"dts: nothing runs in {home}; `dts up 1 -d` starts stage 1.\n"
+        assert done.stderr.startswith(f"dts: nothing runs in {home}; go to the folder in which you started")
+        assert "`dts up 1 -d`" in done.stderr
 
 
 @pytest.mark.long
