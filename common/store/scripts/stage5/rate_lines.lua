@@ -1,5 +1,6 @@
 -- Tasks that wait for a rate (rates.lua) are parked in the line rates:<rate>:<key>. parking:rates has the lines by the
--- time of their next check. Turns in these lines have no lane, so an urgent task goes first even if its run is large.
+-- time of their next check. A task's score in such a line is its rank: its turn without a lane, less its head start. So an
+-- urgent task goes first even if its run is large, and if the others have waited for days.
 local Clock = require 'lib.clock'
 local Hooks = require 'hooks'
 local Lanes = require 'stage5.lanes'
@@ -26,15 +27,28 @@ local function without_lane(score)
   return string.format('%.17g', score % Lanes.LANE)
 end
 
--- Returns the line in which a task with these rates and this turn has to wait longest, and that line's time.
+-- Each level of priority counts as so many ms of waiting, which is over 100 days. The queue's minute would be too little.
+local PRIORITY_STEP = 1e10
+
+local function head_start(task_key)
+  local priority = tonumber(hmget(task_key, 'priority') or '') or 4
+  return (priority - 4) * PRIORITY_STEP
+end
+
+-- Returns the rank of a task that has this score in the queue.
+local function rank_of(task_key, score)
+  return string.format('%.17g', score % Lanes.LANE - head_start(task_key))
+end
+
+-- Returns the line in which a task with these rates and this rank has to wait longest, and that line's time.
 -- Returns nil if the task can go on.
-local function blocking_line(rates, turn)
+local function blocking_line(rates, rank)
   local found, latest = nil, -1
   for key, rate in pairs(decoded(rates)) do
     local line = line_of(key, rate)
     local due = Rates.next_assignment(key, rate)
-    local first_turn = redis.call('ZRANGE', Parking.key_of(line), 0, 0, 'WITHSCORES')[2]
-    local would_overtake = first_turn and tonumber(first_turn) < tonumber(turn)
+    local first_rank = redis.call('ZRANGE', Parking.key_of(line), 0, 0, 'WITHSCORES')[2]
+    local would_overtake = first_rank and tonumber(first_rank) < tonumber(rank)
     if (due > Time.now or would_overtake) and due > latest then
       found = line
       latest = due
@@ -44,9 +58,9 @@ local function blocking_line(rates, turn)
 end
 
 -- A new line is checked at once, which finds out its time.
-local function park(task, id, line, turn)
+local function park(task, id, line, rank)
   redis.call('HDEL', task, 'waiting', 'waitingIds')
-  Parking.park(task, id, line, turn, redis.call('ZSCORE', checks, line) or Time.now_text)
+  Parking.park(task, id, line, rank, redis.call('ZSCORE', checks, line) or Time.now_text)
 end
 
 -- Parks the tasks behind this one that have to wait too. The leader offers only as many tasks as there are free slots,
@@ -66,12 +80,12 @@ local function park_followers(task, line, from_score)
     local id = found[at]
     local key = space .. 'task:' .. id
     local status, rates, its_labels = hmget(key, 'status', 'rates', 'labels')
-    local turn = without_lane(found[at + 1])
     local is_alike = status == 'PENDING' and rates and its_labels == labels
-    local its_line = is_alike and (rates == task.rates and line or blocking_line(rates, turn))
+    local rank = is_alike and rank_of(key, found[at + 1])
+    local its_line = is_alike and (rates == task.rates and line or blocking_line(rates, rank))
     if its_line then
       redis.call('ZREM', pending, id)
-      park(key, id, its_line, turn)
+      park(key, id, its_line, rank)
     end
   end
 end
@@ -104,13 +118,13 @@ end
 
 -- Parks a task that has left the queue with this score, unless its rates allow an assignment. Returns whether they do.
 local function admit(task, score)
-  local turn = without_lane(score)
-  local line, due = blocking_line(task.rates, turn)
+  local rank = rank_of(task.key, score)
+  local line, due = blocking_line(task.rates, rank)
   if not line then
-    redis.call('HSET', task.key, 'rateTurn', turn)
+    redis.call('HSET', task.key, 'rateTurn', without_lane(score))
     return true
   end
-  park(task.key, task.id, line, turn)
+  park(task.key, task.id, line, rank)
   if due > Time.now then
     -- Its checks may have become rare while the rate went unused.
     redis.call('ZADD', checks, 'LT', math.ceil(due), line)
@@ -137,12 +151,13 @@ local function wake_front(line, wanted)
   while wanted > 0 and read < most and redis.call('ZSCORE', checks, line) do
     read = read + 1
     for _, task in ipairs(Parking.front(line, 1)) do
-      local other_line = blocking_line(hmget(task.key, 'rates'), task.turn)
+      local rank = task.turn
+      local other_line = blocking_line(hmget(task.key, 'rates'), rank)
       if other_line then
-        park(task.key, task.id, other_line, task.turn)
+        park(task.key, task.id, other_line, rank)
       else
         Parking.leave(task.key, task.id)
-        make_ready(task, task.turn)
+        make_ready(task, rank + head_start(task.key))
         wanted = wanted - 1
       end
     end

@@ -54,6 +54,30 @@ def test_only_an_urgent_task_overtakes_the_line(paced: Paced) -> None:
     assert paced.run(1) == urgent + waiting + usual
 
 
+def test_priorities_count_however_old_the_backlog_is(paced: Paced) -> None:
+    slow = {"bank": "1/m"}
+    assert paced.submit(rates=slow) == paced.after(0)
+    (low,) = paced.submit(rates=slow, priority=3)
+    assert paced.after(0) == []
+    backlog = paced.submit(10, rates=slow)
+    started = paced.run(400)
+    (high,) = paced.submit(rates=slow, priority=5)
+    (urgent,) = paced.submit(rates=slow, priority=9)
+    assert started == backlog[:6]
+    assert paced.run(420) == [urgent, high, *backlog[6:], low]
+
+
+def test_a_woken_task_has_its_usual_turn_in_the_queue(paced: Paced) -> None:
+    paced.submit(rates=HOURLY)
+    paced.after(0)
+    (low,) = paced.submit(rates=HOURLY, priority=0)
+    turn = paced.redis.zscore(paced.store.keys.pending, low)
+    paced.after(0)
+    paced.now += 3601
+    paced.scan.step()
+    assert paced.redis.zscore(paced.store.keys.pending, low) == turn
+
+
 @pytest.mark.parametrize(("usual", "same"), [("60/m", "1/s"), ("1/s", "60/m"), ("7200/h", "2/s")])
 def test_equal_rates_in_other_units_keep_their_order(paced: Paced, usual: str, same: str) -> None:
     _, *waiting = paced.submit(3, rates={"bank": usual})
