@@ -194,12 +194,15 @@ def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str
     outcome = {"error": text, "exception": exception, "final": False}
     own_package = name.partition(":")[0].partition(".")[0]
     errors = _unwrapped(error, own_package) if "dts_client.retry_after" in sys.modules else []
-    if any(_is_instance(found, _INVALID_RETRY_AFTER) for found in errors):
+    if invalid := [found for found in errors if _is_instance(found, _INVALID_RETRY_AFTER)]:
+        if invalid[0] is not error:
+            text += f". Its cause: {invalid[0]}"
         text += ". The task is not retried, because any time might be too early"
         outcome.update(error=text, final=True)
     elif retry_on and not _is_retried(error, [*retry_on, _RETRY_AFTER], own_package):
+        unlisted = _first_unlisted(error, [*retry_on, _RETRY_AFTER], own_package)
         text += f". The task is not retried, because retryOn has only {_shortened(', '.join(retry_on), 500)}"
-        text += f". To retry this error too, add {exception['type']}"
+        text += f". To retry this error too, add {class_name(type(unlisted))}"
         outcome.update(error=text, final=True)
     elif requests := [found for found in errors if _is_instance(found, _RETRY_AFTER)]:
         outcome["retry_after"] = {
@@ -243,6 +246,14 @@ def _is_retried(error: BaseException, retry_on: Sequence[str], own_package: str)
         return True
     members = _members(error)
     return bool(members) and all(_is_retried(member, retry_on, own_package) for member in members)
+
+
+def _first_unlisted(error: BaseException, retry_on: Sequence[str], own_package: str) -> BaseException:
+    """Return the error that prevents a retry. For a group, that is a member, because the group may have any errors."""
+    for member in _members(error):
+        if not _is_retried(member, retry_on, own_package):
+            return _first_unlisted(member, retry_on, own_package)
+    return error
 
 
 def _unwrapped(error: BaseException, own_package: str) -> list[Any]:

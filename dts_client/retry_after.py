@@ -4,6 +4,7 @@ import os
 import re
 import sys
 import time
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from numbers import Real
 from typing import Never
@@ -38,7 +39,7 @@ class RetryAfter(Exception):
         super().__init__(wait)
         if others or named or wait == "":
             # A TypeError would be retried after the usual delay.
-            got = ", ".join(f"{name}=" for name in named) or ", ".join(map(_shown, (wait, *others)))
+            got = _describe_arguments(wait, others, named)
             raise InvalidRetryAfter(f"RetryAfter takes one wait, like RetryAfter(30), but got {got}")
         if isinstance(wait, str) and not re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", wait.strip()):
             self.at = _parse_date(wait)
@@ -56,6 +57,14 @@ class RetryAfter(Exception):
         if "TASK_ATTEMPT" in os.environ and not hasattr(sys, "_dts_retry_after"):
             return f"{text}; {_IGNORED}"
         return text
+
+
+def _describe_arguments(wait: object, others: tuple[object, ...], named: Mapping[str, object]) -> str:
+    if named:
+        return f"the unknown keyword `{min(named)}`"
+    if others:
+        return f"{1 + len(others)} arguments"
+    return f"no argument, or the empty text {wait!r}"
 
 
 def _parse_seconds(wait: object) -> float:

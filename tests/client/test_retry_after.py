@@ -70,6 +70,17 @@ def test_wrong_arguments_also_fail_it_without_a_retry(args: Any, named: Any) -> 
     assert raised("bank:charge", caught.value, [])["final"]
 
 
+def test_an_invalid_time_inside_a_group_is_named() -> None:
+    with pytest.raises(ValueError, match="RetryAfter") as caught:
+        RetryAfter("soon")
+    assert "but got 'soon'" in raised("bank:charge", ExceptionGroup("", [caught.value]), [])["error"]
+
+
+def test_the_advice_for_a_group_names_the_member_that_is_not_listed() -> None:
+    group = ExceptionGroup("", [RetryAfter(6), ExceptionGroup("", [KeyError(), ValueError()])])
+    assert raised("bank:charge", group, ["KeyError"])["error"].endswith("To retry this error too, add ValueError")
+
+
 def test_no_part_of_a_long_value_is_shown() -> None:
     with pytest.raises(ValueError, match=r"but got a long str$"):
         RetryAfter("secret" * 20)
