@@ -37,11 +37,12 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     resources = Resources(settings, client, name)
     agent_process = AgentProcess(resources, signals, fence_link)
     store = BasicStore(resources.redis(), resources.keys, limits_of(settings))
-    claiming = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
-    report, held = StoreReport(store, name), agent_process.runs.keys
+    blocking_store = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
+    report = StoreReport(store, name)
+    held = agent_process.runs.keys
     spooler, reporter = agent_process.reporting(report)
-    inbox = TaskInbox(claiming, name, resources.boot, held=held, clock=resources.clock, reporter=reporter)
-    inherit = BootRecovery(agent_process.workplace, agent_process.spool, report)
+    inbox = TaskInbox(blocking_store, name, resources.boot, held=held, clock=resources.clock, reporter=reporter)
+    boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, and results are reported.
     return agent_process.serve(
@@ -55,8 +56,8 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
         DependencyScan(
             store, name, WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_bell).wait
         ),
-        inherit,
-        RecoveryScan(store, name, resources.boot, inherit.done),
+        boot_recovery,
+        RecoveryScan(store, name, resources.boot, boot_recovery.done),
         agent_process.task_runner(inbox),
         Intake(pushed_tasks(resources, resources.redis(blocking=True), name), store, name, resources.ids),
     )

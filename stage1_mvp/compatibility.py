@@ -44,7 +44,8 @@ class Agent(TaskRunner):
         stop: threading.Event,
         hurry: threading.Event,
     ) -> None:
-        super().__init__(inbox, runs, executors, Settings.load({}, slots=slots, drain=drain), Signals(stop, hurry))
+        settings = Settings.load({}, slots=slots, drain=drain)
+        super().__init__(inbox, runs, executors, settings, Signals(stop, hurry))
 
 
 class ClaimInbox(TaskInbox):
@@ -67,13 +68,22 @@ class Equipment:
     """What the parts of one boot of an agent share. Use Resources and AgentProcess instead."""
 
     def __init__(self, settings: Settings, client: Callable[..., Redis], tether: FenceLink) -> None:
-        self._resources = resources = Resources(settings, client, settings.agent)
-        self._process = process = AgentProcess(resources, Signals(), tether)
-        self.clock, self.keys, self.ids = resources.clock, resources.keys, resources.ids
-        self.agent, self.boot, self.about = resources.member, resources.boot, process.info
-        self.workplace, self.spool = process.workplace, process.spool
-        self.enclosures, self.executors = process.enclosures, process.executors
-        self.runs, self.lost = process.runs, process.lost
+        resources = Resources(settings, client, settings.agent)
+        process = AgentProcess(resources, Signals(), tether)
+        self._resources = resources
+        self._process = process
+        self.clock = resources.clock
+        self.keys = resources.keys
+        self.ids = resources.ids
+        self.agent = resources.member
+        self.boot = resources.boot
+        self.about = process.info
+        self.workplace = process.workplace
+        self.spool = process.spool
+        self.enclosures = process.enclosures
+        self.executors = process.executors
+        self.runs = process.runs
+        self.lost = process.lost
         info = lease_info(resources, list(process.executors), tether)
         self.holder = LeaseHolder(self.agent, self.boot, info, settings.lease)
         self.clients = ExitStack()

@@ -41,7 +41,8 @@ def work(redis: Redis) -> None:
 
 def main() -> None:
     """Work until Ctrl-C."""
-    redis = Redis.from_url(sys.argv[1] if sys.argv[1:] else os.environ["DTS_REDIS_URL"])
+    url = sys.argv[1] if len(sys.argv) > 1 else os.environ["DTS_REDIS_URL"]
+    redis = Redis.from_url(url)
     print("waiting for tasks")
     while True:
         work(redis)

@@ -26,7 +26,7 @@ from dts_client.checkpoints import VARIABLE as PROGRESS
 _LONGEST_NAME = 255
 """The longest file name, in bytes."""
 NEEDS = "TASK_NEEDS"
-"""The variable with the directory in which a task finds how the tasks ended that it needs."""
+"""The variable with the directory that has the results of the tasks in `needs`."""
 FILES = "TASK_FILES"
 """The variable with the directory that has the attempt's copy of its `files`."""
 NO_FILES: Mapping[str, str | bytes] = MappingProxyType({})
@@ -37,12 +37,14 @@ DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 def inherited_environment(context: ExecutorContext) -> dict[str, str]:
     """Return the variables that all tasks inherit from the agent."""
-    names = {*INHERITED, *context.passthrough} - ({"HOME"} if context.sandbox else set())
-    taken = {name: value for name, value in context.environ.items() if name in names or name.startswith("LC_")}
-    user = _user()
+    names = {*INHERITED, *context.passthrough}
+    if context.sandbox:
+        names.discard("HOME")
+    inherited = {name: value for name, value in context.environ.items() if name in names or name.startswith("LC_")}
+    user = _user_name()
     # The same as in cron, and unbuffered output for Python programs.
-    usual = {"PATH": DEFAULT_PATH, "SHELL": "/bin/sh", "USER": user, "LOGNAME": user, "PYTHONUNBUFFERED": "1"}
-    return {**usual, **taken}
+    defaults = {"PATH": DEFAULT_PATH, "SHELL": "/bin/sh", "USER": user, "LOGNAME": user, "PYTHONUNBUFFERED": "1"}
+    return defaults | inherited
 
 
 def marker_variables(task: Task) -> dict[str, str]:
@@ -51,39 +53,59 @@ def marker_variables(task: Task) -> dict[str, str]:
 
 
 def attempt_environment(task: Task, base: Mapping[str, str], directory: str, progress: str = "") -> dict[str, str]:
-    """Return the environment of an attempt: `base`, its private directory, the task's `env`, then its mark."""
-    return {
+    """Return the environment of an attempt. The task's `env` overrides `base`, but not the marker variables."""
+    environment = {
         **base,
         "HOME": base.get("HOME", directory),
         # Temporary files are deleted with the task's directory.
         "TMPDIR": directory,
         # Shells show this path instead of the resolved one.
         "PWD": task.spec.cwd or task.paths.files or directory,
-        **({"TRACEPARENT": task.traceparent} if task.traceparent else {}),
-        **({"TRACESTATE": task.tracestate} if task.tracestate else {}),
-        **({PROGRESS: progress} if progress else {}),
-        **task.run_variables,
-        **task.spec.env,
-        **({FILES: task.paths.files} if task.paths.files else {}),
-        **marker_variables(task),
-        "TASK_NAME": task.spec.name,
-        "DTS_AGENT": task.agent,
     }
+    if task.traceparent:
+        environment["TRACEPARENT"] = task.traceparent
+    if task.tracestate:
+        environment["TRACESTATE"] = task.tracestate
+    if progress:
+        environment[PROGRESS] = progress
+    environment.update(task.run_variables)
+    environment.update(task.spec.env)
+    if task.paths.files:
+        environment[FILES] = task.paths.files
+    environment.update(marker_variables(task))
+    environment["TASK_NAME"] = task.spec.name
+    environment["DTS_AGENT"] = task.agent
+    return environment
 
 
 def _make_executable(directory: str | Path, scripts: Iterable[str]) -> None:
-    """Let scripts start themselves, as in `exec flock -n "$0" "$0"`. They also run where modes can't be changed."""
+    """Make scripts executable, so that they can start themselves, as in `exec flock -n "$0" "$0"`.
+
+    Errors are ignored, because an interpreter can run a script without that permission.
+    """
     for name in scripts:
         with contextlib.suppress(OSError):
             Path(directory, name).chmod(0o700)
 
 
-def _user() -> str:
+def _user_name() -> str:
     """Return the name of this process' user, or its number if it has no name."""
     try:
         return pwd.getpwuid(os.geteuid()).pw_name
     except KeyError:
         return str(os.geteuid())
+
+
+def _with_needs_directory(command: Command, path: str) -> Command:
+    """Return the command with $TASK_NEEDS set to `path`, and with access to that path in a sandbox."""
+    environment = {**command.env, NEEDS: path}
+    return replace(command, env=environment, paths=command.paths.writing(path))
+
+
+def _proves_no_process_is_left(result: Result | None) -> bool:
+    if result is None or result.proof is None:
+        return False
+    return result.proof.certain
 
 
 class CommandRunner:
@@ -92,8 +114,10 @@ class CommandRunner:
     def __init__(self, context: ExecutorContext) -> None:
         self._context = context
         self._directories = AttemptDirectories(context.work_dir)
-        self._for_progress = DirectoryPool(context.work_dir, FILE)
-        self._owner = (context.user.uid, context.user.gid) if context.user else None
+        self._progress_directories = DirectoryPool(context.work_dir, FILE)
+        self._owner: tuple[int, int] | None = None
+        if context.user:
+            self._owner = (context.user.uid, context.user.gid)
         self._inherited = inherited_environment(context)
         self.short = self._directories.short
         """Returns the path by which tasks reach a directory in the work directory."""
@@ -115,10 +139,11 @@ class CommandRunner:
         """
         if refused := self.check_cwd(task):
             return refused
-        needs = progress = None
+        needs = None
+        progress = None
         try:
             needs, warnings = self.write_needs(task, cancelled)
-            progress = self._for_progress.take(self._owner)
+            progress = self._progress_directories.take(self._owner)
             progress_file = f"{progress.path}/{FILE}"
             self._context.progress.open(task, progress_file, self._context.user)
             directory = self._directories.create(task, files)
@@ -132,16 +157,16 @@ class CommandRunner:
             _make_executable(directory, files)
             command = self.command(task, argv, directory, progress_file)
             if needs:
-                path = self.short(needs)
-                command = replace(command, env={**command.env, NEEDS: path}, paths=command.paths.writing(path))
+                command = _with_needs_directory(command, self.short(needs))
             if adapt:
                 command = adapt(command)
             refused = self.give(directory, needs, task.paths.files)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
-            return with_warning(with_killed_programs(result, task.spec), warnings)
+            explained = with_killed_programs(result, task.spec)
+            return with_warning(explained, warnings)
         finally:
-            # A task may have sent its open directory to another sandbox.
-            reusable = bool(result and result.proof and result.proof.certain) and not self._context.sandbox
+            # Never reuse the directory of a sandboxed task, which may have sent its descriptor to another sandbox.
+            reusable = _proves_no_process_is_left(result) and not self._context.sandbox
             self._close_progress(task, progress, reusable=reusable)
             if reusable:
                 self._directories.give_back(directory, files)
@@ -156,7 +181,7 @@ class CommandRunner:
         used = not directory.untouched()
         self._context.progress.close(task, used=used)
         if reusable and not used:
-            self._for_progress.give_back(directory)
+            self._progress_directories.give_back(directory)
         else:
             directory.remove()
 
@@ -183,8 +208,10 @@ class CommandRunner:
                 Reason.SPAWN_ERROR,
                 f"the first line of the script names {program!r}, which does not exist on this agent",
             )
-        if name and not (task.spec.cwd or task.paths.files):
-            return self.run(task, [*interpreter, name, *task.spec.args], cancelled, output, {name: script}, start=start)
+        starts_in_private_directory = not (task.spec.cwd or task.paths.files)
+        if name and starts_in_private_directory:
+            argv = [*interpreter, name, *task.spec.args]
+            return self.run(task, argv, cancelled, output, {name: script}, start=start)
         try:
             file = self._directories.make_beside(name or script_file_name(task.spec.name), script)
         except OSError as error:
@@ -195,49 +222,72 @@ class CommandRunner:
                 return refused
             argv = [*interpreter, self.short(file), *task.spec.args]
             if self._context.sandbox:
-                task = replace(task, paths=task.paths.writing(str(Path(self.short(file)).parent)))
+                script_directory = str(Path(self.short(file)).parent)
+                task = replace(task, paths=task.paths.writing(script_directory))
             return self.run(task, argv, cancelled, output, start=start)
         finally:
             remove_directory(file.parent)
 
     def check_cwd(self, task: Task) -> Result | None:
         """Return a failure if the task names a directory that it can't run in."""
-        cwd, user = task.spec.cwd, self._context.user
-        if cwd and not (user.can_enter(cwd) if user else Path(cwd).is_dir() and os.access(cwd, os.X_OK)):
-            why = "does it exist there, and may the task's user enter it?" if user else "does it exist there?"
-            return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {why}")
-        return None
+        cwd = task.spec.cwd
+        if not cwd:
+            return None
+        user = self._context.user
+        if user:
+            can_enter = user.can_enter(cwd)
+            hint = "does it exist there, and may the task's user enter it?"
+        else:
+            can_enter = Path(cwd).is_dir() and os.access(cwd, os.X_OK)
+            hint = "does it exist there?"
+        if can_enter:
+            return None
+        return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {hint}")
 
     def write_needs(self, task: Task, cancelled: Cancellation) -> tuple[Path | None, list[str]]:
-        """Return the filled directory for $TASK_NEEDS, if the task has needs, and warnings. Raises OSError."""
+        """Write the results of the needed tasks into a new directory, for $TASK_NEEDS. Raises OSError.
+
+        Returns that directory, or None if the task has no needs, and a list of warnings.
+        """
         if not (task.needed or task.spec.needs):
             return None, []
         needs = self._directories.make_needs()
         try:
-            warnings = NeedsWriter(needs, cancelled, str(task.spec.content)).write(lambda: self._context.needed(task))
-            return needs, [*warnings, *self._context.needed_files(task, needs, cancelled)]
+            writer = NeedsWriter(needs, cancelled, str(task.spec.content))
+            result_warnings = writer.write(lambda: self._context.needed(task))
+            file_warnings = self._context.needed_files(task, needs, cancelled)
+            return needs, [*result_warnings, *file_warnings]
         except OSError:
             remove_directory(needs)
             raise
 
     def give(self, *directories: str | Path | None) -> Result | None:
-        """Give finished directories to the task's user, if it has one. Returns a failure if that is impossible."""
-        if user := self._context.user:
-            try:
-                for directory in directories:
-                    # An executor may run several commands. Root must not walk through what the user can change.
-                    if directory and os.lstat(directory).st_uid != user.uid:
-                        user.give(directory)
-            except OSError as error:
-                return machine_failure(error)
+        """Make the task's user, if it has one, the owner of prepared directories. Returns a failure on an error."""
+        user = self._context.user
+        if not user:
+            return None
+        try:
+            for directory in directories:
+                # An executor may run several commands. Skip a directory that the user owns already, because root must
+                # not traverse a tree that the user can change.
+                if directory and os.lstat(directory).st_uid != user.uid:
+                    user.give(directory)
+        except OSError as error:
+            return machine_failure(error)
         return None
 
     def command(self, task: Task, argv: Sequence[str], directory: str, progress: str = "") -> Command:
         """Return how to run `argv` for this attempt, with its private `directory` and its file for `progress`."""
-        memory, processes, directory = task.spec.memory, task.spec.processes, self.short(directory)
+        directory = self.short(directory)
         paths = task.paths
         if self._context.sandbox:
-            paths = paths.writing(directory, str(Path(progress).parent)) if progress else paths.writing(directory)
+            writable = [directory]
+            if progress:
+                writable.append(str(Path(progress).parent))
+            paths = paths.writing(*writable)
+        limits = NO_LIMITS
+        if task.spec.memory or task.spec.processes:
+            limits = TaskLimits(task.spec.memory, task.spec.processes)
         return Command(
             argv=argv,
             cwd=task.spec.cwd or task.paths.files or directory,
@@ -246,7 +296,7 @@ class CommandRunner:
             timeout=task.spec.timeout,
             grace=self._context.grace,
             linger=self._context.linger,
-            limits=TaskLimits(memory, processes) if memory or processes else NO_LIMITS,
+            limits=limits,
             user=self._context.user,
             own_cwd=bool(task.spec.cwd),
             sandbox=self._context.sandbox,
@@ -256,9 +306,16 @@ class CommandRunner:
 
 def script_file_name(name: str) -> str:
     """Return the task's name if it is a valid file name: scripts see it in `$0`, and some programs need the suffix."""
-    try:
-        usable = len(os.fsencode(name)) <= _LONGEST_NAME and "/" not in name and name.strip(".")
-    except UnicodeError:
-        usable = False
+    if not _is_valid_file_name(name):
+        return "script"
     # Java refuses a first line (#!) in files that are called .java.
-    return name.removesuffix(".java") or "script" if usable else "script"
+    return name.removesuffix(".java") or "script"
+
+
+def _is_valid_file_name(name: str) -> bool:
+    try:
+        size = len(os.fsencode(name))
+    except UnicodeError:
+        return False
+    has_only_dots = not name.strip(".")
+    return size <= _LONGEST_NAME and "/" not in name and not has_only_dots

@@ -21,14 +21,14 @@ from common.executors.spawn import Child, Command, Process, Start, StartedProces
 
 log = logging.getLogger("dts.executors")
 
-_CHUNK = 65536
+_READ_SIZE = 65536
 _LONGEST_WAIT = 3600.0
 """The longest timeout in seconds, because poll is limited to 24 days."""
 _POLL_INTERVAL = 0.02
 """Seconds between two checks of a process, on machines without pidfd."""
 _FIRST_PAUSE = 0.005
 """Seconds until silent background processes are checked again. Doubled each time."""
-_INSIST_AFTER = 1.0
+_FIRST_KILL_INTERVAL = 1.0
 """Seconds from one KILL to the next. Doubled each time, up to a minute."""
 
 
@@ -58,23 +58,24 @@ def run_process(
         return limit_failure(error)
     except OSError as error:
         return spawn_failure(command, error)
-    # The launcher passes on no descriptors.
-    launched = None if start or command.descriptors else enclosure.launch(command, cancelled_fd)
+    launched = _try_to_launch(command, enclosure, cancelled_fd, start)
     if launched and launched.ended:
-        return _already_ended(launched, enclosure, output)
+        return _result_of_ended_program(launched, enclosure, output)
     try:
         if launched:
             process: Process = Child(launched.pid)
-            reading, waited = launched.output, launched.seconds
-            exit_fd = launched.exit_fd if launched.exit_fd >= 0 else exit_fd_of(process.pid)
+            reading = launched.output
+            exit_fd = _exit_fd_of_launched(launched)
+            waited = launched.seconds
         else:
             reading, process = start_in(command, enclosure, start or spawn)
-            exit_fd, waited = exit_fd_of(process.pid), 0.0
+            exit_fd = exit_fd_of(process.pid)
+            waited = 0.0
     except (OSError, ValueError) as error:
         enclosure.release()
         return spawn_failure(command, error)
     run = _Run(command, process, reading, exit_fd, enclosure, cancelled, output)
-    return run.to_its_end(cancelled_fd, waited)
+    return run.wait_for_result(cancelled_fd, waited)
 
 
 def run_started(
@@ -82,33 +83,50 @@ def run_started(
 ) -> Result:
     """Do what `run_process` does, for a process that has run for `waited` seconds already."""
     run = _Run(command, started.process, started.reading, started.exit_fd, started.enclosure, cancelled, output)
-    return run.to_its_end(cancelled.fileno(), waited)
+    return run.wait_for_result(cancelled.fileno(), waited)
 
 
-def _already_ended(launched: LaunchedProgram, enclosure: Enclosure, output: Output) -> Result:
-    """Return the result of a program that ended with all its processes before it needed any attention."""
+def _try_to_launch(
+    command: Command, enclosure: Enclosure, cancelled_fd: int, start: Start | None
+) -> LaunchedProgram | None:
+    """Start the program with the enclosure's launcher, which is the fast way. Returns None if nothing was started."""
+    # The launcher can't use a custom `start`, and can't pass file descriptors to the program.
+    if start or command.descriptors:
+        return None
+    return enclosure.launch(command, cancelled_fd)
+
+
+def _exit_fd_of_launched(launched: LaunchedProgram) -> int | None:
+    if launched.exit_fd >= 0:
+        return launched.exit_fd
+    return exit_fd_of(launched.pid)
+
+
+def _result_of_ended_program(launched: LaunchedProgram, enclosure: Enclosure, output: Output) -> Result:
+    """Return the result of a program that ended, with all its processes, while the launcher still waited for it."""
     code = launched.code
     terminator = None
     try:
         if code != 0:
             terminator = Terminator(enclosure)
             terminator.kill_escaped()
-        while launched.output >= 0 and (data := os.read(launched.output, _CHUNK)):
-            output.write(data)
+        if launched.output >= 0:
+            while data := os.read(launched.output, _READ_SIZE):
+                output.write(data)
         overrun = enclosure.overrun() if code else ""
     finally:
         if launched.output >= 0:
             os.close(launched.output)
         certain = enclosure.release(code)
     if terminator is None:
-        return _succeeded(enclosure.means, certain=certain)
+        return _success_result(enclosure.means, certain=certain)
     proof = terminator.proof(ended_at=time.monotonic(), certain=certain)
     return replace(exit_result(code, overrun), proof=proof, background_ended=proof.killed)
 
 
 @cache
-def _succeeded(means: str, *, certain: bool) -> Result:
-    """Return the result that most programs have."""
+def _success_result(means: str, *, certain: bool) -> Result:
+    """Return the result of a plain success. It is cached, because most programs end like this."""
     return Result(Status.SUCCESS, None, 0, proof=TerminationProof(means, certain))
 
 
@@ -119,7 +137,7 @@ class _Run:
     command: Command
     process: Process
     reading: int
-    """The reading end of its output."""
+    """The read end of the pipe with its output."""
     exit_fd: int | None
     """Becomes readable when the process ends; None if that is not supported."""
     enclosure: Enclosure
@@ -130,16 +148,16 @@ class _Run:
     stopped_for: Reason | None = None
     all_ended: bool = False
     killed_programs: tuple[str, ...] = ()
-    insist_after: float = _INSIST_AFTER
+    kill_interval: float = _FIRST_KILL_INTERVAL
     poll: select.poll = field(default_factory=select.poll)
     handlers: dict[int, Callable[[], None]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.terminator = Terminator(self.enclosure)
 
-    def to_its_end(self, cancelled_fd: int, waited: float) -> Result:
-        self._next(self.command.timeout - waited, self._time_is_up)
-        # In this order, so that an exit before a cancellation counts.
+    def wait_for_result(self, cancelled_fd: int, waited: float) -> Result:
+        self._set_timer(self.command.timeout - waited, self._time_is_up)
+        # Handlers run in this order. So if an exit and a cancellation arrive together, the exit counts.
         if self.exit_fd is not None:
             self._listen(self.exit_fd, self._on_exit)
         self._listen(self.reading, self._on_output)
@@ -149,9 +167,9 @@ class _Run:
                 self._step()
             self._await_background()
         finally:
-            code, overrun, proof = self._clear()
+            code, overrun, proof = self._clean_up()
         if code == 0 and self.all_ended:
-            return _succeeded(proof.means, certain=proof.certain)
+            return _success_result(proof.means, certain=proof.certain)
         if self.stopped_for is None:
             result = exit_result(code, overrun)
             return replace(result, proof=proof, background_ended=proof.killed, killed_programs=self.killed_programs)
@@ -170,22 +188,30 @@ class _Run:
     def _only_helpers_left(self) -> bool:
         pids = self.enclosure.pids()
         processes = read_processes(pids)
-        # One that has just ended may have forked a daemon.
-        return 0 < len(processes) == len(pids) and not unfinished_programs(processes)
+        # A process that could not be read has just ended, and may have forked a daemon that is not in `pids`.
+        all_were_read = len(processes) == len(pids)
+        if not processes or not all_were_read:
+            return False
+        return not unfinished_programs(processes)
 
     def _kill_background(self) -> None:
-        self.killed_programs = unfinished_programs(read_processes(self.enclosure.pids()))
+        processes = read_processes(self.enclosure.pids())
+        self.killed_programs = unfinished_programs(processes)
         self._kill()
 
     def _step(self, longest: float = _LONGEST_WAIT) -> None:
-        wait = min(self.deadline - time.monotonic(), longest if self.exit_fd is not None else _POLL_INTERVAL)
-        ready = self.poll.poll(max(0, math.ceil(wait * 1000)))
+        """Wait up to `longest` seconds for events, and handle them. Then run the timer's action if it is due."""
+        if self.exit_fd is None:
+            longest = _POLL_INTERVAL
+        seconds = min(self.deadline - time.monotonic(), longest)
+        milliseconds = max(0, math.ceil(seconds * 1000))
+        ready = self.poll.poll(milliseconds)
         if self.exit_fd is None and not self.exited and self.process.exited():
             self._on_exit()
         for fd, _ in ready:
             self.handlers[fd]()
         if time.monotonic() >= self.deadline:
-            self.when_due()
+            self.on_deadline()
 
     def _on_exit(self) -> None:
         self.exited = True
@@ -193,10 +219,10 @@ class _Run:
             self.poll.unregister(self.exit_fd)
         # A shell dies at SIGTERM at once, but the program that it has started keeps its grace time.
         if not self.terminator.killed and self.stopped_for is None:
-            self._next(self.command.linger, self._kill_background)
+            self._set_timer(self.command.linger, self._kill_background)
 
     def _on_output(self) -> None:
-        data = os.read(self.reading, _CHUNK)
+        data = os.read(self.reading, _READ_SIZE)
         if data:
             self.output.write(data)
         else:
@@ -209,7 +235,8 @@ class _Run:
             self._stop(reason)
         # A fenced agent can't wait for `grace`, because another agent may start the task. If the process has ended by
         # itself, its exit code counts, but its background processes are killed at once.
-        if (self.exited or reason is Reason.FENCED) and not self.terminator.killed:
+        must_kill_now = self.exited or reason is Reason.FENCED
+        if must_kill_now and not self.terminator.killed:
             self._kill()
 
     def _time_is_up(self) -> None:
@@ -220,7 +247,7 @@ class _Run:
         if self.stopped_for is None:
             self.stopped_for = reason
             self.terminator.terminate(spare_main=self.command.only_waits)
-            self._next(self.command.grace, self._kill)
+            self._set_timer(self.command.grace, self._kill)
 
     def _kill_escaped(self) -> None:
         if self.cancelled.is_set() and self.cancelled.reason == Reason.FENCED:
@@ -232,18 +259,18 @@ class _Run:
         if self.stopped_for:
             self._kill_escaped()
         self.terminator.kill()
-        self._next(self.insist_after, self._kill_again)
+        self._set_timer(self.kill_interval, self._kill_again)
 
     def _kill_again(self) -> None:
         if self.exited:
-            self._warn("a process that left its task unseen still holds its output")
+            self._warn("a process has escaped from its task, and still holds the task's output open")
             self._stop_reading()
             return
         self._warn(f"pid {self.process.pid} is still there after SIGKILL")
-        self.insist_after = min(2 * self.insist_after, 60.0)
+        self.kill_interval = min(2 * self.kill_interval, 60.0)
         self._kill()
 
-    def _clear(self) -> tuple[int | None, str, TerminationProof]:
+    def _clean_up(self) -> tuple[int | None, str, TerminationProof]:
         """End all remaining processes and free the resources.
 
         Returns the exit code, the limits reached and the proof.
@@ -252,11 +279,13 @@ class _Run:
             # The output raised an error, so it is not read any more.
             self.terminator.kill()
         elif self.stopped_for:
-            # Before the others, among which may be the tools that remove a container.
+            # Kill escaped processes first, because the others may include the tools that remove a container.
             self._kill_escaped()
-        left = 0 if self.all_ended else self.terminator.clear()
-        if left:
-            self._warn(f"{left} processes are still there after SIGKILL")
+        survivors = 0
+        if not self.all_ended:
+            survivors = self.terminator.clear()
+        if survivors:
+            self._warn(f"{survivors} processes are still there after SIGKILL")
         # Reaped last: until then, its pid and process group can't be reused by other processes.
         code = self.process.reap()
         if code != 0 or self.stopped_for:
@@ -266,8 +295,9 @@ class _Run:
         if self.exit_fd is not None:
             os.close(self.exit_fd)
         overrun = self.enclosure.overrun() if code else ""
-        certain = self.enclosure.release(code) and not left
-        return code, overrun, self.terminator.proof(ended_at=ended_at, certain=certain)
+        enclosure_is_certain = self.enclosure.release(code)
+        proof = self.terminator.proof(ended_at=ended_at, certain=enclosure_is_certain and not survivors)
+        return code, overrun, proof
 
     def _listen(self, fd: int, handler: Callable[[], None]) -> None:
         self.handlers[fd] = handler
@@ -277,9 +307,10 @@ class _Run:
         self.poll.unregister(self.reading)
         self.output_open = False
 
-    def _next(self, seconds: float, act: Callable[[], None]) -> None:
+    def _set_timer(self, seconds: float, action: Callable[[], None]) -> None:
+        """Call `action` after `seconds`. There is only one timer, so this replaces the previous action."""
         self.deadline = time.monotonic() + seconds
-        self.when_due = act
+        self.on_deadline = action
 
     def _warn(self, text: str) -> None:
         mark = self.command.mark

@@ -19,14 +19,14 @@ _HINTS = {
     "that is not mounted noexec?",
     127: "the shell did not find a command; the output names it",
 }
-_MISSING = frozenset({2, 127})
+_MISSING_SCRIPT_CODES = frozenset({2, 127})
 """The exit codes of shells and Python for a missing script."""
-_SIGNALLED = range(129, 128 + 65)
+_SIGNAL_CODES = range(129, 128 + 65)
 _LONGEST_ARGUMENT = 32_000
 """The longest command line in characters of up to four bytes. Linux allows 131,071 bytes."""
 _FILE = re.compile(r"\s*(?:\S*(?:sh|python3?)\s+)?((?:\./|\.\./|~/|/)?[\w.][^\s;|&<>]*)(?=\s|$)")
 """Matches the script or program at the beginning of a command."""
-_SCRIPTS = (".sh", ".bash", ".py", ".pl", ".rb")
+_SCRIPT_SUFFIXES = (".sh", ".bash", ".py", ".pl", ".rb")
 
 
 class ShellExecutor:
@@ -37,7 +37,7 @@ class ShellExecutor:
 
     def __init__(self, context: ExecutorContext) -> None:
         self._commands = CommandRunner(context)
-        # Found by the agent's own PATH: that of a task may have other things in it.
+        # Search the agent's PATH, because a task may set a PATH without `sh`, or with another `sh`.
         self._sh = shutil.which("sh", path=inherited_environment(context)["PATH"]) or "/bin/sh"
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
@@ -48,43 +48,66 @@ class ShellExecutor:
             return with_shell_error(result, spec, watch.error)
         text = normalize_script(spec.content)
         interpreter = interpreter_of(text)
-        if interpreter or spec.script_encoding or "\n" in text.strip() or len(text) > _LONGEST_ARGUMENT:
+        is_script = interpreter or spec.script_encoding or "\n" in text.strip()
+        if is_script or len(text) > _LONGEST_ARGUMENT:
             script = text.encode(spec.script_encoding or "utf-8")
             watch = ShellErrorWatch(output, spec, script_file_name(spec.name))
             result = self._commands.run_script(task, interpreter or [self._sh], script, cancelled, watch)
         else:
             watch = ShellErrorWatch(output, spec)
             result = self._commands.run(task, [self._sh, "-c", text, "sh", *spec.args], cancelled, watch)
-        return _explained(with_shell_error(result, spec, watch.error), spec, task.paths.files)
+        result = with_shell_error(result, spec, watch.error)
+        return _with_exit_code_hints(result, spec, task.paths.files)
 
 
-def _explained(result: Result, spec: TaskSpec, files: str) -> Result:
+def _with_exit_code_hints(result: Result, spec: TaskSpec, files: str) -> Result:
     """Explain the special exit codes with which shells report errors of their commands."""
     if result.reason is not Reason.EXIT_CODE or result.exit_code is None:
         return result
-    code = result.exit_code
-    hints = [_HINTS[code]] if code in _HINTS else []
-    if code in _SIGNALLED:
+    hints = _exit_code_hints(result.exit_code, spec, files)
+    if not hints:
+        return result
+    explanation = "; ".join(hints)
+    return replace(result, error=f"{result.error}: {explanation}")
+
+
+def _exit_code_hints(code: int, spec: TaskSpec, files: str) -> list[str]:
+    hints = []
+    if code in _HINTS:
+        hints.append(_HINTS[code])
+    if code in _SIGNAL_CODES:
         hints.append(f"often: a command in the shell was ended by {signal_name(code - 128)}")
     if code == 127 and "\xa0" in spec.content:
         hints.append("the script has no-break spaces, as text from web pages does; replace them with ordinary ones")
-    if code in _MISSING and (file := _missing_file(spec, files)):
-        hints.append(_how_to_send(file, spec))
+    missing_file = ""
+    if code in _MISSING_SCRIPT_CODES:
+        missing_file = _missing_file(spec, files)
+    if missing_file:
+        hints.append(_how_to_send(missing_file, spec))
     elif code in _HINTS and "PATH" in spec.env:
         hints.append(f"the task has a PATH of its own, {spec.env['PATH']}")
-    return replace(result, error=": ".join([result.error, "; ".join(hints)])) if hints else result
+    return hints
 
 
 def _how_to_send(file: str, spec: TaskSpec) -> str:
     if not spec.files:
         return f"if {file} is on your own machine, send it with `dts submit --file {file}`"
-    return "with `cwd`, the task's files are in $TASK_FILES" if spec.cwd else f"add {file} to the task's `files`"
+    if spec.cwd:
+        return "with `cwd`, the task's files are in $TASK_FILES"
+    return f"add {file} to the task's `files`"
 
 
 def _missing_file(spec: TaskSpec, files: str) -> str:
     """Return the script or program of a command if it is missing on this machine, or ''."""
-    found = _FILE.match(str(spec.content))
-    if not found or not (found[1].startswith(("./", "../")) or found[1].endswith(_SCRIPTS)):
+    match = _FILE.match(str(spec.content))
+    if not match:
+        return ""
+    file = match[1]
+    looks_like_script = file.startswith(("./", "../")) or file.endswith(_SCRIPT_SUFFIXES)
+    if not looks_like_script:
         return ""
     # Without `cwd` and `files` the command starts in an empty directory, so relative paths are always missing.
-    return "" if Path(spec.cwd or files or "/nowhere", found[1]).exists() else found[1]
+    directory = spec.cwd or files or "/nowhere"
+    if Path(directory, file).exists():
+        return ""
+    return file

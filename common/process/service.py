@@ -16,9 +16,12 @@ PAUSE_AFTER_ERROR = 0.5
 LONG_WAIT = 2.0
 """How many seconds a step waits for work if it can be interrupted. Each wake-up costs processor time."""
 UNTIL_WOKEN = 60.0
-"""The rest of a service that has nothing to do until its `wakeup` is set, in seconds."""
+"""How many seconds a service sleeps if it has nothing to do until its `wakeup` is set."""
 RECOVERED_AFTER = 30.0
-"""Seconds until an unexpected error is over. A service that pauses after its errors has good steps between them."""
+"""Seconds without a failure until a service counts as recovered from an unexpected error.
+
+One successful step is not enough, because a failing service may do nothing in the steps between its errors.
+"""
 
 
 class Service(ABC):
@@ -31,11 +34,14 @@ class Service(ABC):
 
     name = "service"
     wakeup: threading.Event | None = None
-    """Setting it ends the rest after a step. If it is set during a step, the next one follows at once."""
+    """Setting it ends the sleep between two steps. If it is set during a step, the next step follows at once."""
     interrupt: Callable[[], None] | None = None
     """Ends a wait within `step`. A stopping host calls it from its own thread, until that step has returned."""
     idle_rest: Callable[[], float] | None = None
-    """Returns a longer rest while the store has no work for the service, otherwise 0. New work then sets `wakeup`."""
+    """Returns how many seconds the service may sleep because the store has no work for it, or 0 if there is work.
+
+    New work sets `wakeup`, which ends that sleep.
+    """
 
     @abstractmethod
     def step(self) -> float:
@@ -58,12 +64,12 @@ def until_tick(period: float, now: float) -> float:
 
 
 def next_tick(period: float) -> float:
-    """Return the rest of a step that is due every `period` seconds, together with others. Internal."""
+    """Return the seconds from now until the next multiple of `period`, for a periodic step to return. Internal."""
     return until_tick(period, time.monotonic())
 
 
 def interrupt_of(source: object) -> Callable[[], None] | None:
-    """Return the function that ends a wait for this queue or inbox. Not all have one."""
+    """Return the function that interrupts a wait for this queue or inbox, or None if it has no such function."""
     return getattr(source, "interrupt", None)
 
 
@@ -82,9 +88,13 @@ class ServiceHealth:
     def step_ended(self, error: Exception | None, now: float) -> None:
         self.step_began = None
         if error:
-            self.first_failure = self.first_failure if self.error else now
-            self.last_failure, self.error = now, error
-        elif isinstance(self.error, DtsError) or now - self.last_failure >= RECOVERED_AFTER:
+            if not self.error:
+                self.first_failure = now
+            self.last_failure = now
+            self.error = error
+            return
+        error_was_expected = isinstance(self.error, DtsError)
+        if error_was_expected or now - self.last_failure >= RECOVERED_AFTER:
             self.error = None
 
 
@@ -97,7 +107,9 @@ class ServiceHost:
     def __init__(self, services: Sequence[Service], clock: Clock, health: list[ServiceHealth] | None = None) -> None:
         """Each service has an entry in `health` while it runs."""
         self._services = list(services)
-        self._runners = [_Runner(service, clock, [] if health is None else health) for service in services]
+        if health is None:
+            health = []
+        self._runners = [_Runner(service, clock, health) for service in services]
 
     def start(self) -> None:
         """Start all services. Does not block."""
@@ -112,7 +124,7 @@ class ServiceHost:
     def abandon(self) -> None:
         """Stop all threads without closing the services, as in a crash. Blocks until they have ended."""
         for runner in self._runners:
-            runner.end()
+            runner.request_stop()
         for runner in self._runners:
             runner.join()
         for service in self._services:
@@ -120,20 +132,22 @@ class ServiceHost:
 
 
 class _Runner:
-    def __init__(self, service: Service, clock: Clock, running: list[ServiceHealth]) -> None:
-        self._running = running
+    """The thread of one service. It repeats the service's step, and sleeps between the steps."""
+
+    def __init__(self, service: Service, clock: Clock, all_health: list[ServiceHealth]) -> None:
+        self._all_health = all_health
         self.stopping = threading.Event()
         self._woken = service.wakeup or threading.Event()
         self._service = service
         self._clock = clock
         self._log = logging.getLogger(f"dts.{service.name}")
-        self._thread = threading.Thread(target=as_server(self._repeat), name=service.name, daemon=True)
+        self._thread = threading.Thread(target=as_server(self._repeat_steps), name=service.name, daemon=True)
         self._last_error = ""
 
     def start(self) -> None:
         self._thread.start()
 
-    def end(self) -> None:
+    def request_stop(self) -> None:
         self.stopping.set()
         self._woken.set()
         if self._service.interrupt:
@@ -141,45 +155,58 @@ class _Runner:
 
     def join(self) -> None:
         while self._thread.is_alive():
-            self._thread.join(0.05 if self._service.interrupt else None)
+            timeout = 0.05 if self._service.interrupt else None
+            self._thread.join(timeout)
             if self._thread.is_alive():
-                # Its step may not have begun to wait at the last interruption.
-                self.end()
+                # Interrupt again, because the last interrupt may have come before the step began to wait.
+                self.request_stop()
 
     def stop(self) -> None:
-        self.end()
+        self.request_stop()
         self.join()
         try:
             self._service.close()
         except Exception:  # noqa: BLE001
             # The other services must still be closed, for example to release the lease.
-            self._log.exception("did not close well")
+            self._log.exception("failed to close")
 
-    def _repeat(self) -> None:
+    def _repeat_steps(self) -> None:
         health = ServiceHealth(self._service.name)
-        self._running.append(health)
+        self._all_health.append(health)
         while not self.stopping.is_set():
             try:
                 health.step_began = self._clock.monotonic()
-                rest = self._service.step()
+                pause = self._service.step()
                 health.step_ended(None, self._clock.monotonic())
                 self._log_recovery()
-                self._rest(rest)
+                self._rest(pause)
             except Exception as error:  # noqa: BLE001
                 # The outermost loop: the service continues after any error.
                 health.step_ended(error, self._clock.monotonic())
                 self._log_error(error)
                 self._clock.wait(self.stopping, PAUSE_AFTER_ERROR)
-        self._running.remove(health)
+        self._all_health.remove(health)
 
     def _rest(self, seconds: float) -> None:
-        service = self._service
-        idle = service.idle_rest() if service.idle_rest and service.may_idle() else 0
-        # A step that returns 0 has more to do, unless it is one that waits for work itself.
-        if idle and idle >= seconds and (seconds or service.interrupt):
-            seconds = until_tick(idle, self._clock.monotonic())
-        if seconds > 0 and self._clock.wait(self._woken, seconds):
+        """Sleep for the `seconds` that the last step has returned, or longer if the service is idle."""
+        idle_period = self._idle_period()
+        # A step that returns 0 has more work, unless it waits for work itself. Only such a step can be interrupted.
+        has_more_work = seconds == 0 and not self._service.interrupt
+        may_sleep_longer = idle_period > 0 and idle_period >= seconds
+        if may_sleep_longer and not has_more_work:
+            seconds = until_tick(idle_period, self._clock.monotonic())
+        if seconds <= 0:
+            return
+        was_woken = self._clock.wait(self._woken, seconds)
+        if was_woken:
             self._woken.clear()
+
+    def _idle_period(self) -> float:
+        """Return the seconds between two steps of an idle service, or 0 if the service is not idle."""
+        service = self._service
+        if service.idle_rest and service.may_idle():
+            return service.idle_rest()
+        return 0
 
     def _log_error(self, error: Exception) -> None:
         # Log a repeated error only once, because two lines a second would hide all others.

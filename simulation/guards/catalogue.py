@@ -63,8 +63,8 @@ GUARDS: Mapping[str, Guard] = {
         stage=2,
         prevents="I7",
         edits=[
-            Edit("stage1_mvp/agent", "if late and not self._survives():", "if False:"),
-            Edit("stage1_mvp/agent", "self._on_deadline(until)", "pass"),
+            Edit("stage1_mvp/agent", "if too_late and not self._survives():", "if False:"),
+            Edit("stage1_mvp/agent", "self._on_deadline(deadline)", "pass"),
         ],
         tasks=[LONG],
         faults=[DISCONNECTED],

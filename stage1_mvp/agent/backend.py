@@ -38,10 +38,12 @@ class RedisBackend:
         from common.features.outputs.needed import NeededResults
         from common.store.leases import Leases
 
-        seconds, keys = resources.settings.lease, resources.keys
+        seconds = resources.settings.lease
+        keys = resources.keys
         self._timing = LeaseTiming(seconds, answer_within=max(0.2, seconds / 10), renew_after=seconds / 5)
         self.leases = Leases(resources.redis(), keys)
-        self.renewals = Leases(resources.redis(repeats=0, answer_within=self._timing.answer_within), keys)
+        renewal_client = resources.redis(repeats=0, answer_within=self._timing.answer_within)
+        self.renewals = Leases(renewal_client, keys)
         self._needed = NeededResults(resources.redis(), keys)
 
     def timing(self) -> LeaseTiming:

@@ -30,8 +30,10 @@ SLOW = 0.02
 """Seconds for which a report may wait for the store's answer. After that, other threads write their results to disk
 without waiting for that answer.
 """
-CLOSE_WITHIN, HURRIED_CLOSE_WITHIN = 5.0, 1.0
+CLOSE_WITHIN = 5.0
 """How long a stopping agent tries to report its last results if the store is unavailable, in seconds."""
+HURRIED_CLOSE_WITHIN = 1.0
+"""The same limit after a second signal to stop."""
 
 
 T = TypeVar("T")
@@ -62,16 +64,21 @@ class Reporter(Service):
         clock: Clock,
         hurry: threading.Event,
     ) -> None:
-        self._runs, self._report, self._outbox, self._spooler = runs, report, outbox, spooler
+        self._runs = runs
+        self._report = report
+        self._outbox = outbox
+        self._spooler = spooler
         self._sender = ResultSender(runs, report, outbox)
         self._tails = LiveTails(clock)
-        self._clock, self._hurry = clock, hurry
-        self._turn, self.wakeup = threading.Lock(), threading.Event()
+        self._clock = clock
+        self._hurry = hurry
+        self._turn = threading.Lock()
+        self.wakeup = threading.Event()
         self._turn_since = 0.0
         self._own_turn = False
         """Whether the service's thread has the turn or waits for it. Other threads then leave their results to it."""
         self.claim_follows = False
-        """While this is True, results wait for `deliver_by`. The steps reset it, which limits their wait."""
+        """While this is True, results wait for `deliver_by`. Each step resets it, so results never wait for long."""
         self._delivered = False
         """Whether `deliver_by` has reported results since the last step."""
         self.output_is_due: Callable[[Sequence[LogChunk]], bool] = lambda _: True
@@ -85,19 +92,19 @@ class Reporter(Service):
         If another thread is reporting already, this call returns, and that thread reports the new results too. So a
         busy agent reports many results at once.
         """
-        while self._runs.some_ended() or self._outbox.some():
-            if self.claim_follows or self._own_turn or not self._turn.acquire(blocking=False):
-                if self._clock.monotonic() > self._turn_since + SLOW:
+        while self._has_results():
+            if self.claim_follows or not self._try_to_take_turn():
+                last_report_is_slow = self._clock.monotonic() > self._turn_since + SLOW
+                if last_report_is_slow:
                     self._spooler.offer()
                 return
-            self._turn_since = self._clock.monotonic()
             try:
                 # Attempts that are about to begin may end at once, too. Waiting for them pays off, because sending a
                 # message costs as much as adding fifty results to it.
                 self._runs.wait_begun(SLOW)
                 self._spooler.write()
                 self._sender.send_all()
-            except Exception:  # noqa: BLE001  # the next step meets the same error, and logs it
+            except Exception:  # noqa: BLE001  # the next step gets the same error, and logs it
                 return
             finally:
                 self._turn.release()
@@ -108,15 +115,16 @@ class Reporter(Service):
         Returns None without calling `send` if there are no results, if they are too many or too large for one command,
         or if another thread has the turn.
         """
-        if self._own_turn or not self._turn.acquire(blocking=False):
+        if not self._try_to_take_turn():
             return None
-        self._turn_since = self._clock.monotonic()
         try:
             self._spooler.write()
             ends = self._outbox.results()
-            fits = 0 < len(ends) <= BATCH and sum(characters(end.log) for _, end in ends) <= COMMAND_CHARACTERS
-            answer = self._sender.send(ends, send) if fits else None
-            self._delivered = fits
+            if not ends or not _fit_in_one_command(ends):
+                self._delivered = False
+                return None
+            answer = self._sender.send(ends, send)
+            self._delivered = True
             return answer
         finally:
             self._turn.release()
@@ -126,13 +134,15 @@ class Reporter(Service):
         results. Never blocks.
         """
         self.claim_follows = hold
-        if not hold and (self._runs.some_ended() or self._outbox.some()):
+        if not hold and self._has_results():
             self.wakeup.set()
 
     def step(self) -> float:
         busy = self._runs.wait_held(IDLE)
-        delivered, self._delivered = self._delivered, False
-        if delivered and self.claim_follows and all(run.seconds < LIVE_EVERY for run in self._runs.running()):
+        delivered = self._delivered
+        self._delivered = False
+        claims_carry_results = delivered and self.claim_follows
+        if claims_carry_results and self._all_just_started():
             # Taking the turn would split the next batch into several requests. If none follows, the next step reports.
             self._spooler.offer()
             return LIVE_EVERY / 2
@@ -146,12 +156,15 @@ class Reporter(Service):
                 self._report_started([run for run in running if not run.start_reported])
                 self._sender.send_all()
         finally:
-            self._own_turn = self.claim_follows = False
+            self._own_turn = False
+            self.claim_follows = False
         self.deliver()
         self._send_logs(running)
         if busy:
             return LIVE_EVERY
-        return UNTIL_WOKEN if self._runs.quiet(self.wakeup) else 0
+        if self._runs.quiet(self.wakeup):
+            return UNTIL_WOKEN
+        return 0
 
     def close(self) -> None:
         began = self._clock.monotonic()
@@ -160,10 +173,27 @@ class Reporter(Service):
                 self.step()
                 self._clock.wait(threading.Event(), 0.01)
             except Unavailable as error:
-                if self._clock.monotonic() > began + (HURRIED_CLOSE_WITHIN if self._hurry.is_set() else CLOSE_WITHIN):
+                time_limit = HURRIED_CLOSE_WITHIN if self._hurry.is_set() else CLOSE_WITHIN
+                if self._clock.monotonic() > began + time_limit:
                     self._give_up(error)
                     return
                 self._clock.wait(threading.Event(), 0.2)
+
+    def _has_results(self) -> bool:
+        """Return whether any result waits to be written to disk or to be reported."""
+        return self._runs.some_ended() or self._outbox.some()
+
+    def _all_just_started(self) -> bool:
+        return all(run.seconds < LIVE_EVERY for run in self._runs.running())
+
+    def _try_to_take_turn(self) -> bool:
+        """Take the turn if no other thread has it or waits for it. After True, the caller must release `_turn`."""
+        if self._own_turn:
+            return False
+        acquired = self._turn.acquire(blocking=False)
+        if acquired:
+            self._turn_since = self._clock.monotonic()
+        return acquired
 
     def _give_up(self, error: Unavailable) -> None:
         log.error("%d results are not reported; the next boot will report them: %s", len(self._runs.held()), error)
@@ -175,12 +205,21 @@ class Reporter(Service):
                 run.start_reported = True
 
     def _send_logs(self, running: Sequence[RunningTask]) -> None:
-        chunks = self._outbox.read(running) + self._tails.read(running, watched=self.may_be_watched())
-        if not (chunks and self.output_is_due(chunks)):
+        heads = self._outbox.read(running)
+        tails = self._tails.read(running, watched=self.may_be_watched())
+        chunks = heads + tails
+        if not chunks or not self.output_is_due(chunks):
             return
         failpoint("output-read")
         # Each chunk stays in the outbox until it is reported. Reporting a chunk twice does no harm.
-        for portion in batches(chunks, characters):
-            self._report.logs(portion)
-            self._outbox.remove_output(portion)
-            self._tails.remove(portion)
+        for batch in batches(chunks, characters):
+            self._report.logs(batch)
+            self._outbox.remove_output(batch)
+            self._tails.remove(batch)
+
+
+def _fit_in_one_command(ends: Sequence[tuple[RunningTask, FinishedAttempt]]) -> bool:
+    if len(ends) > BATCH:
+        return False
+    output_length = sum(characters(end.log) for _, end in ends)
+    return output_length <= COMMAND_CHARACTERS

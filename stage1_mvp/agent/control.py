@@ -20,30 +20,34 @@ class CancelListener(Service):
     name = "control"
 
     def __init__(self, redis: Redis, store: CoreStore, agent: str, runs: RunningTasks, clock: Clock) -> None:
-        self._store, self._runs, self._clock = store, runs, clock
+        self._store = store
+        self._runs = runs
+        self._clock = clock
         self._channel = store.keys.control(agent)
-        self._listening = redis.pubsub(ignore_subscribe_messages=True)
-        self._look_at = 0.0
+        self._pubsub = redis.pubsub(ignore_subscribe_messages=True)
+        self._poll_at = 0.0
 
     def step(self) -> float:
         with redis_errors():
-            if not self._listening.subscribed:
-                self._listening.subscribe(self._channel)
-            hint = self._listening.get_message(timeout=LISTEN)
-        if self._clock.monotonic() >= self._look_at:
+            if not self._pubsub.subscribed:
+                self._pubsub.subscribe(self._channel)
+            hint = self._pubsub.get_message(timeout=LISTEN)
+        if self._clock.monotonic() >= self._poll_at:
             # Check the store regularly even while messages arrive, because other messages may have been lost.
-            self._end(sorted({run.task.task_id for run in self._runs.running()}))
-            self._look_at = self._clock.monotonic() + POLL_INTERVAL
-        elif hint and str(hint["data"]).isascii():
-            # Anybody can publish on the channel. A message that is not ASCII is not a task id, and can't be part of a
-            # key.
-            self._end([str(hint["data"])])
+            running_ids = {run.task.task_id for run in self._runs.running()}
+            self._cancel_if_requested(sorted(running_ids))
+            self._poll_at = self._clock.monotonic() + POLL_INTERVAL
+        elif hint:
+            task_id = str(hint["data"])
+            # Anybody can publish on the channel. Text that is not ASCII is not a task id, and can't be part of a key.
+            if task_id.isascii():
+                self._cancel_if_requested([task_id])
         return 0
 
     def close(self) -> None:
-        self._listening.close()
+        self._pubsub.close()
 
-    def _end(self, task_ids: list[str]) -> None:
+    def _cancel_if_requested(self, task_ids: list[str]) -> None:
         if not task_ids:
             return
         for task_id in self._store.with_cancel_request(task_ids):

@@ -52,47 +52,60 @@ class TaskInbox:
         clock: Clock,
         reporter: Reporter | None = None,
     ) -> None:
-        self._store, self._agent, self._boot, self._held = store, agent, boot, held
-        self._clock, self._reporter = clock, reporter
+        self._store = store
+        self._agent = agent
+        self._boot = boot
+        self._held = held
+        self._clock = clock
+        self._reporter = reporter
         self._check_at = 0.0
         self._queue_empty = False
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
         if self._clock.monotonic() >= self._check_at:
-            self._check_store()
+            self._requeue_lost_grants()
             self._check_at = self._clock.monotonic() + POLL_INTERVAL
         if self._queue_empty:
             self._clock.wait(threading.Event(), HEAD_START)
         # One claim grants at most BATCH tasks. Ask for no more, so that a shorter answer means that the queue is empty.
         limit = min(limit, BATCH)
         try:
-            granted = None
-            if self._reporter and self._reporter.claim_follows:
-                granted = self._reporter.deliver_by(lambda ends: self._exchange(ends, limit))
-            if granted is None:
-                self._let_results_wait(waiting=False)
-                wait = timeout if self._queue_empty else 0
-                granted = self._new(self._store.claim(self._agent, self._boot, limit, wait=wait), limit)
+            granted = self._claim(limit, timeout)
         except Exception:
-            self._check_at, self._queue_empty = 0.0, False
+            # Redis may have granted tasks although no answer arrived, so the next call searches for them.
+            self._check_at = 0.0
+            self._queue_empty = False
             raise
         self._let_results_wait(waiting=not self._queue_empty)
         return granted
 
-    def _exchange(self, ends: Sequence[FinishedAttempt], limit: int) -> list[Task]:
+    def _claim(self, limit: int, timeout: float) -> list[Task]:
+        """Claim up to `limit` tasks. If possible, the same request reports the waiting results."""
+        if self._reporter and self._reporter.claim_follows:
+            tasks = self._reporter.deliver_by(lambda ends: self._report_and_claim(ends, limit))
+            if tasks is not None:
+                return tasks
+        self._let_results_wait(waiting=False)
+        wait = timeout if self._queue_empty else 0
+        granted = self._store.claim(self._agent, self._boot, limit, wait=wait)
+        return self._accept_grant(granted, limit)
+
+    def _report_and_claim(self, ends: Sequence[FinishedAttempt], limit: int) -> list[Task]:
         answers, granted = self._store.exchange(ends, self._agent, self._boot, limit)
         log_answers(ends, answers)
-        return self._new(granted, limit)
+        return self._accept_grant(granted, limit)
 
-    def _new(self, granted: list[Task] | None, limit: int) -> list[Task]:
+    def _accept_grant(self, granted: list[Task] | None, limit: int) -> list[Task]:
         """Return the granted tasks that the agent does not have yet, and note whether the queue is empty."""
-        self._queue_empty = len(granted or []) < limit
+        if granted is None:
+            # The lease is over, and the LeaseKeeper will end this boot.
+            granted = []
+        self._queue_empty = len(granted) < limit
         if granted:
             failpoint("start-granted")
-        # If the lease is over, `granted` is None, and the LeaseKeeper ends this boot. After a crash, Redis may have
-        # lost the last second of writes, and may grant an attempt that still runs here.
+        # After a crash, Redis may have lost the last second of writes, and may grant an attempt that still runs here.
         held = self._held()
-        return [task for task in granted or [] if Attempt.of(task) not in held]
+        return [task for task in granted if Attempt.of(task) not in held]
 
     def _let_results_wait(self, *, waiting: bool) -> None:
         """With `waiting`, let results wait for the next claim. Without it, report the results that have waited."""
@@ -101,12 +114,13 @@ class TaskInbox:
             if not waiting:
                 self._reporter.deliver()
 
-    def _check_store(self) -> None:
+    def _requeue_lost_grants(self) -> None:
         """Requeue tasks that are RUNNING here according to the store, but that the agent does not have."""
         # Read the agent's attempts first and the store afterwards, so that a task that ends in between still counts as
         # held. No claim is under way, because this is the thread that claims. If the agent still holds an earlier
         # attempt of a task, the lost attempt is found after the earlier one has been reported.
-        tasks = self._store.with_agent(self._agent, limit=100_000, but={one.task_id for one in self._held()})
+        held_ids = {attempt.task_id for attempt in self._held()}
+        tasks = self._store.with_agent(self._agent, limit=100_000, but=held_ids)
         running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot]
         requeue_unknown(self._store, running, self._agent)
 
@@ -117,10 +131,11 @@ def requeue_unknown(store: "CoreStore", tasks: Sequence[Task], agent: str) -> No
     Each task gets a new attempt, because the granted attempt may have run already: when Redis crashes, it loses the
     last second of writes, which may include the result.
     """
-    for task, (answer, after) in zip(tasks, store.requeue(tasks, "STUCK", agent), strict=True):
+    answers = store.requeue(tasks, "STUCK", agent)
+    for task, (answer, new_status) in zip(tasks, answers, strict=True):
         if answer is Answer.OK:
             log.warning(
                 "requeued, because the answer that granted it was lost: now %s",
-                after,
+                new_status,
                 extra={"task_id": task.task_id, "attempt": task.attempt},
             )

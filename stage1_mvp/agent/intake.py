@@ -40,13 +40,17 @@ class Intake(Service):
     name = "intake"
 
     def __init__(self, queue: Queue[Submission], store: BasicStore, agent: str, ids: IdGenerator) -> None:
-        self._queue, self._store, self._agent, self._ids = queue, store, agent, ids
+        self._queue = queue
+        self._store = store
+        self._agent = agent
+        self._ids = ids
         self._waiting: Sequence[Message[Submission]] = []
         self._full = False
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        messages = self._waiting or self._queue.take(BATCH, LONG_WAIT if self.interrupt else TAKE_WITHIN)
+        timeout = LONG_WAIT if self.interrupt else TAKE_WITHIN
+        messages = self._waiting or self._queue.take(BATCH, timeout)
         if messages:
             # (1) Redis keeps the messages until `ack`. If the agent dies here, its next boot gets them again.
             self._waiting = messages  # kept in case `_submit` raises
@@ -60,40 +64,49 @@ class Intake(Service):
 
     def _submit(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
         """Submit the tasks. Returns the messages that have to wait, because the task queue is full."""
-        messages = [message for message in messages if self._admitted(message)]
-        submissions = [_with_id(message) for message in messages]
+        admitted = self._reject_invalid(messages)
+        submissions = [_with_id(message) for message in admitted]
         failpoint("push-received")
         # A message that waited for its project's quota would hold up the messages of all other projects.
         answers = self._store.submit(submissions, f"{self._agent}/intake", self._ids, quotas=False)
         failpoint("push-stored")
-        log_by_outcome(log, "submitted from queue:tasks", [(one.answer, one.task_id, 0) for one in answers])
-        full = []
-        for message, submitted in zip(messages, answers, strict=True):
+        outcomes = [(submitted.answer, submitted.task_id, 0) for submitted in answers]
+        log_by_outcome(log, "submitted from queue:tasks", outcomes)
+        must_wait = []
+        for message, submitted in zip(admitted, answers, strict=True):
             if submitted.answer is Answer.CONFLICT:
                 why = why_id_is_foreign(self._store, submitted.task_id, message.body.project)
                 self._queue.reject(message, why or f"task {submitted.task_id!r} exists already with another body")
             elif submitted.answer is Answer.NOT_FOUND:
                 self._queue.reject(message, f"it needs the task {submitted.task_id!r}, which does not exist")
             elif submitted.answer is Answer.FULL:
-                full.append(message)
-        return full
+                must_wait.append(message)
+        return must_wait
 
-    def _admitted(self, message: Message[Submission]) -> bool:
-        """Return whether the message's task is admitted. If it is not, the message becomes a dead letter."""
-        try:
-            admit(self._store, message.body)
-        except InvalidTask as error:
-            self._queue.reject(message, str(error))
-            return False
-        return True
+    def _reject_invalid(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
+        """Move the messages whose task is not admitted to the dead-letter list. Returns the other messages."""
+        admitted = []
+        for message in messages:
+            try:
+                admit(self._store, message.body)
+            except InvalidTask as error:
+                self._queue.reject(message, str(error))
+            else:
+                admitted.append(message)
+        return admitted
 
     def close(self) -> None:
         self._queue.close()
 
     def _log_if_full_changed(self) -> None:
-        if bool(self._waiting) != self._full:
-            self._full = not self._full
-            log.warning("pushed tasks wait: the task queue is full" if self._full else "the task queue has room again")
+        is_full = bool(self._waiting)
+        if is_full == self._full:
+            return
+        self._full = is_full
+        if is_full:
+            log.warning("pushed tasks wait: the task queue is full")
+        else:
+            log.warning("the task queue has room again")
 
 
 def pushed_tasks(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:
@@ -107,8 +120,11 @@ def pushed_tasks(resources: Resources, redis: Redis, consumer: str) -> Queue[Sub
 
 
 def _with_id(message: Message[Submission]) -> Submission:
-    body = message.body
-    return body if body.task_id else body.model_copy(update={"task_id": message.id})
+    """Return the message's submission. If it has no task id, it gets the id of the message."""
+    submission = message.body
+    if submission.task_id:
+        return submission
+    return submission.model_copy(update={"task_id": message.id})
 
 
 def decode(raw: bytes) -> Submission:

@@ -12,15 +12,18 @@ TAIL_EVERY = 1.0
 BYTES_A_SECOND = 262_144
 """Up to this average rate, the output of a task is sent without gaps."""
 UNWATCHED_BYTES_A_SECOND = 4096
-"""The same for output that nobody watches, so that hundreds of loud tasks cost the server little."""
+"""The same for output that nobody watches, so that hundreds of tasks with much output cost the server little."""
 AFTER_GAP = 16_384
 """How many of its newest bytes are sent for a task that prints faster."""
 OLDER_PIECE = 16_384
-"""A gap is filled backwards in pieces of so many characters, which no transport has to split."""
+"""A gap is filled backwards in pieces of this many characters, which no transport has to split."""
 
 
 class LiveTails:
-    """Not thread-safe. Nothing piles up during an outage, because each read replaces the chunks that still wait."""
+    """Reads the newest output of running attempts, at a limited rate. Not thread-safe.
+
+    Nothing piles up during an outage, because each read replaces the chunks that still wait.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -29,58 +32,70 @@ class LiveTails:
 
     def read(self, running: Iterable[RunningTask], *, watched: bool) -> list[LogChunk]:
         """Return the newest output of these attempts that is not reported yet. Report it after their heads."""
-        loud = [run for run in running if run.result is None and run.output.full_head()]
-        self._tails = {run: self._tails.get(run) or _LiveTail(run) for run in loud}
+        with_tail = [run for run in running if run.result is None and run.output.full_head()]
+        self._tails = {run: self._tails.get(run) or _LiveTail(run) for run in with_tail}
         seconds = self._clock.monotonic() - self._read_at
         if seconds >= TAIL_EVERY:
             self._read_at += seconds
             rate = BYTES_A_SECOND if watched else UNWATCHED_BYTES_A_SECOND
             for tail in self._tails.values():
                 tail.read(int(seconds * rate))
-        return [chunk for tail in self._tails.values() for chunk in tail.waiting]
+        chunks: list[LogChunk] = []
+        for tail in self._tails.values():
+            chunks += tail.waiting
+        return chunks
 
     def remove(self, chunks: Sequence[LogChunk]) -> None:
         """Note that these chunks have been reported."""
-        done = set(map(id, chunks))
+        reported_ids = set(map(id, chunks))
         for tail in self._tails.values():
-            while tail.waiting and id(tail.waiting[0]) in done:
+            while tail.waiting and id(tail.waiting[0]) in reported_ids:
                 tail.confirm_first()
 
 
 class _LiveTail:
-    """A token bucket. It begins full, so output that stays within its limit never has a gap."""
+    """The live tail of one attempt. A token bucket, `_allowance`, limits how many bytes are sent.
+
+    The bucket begins full, so output that stays within the task's `output_limit` never has a gap.
+    """
 
     def __init__(self, run: RunningTask) -> None:
         self._run = run
-        self._head = run.output.full_head()
-        self._sent = self._head
-        self._after_gap = self._head
-        """The server has all output from this position up to `_sent`."""
-        self._burst = run.task.spec.output_limit - self._head
+        self._head_length = run.output.full_head()
+        self._sent_until = self._head_length
+        self._after_gap = self._head_length
+        """The server has all output from this position up to `_sent_until`."""
+        self._burst = run.task.spec.output_limit - self._head_length
         self._allowance = self._burst
         self.waiting: list[LogChunk] = []
         self.read(0)
 
     def read(self, more_bytes: int) -> None:
+        """Add `more_bytes` to the allowance, and replace `waiting` by the output that may be sent now."""
         self._allowance = min(self._burst, self._allowance + more_bytes)
-        newest = self._run.output.newest(self._sent, self._allowance, AFTER_GAP)
-        self.waiting = [self._chunk(newest)] if newest.text else []
-        if newest.position == self._sent:
-            # A task that has calmed down fills its last gap, where the cause of a hang or a crash may be.
-            spare = more_bytes - (newest.end - newest.position)
-            older = self._chunk(self._run.output.before(self._after_gap, spare))
-            self.waiting += reversed(list(older.pieces(OLDER_PIECE)))
+        newest = self._run.output.newest(self._sent_until, self._allowance, AFTER_GAP)
+        self.waiting = []
+        if newest.text:
+            self.waiting.append(self._as_chunk(newest))
+        has_caught_up = newest.position == self._sent_until
+        if has_caught_up:
+            # Use the spare bytes to fill the last gap, where the cause of a hang or a crash may be.
+            spare_bytes = more_bytes - (newest.end - newest.position)
+            older = self._run.output.before(self._after_gap, spare_bytes)
+            pieces = list(self._as_chunk(older).pieces(OLDER_PIECE))
+            self.waiting += reversed(pieces)
 
     def confirm_first(self) -> None:
+        """Remove the first waiting chunk, which has been reported, and subtract its size from the allowance."""
         part = self.waiting.pop(0).tail
         if part is None:
             return
-        if part.position != self._sent:
+        if part.position != self._sent_until:
             self._after_gap = part.position
         # Bytes that were left out count too, so a task that stays too fast never saves up for a burst.
-        used = part.end - min(part.position, self._sent)
+        used = part.end - min(part.position, self._sent_until)
         self._allowance = max(0, self._allowance - used)
-        self._sent = max(self._sent, part.end)
+        self._sent_until = max(self._sent_until, part.end)
 
-    def _chunk(self, part: TailPart) -> LogChunk:
-        return LogChunk(self._run.task, self._head, "", tail=part)
+    def _as_chunk(self, part: TailPart) -> LogChunk:
+        return LogChunk(self._run.task, self._head_length, "", tail=part)

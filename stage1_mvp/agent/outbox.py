@@ -15,7 +15,9 @@ BATCH_CHARACTERS = 4_194_304
 COMMAND_CHARACTERS = 1_048_576
 """The most characters of output in one Redis command, so that it is answered in time on a slow network."""
 SHORT_OUTPUT = 65_536
-"""Up to so many characters, a waiting chunk takes further output, and a result is among those that are sent first."""
+"""Output of up to this many characters is short. New output is appended to a short chunk that waits, and results with
+short output are sent first.
+"""
 
 T = TypeVar("T")
 
@@ -41,43 +43,68 @@ class Outbox:
         The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
         """
         with self._lock:
-            newest = {id(chunk.task): at for at, chunk in enumerate(self._chunks)}
+            last_chunk_index = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
             for run in running:
-                if run.result is None and (update := self._progress_files.poll(run.task)):
-                    self._progress[run] = LogChunk(run.task, 0, "", progress=update)
-                # Once an attempt has ended, `finish` sends the rest of its output with the result.
-                offset, text = run.output.drain() if run.result is None else (0, "")
-                if not text:
-                    continue
-                at = newest.get(id(run.task))
-                if at is not None and characters(waiting := self._chunks[at]) <= SHORT_OUTPUT:
-                    self._chunks[at] = LogChunk(run.task, waiting.offset, waiting.text + text)
-                else:
-                    self._chunks.append(LogChunk(run.task, offset, text))
+                if run.result is None:
+                    self._read_progress(run)
+                # Once an attempt has ended, `finish` sends the rest of its output with the result. Check that again,
+                # because the attempt may have ended while its progress was read.
+                if run.result is None:
+                    self._read_output(run, last_chunk_index.get(id(run.task)))
             return [*self._chunks, *self._progress.values()]
+
+    def _read_progress(self, run: RunningTask) -> None:
+        update = self._progress_files.poll(run.task)
+        if update:
+            self._progress[run] = LogChunk(run.task, 0, "", progress=update)
+
+    def _read_output(self, run: RunningTask, last_chunk_index: int | None) -> None:
+        """Append new output to the attempt's last waiting chunk if that is short, or else add a new chunk."""
+        offset, text = run.output.drain()
+        if not text:
+            return
+        if last_chunk_index is not None:
+            last_chunk = self._chunks[last_chunk_index]
+            if characters(last_chunk) <= SHORT_OUTPUT:
+                self._chunks[last_chunk_index] = LogChunk(run.task, last_chunk.offset, last_chunk.text + text)
+                return
+        self._chunks.append(LogChunk(run.task, offset, text))
 
     def remove_output(self, chunks: Sequence[LogChunk]) -> None:
         """Remove these chunks of output after they have been reported."""
-        done = set(map(id, chunks))
+        reported_ids = set(map(id, chunks))
         with self._lock:
-            self._chunks = [chunk for chunk in self._chunks if id(chunk) not in done]
-            self._progress = {run: chunk for run, chunk in self._progress.items() if id(chunk) not in done}
+            self._chunks = [chunk for chunk in self._chunks if id(chunk) not in reported_ids]
+            self._progress = {run: chunk for run, chunk in self._progress.items() if id(chunk) not in reported_ids}
 
     def finish(self, run: RunningTask, result: Result) -> FinishedAttempt:
         """Return the report of an ended attempt: its result, and all its output that is not reported yet."""
         with self._lock:
             offset, text = run.output.finish()
             self._progress.pop(run, None)
-            if self._chunks and (own := [chunk for chunk in self._chunks if chunk.task is run.task]):
-                # Another thread may be sending some of these chunks now. Reporting them twice does no harm.
-                self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
-                offset, text = own[0].offset, "".join(chunk.text for chunk in own) + text
+            # Another thread may be sending some of these chunks now. Reporting them twice does no harm.
+            waiting = self._take_chunks_of(run)
+            if waiting:
+                offset = waiting[0].offset
+                text = "".join(chunk.text for chunk in waiting) + text
         if run.output.total:
-            excerpt = run.output.failure_excerpt if result.status is Status.FAILED else run.output.excerpt
-            output = excerpt(run.task.spec.output_encoding)
-            result = result.with_output(output, run.output.total)
+            encoding = run.task.spec.output_encoding
+            if result.status is Status.FAILED:
+                excerpt = run.output.failure_excerpt(encoding)
+            else:
+                excerpt = run.output.excerpt(encoding)
+            result = result.with_output(excerpt, run.output.total)
         progress = self._progress_files.finish(run.task)
         return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds, progress=progress)
+
+    def _take_chunks_of(self, run: RunningTask) -> list[LogChunk]:
+        """Remove the waiting chunks of this attempt, and return them. The caller holds the lock."""
+        if not self._chunks:
+            return []
+        taken = [chunk for chunk in self._chunks if chunk.task is run.task]
+        if taken:
+            self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
+        return taken
 
     def add(self, ends: Mapping[RunningTask, FinishedAttempt]) -> None:
         """Add results that are ready to be reported."""
@@ -98,7 +125,7 @@ class Outbox:
         results = self.results()
         short = [(run, end) for run, end in results if characters(end.log) <= SHORT_OUTPUT]
         long = [(run, end) for run, end in results if characters(end.log) > SHORT_OUTPUT]
-        return [batch for ends in (short, long) for batch in batches(ends, lambda end: characters(end[1].log))]
+        return [*batches(short, _output_length), *batches(long, _output_length)]
 
     def remove_results(self, runs: Iterable[RunningTask]) -> None:
         """Remove the results of these attempts after they have been reported."""
@@ -116,18 +143,26 @@ class Outbox:
 
 def characters(chunk: LogChunk) -> int:
     """Return the length of a chunk of output, in characters."""
-    return len(chunk.tail.text if chunk.tail else chunk.text)
+    if chunk.tail:
+        return len(chunk.tail.text)
+    return len(chunk.text)
+
+
+def _output_length(ended: tuple[RunningTask, FinishedAttempt]) -> int:
+    _, finished = ended
+    return characters(finished.log)
 
 
 def batches(items: Iterable[T], size: Callable[[T], int], enough: int = BATCH_CHARACTERS) -> Iterator[list[T]]:
     """Split the items into lists. A list ends as soon as the sizes of its items add up to `enough` or more."""
-    portion: list[T] = []
+    batch: list[T] = []
     total = 0
     for item in items:
-        portion.append(item)
+        batch.append(item)
         total += size(item)
         if total >= enough:
-            yield portion
-            portion, total = [], 0
-    if portion:
-        yield portion
+            yield batch
+            batch = []
+            total = 0
+    if batch:
+        yield batch

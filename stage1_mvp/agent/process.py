@@ -61,60 +61,45 @@ class AgentProcess:
         *,
         users: TaskUsers | None = None,
     ) -> None:
-        self._backend = backend = backend or RedisBackend(resources)
+        self._backend = backend or RedisBackend(resources)
         settings = resources.settings
-        self.resources, self.signals, self.fence_link = resources, signals, fence_link
+        self.resources = resources
+        self.signals = signals
+        self.fence_link = fence_link
         self.runs = RunningTasks()
         self.lost: threading.Event = ForwardingEvent()
         if users is None and (settings.users or settings.task_user):
             # Otherwise tasks would get more rights than the operator meant to give them.
             raise BadSetting("DTS_USERS and DTS_TASK_USER need an agent of stage 5. Start one, or unset both")
         self._users = users
-        work_dir = (users and users.work_dir) or settings.work_dir or settings.home / "work"
+        work_dir = settings.work_dir or settings.home / "work"
+        if users and users.work_dir:
+            work_dir = users.work_dir
         self.workplace = WorkDirectory(work_dir / resources.member, resources.boot)
         self.spool = Spool(settings.home / "spool" / resources.member, resources.boot)
-        limits, groups = TaskLimits(settings.task_memory, settings.task_processes), settings.cgroups == "auto"
         self.enclosures = AutoEnclosures(
             resources.boot,
             fence_link.fence,
-            limits,
-            groups=groups,
+            TaskLimits(settings.task_memory, settings.task_processes),
+            groups=settings.cgroups == "auto",
             adopted=fence_link.children,
             subreaper=fence_link.subreaper,
         )
         self.needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
         """Provides the files of the tasks that a task needs. Only stage 5 sets it; see ExecutorContext."""
-        context = ExecutorContext(
-            work_dir=self.workplace.path,
-            passthrough=settings.env_passthrough,
-            grace=settings.grace,
-            python=settings.python or sys.executable,
-            warm_scripts=settings.python_start == "warm",
-            preload=settings.preload,
-            reuse=ReuseLimits(
-                # Allow more workers than can be busy, so that two kinds of calls don't replace each other's workers.
-                workers=2 * settings.slots,
-                calls=settings.reuse_calls,
-                growth=settings.reuse_growth,
-                idle=settings.reuse_idle,
-                task_memory=settings.task_memory,
-            ),
-            boot=resources.boot,
-            enclosures=self.enclosures,
-            needed=backend.needed,
-            needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
-        )
+        context = self._create_executor_context()
         self.progress = context.progress
         executors = load_executors(settings.executors, context)
         self._watchdog = Watchdog(self.runs, custom_types(executors), settings.grace)
         if users:
             executors = dict(users.around(executors, context))
-        self._call_executors = [one for one in executors.values() if isinstance(one, CallExecutor)]
-        self._script_executors = [one for one in executors.values() if isinstance(one, PythonScriptExecutor)]
+        installed = executors.values()
+        self._call_executors = [executor for executor in installed if isinstance(executor, CallExecutor)]
+        self._script_executors = [executor for executor in installed if isinstance(executor, PythonScriptExecutor)]
         self.executors = traced(executors, resources.member, resources.opened)
         self.info = registered_info(resources, list(self.executors), fence_link)
-        self.readiness = Readiness(backend.leases, resources.member, resources.boot, settings.slots)
-        self.readiness.checks.append(lambda: (users and users.check()) or self.workplace.check())
+        self.readiness = Readiness(self._backend.leases, resources.member, resources.boot, settings.slots)
+        self.readiness.checks.append(self._check_users_and_directory)
         self.fields = list(FIELDS)
         """The fields of tasks that this agent understands.
 
@@ -129,9 +114,41 @@ class AgentProcess:
         if users:
             self.fields.append(USER)
             self.lease_fields["users"] = ",".join(users.names)
-            self.info = {**self.info, "users": users.names} if users.names else self.info
+            if users.names:
+                self.info = {**self.info, "users": users.names}
         fence_link.send_boot(resources.boot)
         fence_link.on_disconnect(self._exit_without_fence)
+
+    def _create_executor_context(self) -> ExecutorContext:
+        settings = self.resources.settings
+        return ExecutorContext(
+            work_dir=self.workplace.path,
+            passthrough=settings.env_passthrough,
+            grace=settings.grace,
+            python=settings.python or sys.executable,
+            warm_scripts=settings.python_start == "warm",
+            preload=settings.preload,
+            reuse=ReuseLimits(
+                # Allow more workers than can be busy, so that two kinds of calls don't replace each other's workers.
+                workers=2 * settings.slots,
+                calls=settings.reuse_calls,
+                growth=settings.reuse_growth,
+                idle=settings.reuse_idle,
+                task_memory=settings.task_memory,
+            ),
+            boot=self.resources.boot,
+            enclosures=self.enclosures,
+            needed=self._backend.needed,
+            needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
+        )
+
+    def _check_users_and_directory(self) -> str:
+        """Return why tasks can't start, or '' if they can."""
+        if self._users:
+            problem = self._users.check()
+            if problem:
+                return problem
+        return self.workplace.check()
 
     def lease(
         self, registered_until: Callable[[], float] = lambda: 0.0, on_deadline: Callable[[float], None] | None = None
@@ -142,14 +159,16 @@ class AgentProcess:
         proves that this boot is alive. If `on_deadline` is given, each new deadline is passed to it instead of being
         sent to the fence.
         """
-        resources, timing = self.resources, self._backend.timing()
+        resources = self.resources
+        timing = self._backend.timing()
         if resources.settings.untrusted != "run" and "untrusted" not in self.lease_fields:
             raise BadSetting("DTS_UNTRUSTED needs an agent of stage 5; this one runs all tasks. Start one, or unset it")
         info = dict(lease_info(resources, list(self.executors), self.fence_link))
-        info |= {"fields": ",".join(self.fields)}
+        info["fields"] = ",".join(self.fields)
+        holder = LeaseHolder(resources.member, resources.boot, ChainMap(self.lease_fields, info), timing.seconds)
         self._lease = LeaseKeeper(
             self._backend.renewals,
-            LeaseHolder(resources.member, resources.boot, ChainMap(self.lease_fields, info), timing.seconds),
+            holder,
             resources.clock,
             answer_within=timing.answer_within,
             lost=self.end_tasks,
@@ -167,7 +186,8 @@ class AgentProcess:
 
     def task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""
-        settings, able = self.resources.settings, self.readiness.able
+        settings = self.resources.settings
+        able = self.readiness.able
         return TaskRunner(inbox, self.runs, self.executors, settings, self.signals, able=able, watchdog=self._watchdog)
 
     def reporting(self, report: Report) -> tuple[Spooler, Reporter]:
@@ -180,8 +200,10 @@ class AgentProcess:
 
     def serve(self, *services: Service) -> "AgentProcess":
         """Set the services that this boot runs. They are started in this order and stopped in reverse order."""
-        first = [self._watchdog] if self._watchdog.types else []
-        self.host = ServiceHost([*first, *services, self.readiness], self.resources.clock, self.resources.health)
+        all_services = [*services, self.readiness]
+        if self._watchdog.types:
+            all_services.insert(0, self._watchdog)
+        self.host = ServiceHost(all_services, self.resources.clock, self.resources.health)
         return self
 
     def begin(self, pause: Callable[[float], bool]) -> bool:
@@ -195,7 +217,9 @@ class AgentProcess:
             self.before_retry()
             return stopped
 
-        if not (self.resources.check_neighbours(pause) and self._lease.acquire(wait)):
+        if not self.resources.check_neighbours(pause):
+            return False
+        if not self._lease.acquire(wait):
             return False
         self.enclosures.open()
         self.workplace.open(self.enclosures.bases)
@@ -208,7 +232,7 @@ class AgentProcess:
 
     def end(self) -> None:
         self.host.stop()
-        self._end_warm()
+        self._close_warm_interpreters()
         self.enclosures.close()
         self.workplace.remove()
         if self._users:
@@ -217,7 +241,7 @@ class AgentProcess:
 
     def abandon(self) -> None:
         self.host.abandon()
-        self._end_warm()
+        self._close_warm_interpreters()
         self.workplace.leave()
         self.resources.close()
 
@@ -239,12 +263,11 @@ class AgentProcess:
         self.runs.stop_reporting()
         self.end_tasks()
 
-    def _end_warm(self) -> None:
-        """End the warm interpreters."""
-        for calls in self._call_executors:
-            calls.close()
-        for scripts in self._script_executors:
-            scripts.close()
+    def _close_warm_interpreters(self) -> None:
+        for call_executor in self._call_executors:
+            call_executor.close()
+        for script_executor in self._script_executors:
+            script_executor.close()
         if self._users:
             self._users.close()
 
@@ -257,15 +280,19 @@ class AgentProcess:
 
 def registered_info(resources: Resources, types: Sequence[str], fence_link: FenceLink) -> Info:
     """Return what schedulers need to choose an agent. `types` are the task types that it can run."""
-    settings, started = resources.settings, datetime.fromtimestamp(resources.clock.time(), UTC)
-    return {
+    settings = resources.settings
+    started = datetime.fromtimestamp(resources.clock.time(), UTC)
+    info: dict[str, object] = {
         "boot": resources.boot,
-        **_process(resources, fence_link),
+        **_process_info(resources, fence_link),
         "types": types,
         "startedAt": started.isoformat(timespec="milliseconds"),
-        **({"labels": settings.labels} if settings.labels else {}),
-        **({"weight": settings.weight} if settings.weight != 1 else {}),
     }
+    if settings.labels:
+        info["labels"] = settings.labels
+    if settings.weight != 1:
+        info["weight"] = settings.weight
+    return info
 
 
 def lease_info(resources: Resources, types: Sequence[str], fence_link: FenceLink) -> Mapping[str, str | int]:
@@ -273,12 +300,18 @@ def lease_info(resources: Resources, types: Sequence[str], fence_link: FenceLink
 
     After a crash, the fields include the fence's proof that it has ended the tasks of the previous boot.
     """
-    info: dict[str, str | int] = {**_process(resources, fence_link), "version": release(), "types": ",".join(types)}
-    info |= {"labels": json.dumps(resources.settings.labels), "fields": ",".join(FIELDS)}
+    info: dict[str, str | int] = {
+        **_process_info(resources, fence_link),
+        "version": release(),
+        "types": ",".join(types),
+        "labels": json.dumps(resources.settings.labels),
+        "fields": ",".join(FIELDS),
+    }
     if fence_link.ended:
-        info |= {"before": fence_link.ended.boot, "proof": json.dumps(fence_link.ended.proof.record())}
+        info["before"] = fence_link.ended.boot
+        info["proof"] = json.dumps(fence_link.ended.proof.record())
     return info
 
 
-def _process(resources: Resources, fence_link: FenceLink) -> dict[str, str | int]:
+def _process_info(resources: Resources, fence_link: FenceLink) -> dict[str, str | int]:
     return {"host": socket.gethostname(), "pid": fence_link.pid, "slots": resources.settings.slots}

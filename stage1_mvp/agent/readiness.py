@@ -9,8 +9,10 @@ from stage1_mvp.agent.safety.lease import LeaseStore
 
 log = logging.getLogger("dts.agent")
 
-EVERY, SOON = 1.0, 0.05
-"""Seconds between two checks: EVERY normally, and SOON while the result of a check is not known yet."""
+EVERY = 1.0
+"""Seconds between two checks."""
+SOON = 0.05
+"""Seconds between two checks while the result of a check is not known yet."""
 
 Check = Callable[[], str | None]
 """A function that returns why the agent can't start tasks. It returns '' if the agent can, and None if that is not
@@ -31,7 +33,10 @@ class Readiness(Service):
     name = "readiness"
 
     def __init__(self, leases: LeaseStore, agent: str, boot: str, slots: int) -> None:
-        self._leases, self._agent, self._boot, self._slots = leases, agent, boot, slots
+        self._leases = leases
+        self._agent = agent
+        self._boot = boot
+        self._slots = slots
         self.checks: list[Check] = []
         self.registered: Check = lambda: ""
         self.return_waiting: Callable[[], None] = lambda: None
@@ -39,34 +44,38 @@ class Readiness(Service):
         """Set while all `checks` pass."""
         self.checked = threading.Event()
         """Set once the first result of `checks` is in the lease."""
-        self._stored = ""
-        self._logged: str | None = None
+        self._stored_reason = ""
+        self._logged_reason: str | None = None
 
     def step(self) -> float:
         results = [check() for check in self.checks]
-        if None in results and not any(results):
-            return SOON
-        if any(results):
+        problems = [result for result in results if result]
+        if problems:
             self.able.clear()
+            reason: str | None = problems[0]
+        elif None in results:
+            return SOON
         else:
             self.able.set()
-        reason = next(filter(None, results), None) or self.registered()
-        self._log(reason)
+            reason = self.registered()
+        self._log_change(reason)
         # Store the reason at every step, because a lease that has expired is taken again without the reason.
-        if reason or self._stored:
+        if reason or self._stored_reason:
             self._leases.set_unready(self._agent, self._boot, reason or "")
-            self._stored = reason or ""
+            self._stored_reason = reason or ""
         self.checked.set()
         if reason:
             self.return_waiting()
-        return SOON if reason is None else next_tick(EVERY)
+        if reason is None:
+            return SOON
+        return next_tick(EVERY)
 
-    def _log(self, reason: str | None) -> None:
-        if reason is None or reason == self._logged:
+    def _log_change(self, reason: str | None) -> None:
+        if reason is None or reason == self._logged_reason:
             return
-        about = {"agent": self._agent, "boot": self._boot}
+        log_fields = {"agent": self._agent, "boot": self._boot}
         if not reason:
-            log.info("ready: %d slots", self._slots, extra=about)
-        elif not self._logged:
-            log.error("can't start tasks, and gets none: %s", reason, extra=about)
-        self._logged = reason
+            log.info("ready: %d slots", self._slots, extra=log_fields)
+        elif not self._logged_reason:
+            log.error("can't start tasks, and gets none: %s", reason, extra=log_fields)
+        self._logged_reason = reason

@@ -8,6 +8,7 @@ at once.
 import logging
 import threading
 from collections.abc import Callable, Iterable, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING, TypeVar
 
 from common.contracts import Report
@@ -45,19 +46,23 @@ class Spooler(Service):
     name = "spooler"
 
     def __init__(self, runs: RunningTasks, spool: Spool, outbox: Outbox) -> None:
-        self._runs, self._spool, self._outbox = runs, spool, outbox
-        self._turn, self.wakeup = threading.Lock(), threading.Event()
+        self._runs = runs
+        self._spool = spool
+        self._outbox = outbox
+        self._lock = threading.Lock()
+        self.wakeup = threading.Event()
 
     def write(self) -> None:
         """Write the results of ended attempts to disk, and add them to the outbox. Thread-safe."""
-        with self._turn:
-            self._keep(self._runs.take_ended())
+        with self._lock:
+            self._spool_results(self._runs.take_ended())
         self.offer()
 
-    def _keep(self, ended: Sequence[tuple[RunningTask, Result]]) -> None:
-        # Only the thread that has the turn adds results. So if the outbox is empty now, all results in the file are
+    def _spool_results(self, ended: Sequence[tuple[RunningTask, Result]]) -> None:
+        timeout = EMPTIED_WITHIN if self._spool.large else 0
+        # Only the thread that holds the lock adds results. So if the outbox is empty now, all results in the file are
         # stored.
-        if self._outbox.empty(EMPTIED_WITHIN if self._spool.large else 0):
+        if self._outbox.empty(timeout):
             self._spool.settle()
         if not ended:
             self._spool.tidy()
@@ -73,11 +78,14 @@ class Spooler(Service):
 
         That thread then writes the new results too.
         """
-        while self._runs.some_ended() and self._turn.acquire(blocking=False):
+        while self._runs.some_ended():
+            acquired = self._lock.acquire(blocking=False)
+            if not acquired:
+                return
             try:
-                self._keep(self._runs.take_ended())
+                self._spool_results(self._runs.take_ended())
             finally:
-                self._turn.release()
+                self._lock.release()
 
     def step(self) -> float:
         # Check this before `write`, so that `write` empties the file before the service sleeps.
@@ -86,13 +94,13 @@ class Spooler(Service):
         return UNTIL_WOKEN if quiet else TIDY_EVERY
 
     def close(self) -> None:
-        with self._turn:
-            self._keep(self._runs.take_ended())
+        with self._lock:
+            self._spool_results(self._runs.take_ended())
             self._spool.close()
 
     def after_crash(self) -> None:
         # The next boot reads the file only after it is unlocked.
-        with self._turn:
+        with self._lock:
             self._spool.close()
 
 
@@ -100,12 +108,14 @@ class ResultSender:
     """Internal. Sends results, and only then removes them from the outbox. After an error they are sent again."""
 
     def __init__(self, runs: RunningTasks, report: Report, outbox: Outbox) -> None:
-        self._runs, self._report, self._outbox = runs, report, outbox
+        self._runs = runs
+        self._report = report
+        self._outbox = outbox
 
     def send_all(self) -> None:
         """Report all results in the outbox. Raises Unavailable."""
-        for portion in self._outbox.result_batches():
-            self.send(portion, self._report.finished)
+        for batch in self._outbox.result_batches():
+            self.send(batch, self._report.finished)
 
     def send(
         self, ends: Sequence[tuple[RunningTask, FinishedAttempt]], send: Callable[[Sequence[FinishedAttempt]], T]
@@ -124,29 +134,36 @@ class StoreReport:
     """A Report that writes directly to the store (stages 1 and 2)."""
 
     def __init__(self, store: "CoreStore", agent: str) -> None:
-        self._store, self._agent = store, agent
+        self._store = store
+        self._agent = agent
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
         """Do nothing: the store has recorded the start when it allowed the attempt to start."""
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
-        for task, answer, after in self._store.hand_back(attempts, self._agent):
+        for task, answer, new_status in self._store.hand_back(attempts, self._agent):
             if answer is Answer.OK:
-                log.info("returned: now %s", after, extra={"task_id": task.task_id, "attempt": task.attempt})
+                log.info("returned: now %s", new_status, extra={"task_id": task.task_id, "attempt": task.attempt})
 
     def logs(self, chunks: Sequence[LogChunk]) -> None:
-        for portion in batches(
-            (piece for chunk in chunks for piece in chunk.pieces(COMMAND_CHARACTERS)), characters, COMMAND_CHARACTERS
-        ):
-            self._store.log(portion, self._agent)
+        pieces = chain.from_iterable(chunk.pieces(COMMAND_CHARACTERS) for chunk in chunks)
+        for batch in batches(pieces, characters, COMMAND_CHARACTERS):
+            self._store.log(batch, self._agent)
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         """Store results. Long output is stored before its result, so that an ended task has all its output."""
-        long = [end.log for end in ends if characters(end.log) > COMMAND_CHARACTERS]
-        if long:
-            self.logs(long)
-            ends = [end.without_log() if characters(end.log) > COMMAND_CHARACTERS else end for end in ends]
-        log_answers(ends, self._store.report(ends, self._agent))
+        long_logs = []
+        short_ends = []
+        for end in ends:
+            if characters(end.log) > COMMAND_CHARACTERS:
+                long_logs.append(end.log)
+                short_ends.append(end.without_log())
+            else:
+                short_ends.append(end)
+        if long_logs:
+            self.logs(long_logs)
+        answers = self._store.report(short_ends, self._agent)
+        log_answers(short_ends, answers)
 
 
 def log_answers(ends: Sequence[FinishedAttempt], answers: Sequence[tuple[Answer, Status | None]]) -> None:
@@ -156,19 +173,20 @@ def log_answers(ends: Sequence[FinishedAttempt], answers: Sequence[tuple[Answer,
     for end, (answer, status) in zip(ends, answers, strict=True):
         if answer not in (Answer.OK, Answer.SAME):
             # Another attempt has begun, or the task was cancelled. This result does not count.
-            log.warning("report refused: %s, the task is %s", answer, status, extra=task_fields([_of(end)]))
+            log_fields = task_fields([(end.task.task_id, end.task.attempt)])
+            log.warning("report refused: %s, the task is %s", answer, status, extra=log_fields)
 
 
 def stored(
     ends: Iterable[FinishedAttempt], answers: Iterable[tuple[Answer, Status | None]]
 ) -> list[tuple[str, str, int]]:
     """Return (outcome, task id, attempt) of each stored result, for log_by_outcome."""
-    return [
-        (end.result.status if status == end.result.status else f"{end.result.status}, now {status}", *_of(end))
-        for end, (answer, status) in zip(ends, answers, strict=True)
-        if answer is Answer.OK
-    ]
-
-
-def _of(end: FinishedAttempt) -> tuple[str, int]:
-    return end.task.task_id, end.task.attempt
+    outcomes = []
+    for end, (answer, status) in zip(ends, answers, strict=True):
+        if answer is not Answer.OK:
+            continue
+        outcome: str = end.result.status
+        if status != end.result.status:
+            outcome = f"{end.result.status}, now {status}"
+        outcomes.append((outcome, end.task.task_id, end.task.attempt))
+    return outcomes

@@ -48,24 +48,33 @@ class TaskRunner(Service):
         watchdog: Watchdog | None = None,
     ) -> None:
         """If the event `able` is given, the runner takes tasks only while that event is set."""
-        self._inbox, self._runs, self._executors, self._able = inbox, runs, executors, able
-        self._settings, self._signals, self._watchdog = settings, signals, watchdog
-        self._threads = ThreadPool(self._run, self._no_thread)
+        self._inbox = inbox
+        self._runs = runs
+        self._executors = executors
+        self._able = able
+        self._settings = settings
+        self._signals = signals
+        self._watchdog = watchdog
+        self._threads = ThreadPool(self._run, self._fail_without_thread)
         self.interrupt = interrupt_of(inbox)
         runs.wait_begun = self._threads.wait_taken
 
     def step(self) -> float:
-        room = self._runs.wait_for_room(self._settings.slots, TAKE_WITHIN)
+        free_slots = self._runs.wait_for_room(self._settings.slots, TAKE_WITHIN)
         if self._signals.stop.is_set():
             # Idle until `close` is called, which happens after the services that were started later have closed.
             return TAKE_WITHIN
         if self._able and not self._able.is_set():
             self._able.wait(TAKE_WITHIN)
             return 0
-        if not room:
+        if not free_slots:
             return 0
-        within = LONG_WAIT if self.interrupt and room == self._settings.slots else TAKE_WITHIN
-        runs = self._runs.add(self._inbox.take(room, within))
+        is_idle = free_slots == self._settings.slots
+        timeout = TAKE_WITHIN
+        if is_idle and self.interrupt:
+            timeout = LONG_WAIT
+        tasks = self._inbox.take(free_slots, timeout)
+        runs = self._runs.add(tasks)
         if runs:
             failpoint("task-accepted")
         self._threads.run(runs)
@@ -77,21 +86,26 @@ class TaskRunner(Service):
         if log.isEnabledFor(logging.INFO):
             log.info("started", extra={"task_id": run.task.task_id, "attempt": run.task.attempt})
         work = partial(execute, run.task, self._executors, run.cancelled, run.output)
-        self._end(run, self._watchdog.watch(run, work) if self._watchdog else work())
+        if self._watchdog:
+            result = self._watchdog.watch(run, work)
+        else:
+            result = work()
+        self._end(run, result)
 
     def _end(self, run: RunningTask, result: Result) -> None:
         if log.isEnabledFor(logging.INFO):
             # Don't log the error, because it may contain data of the task.
             reason = f" ({result.reason})" if result.reason else ""
-            about = {"task_id": run.task.task_id, "attempt": run.task.attempt}
-            log.info("ended %s%s", result.status, reason, extra=about)
+            log_fields = {"task_id": run.task.task_id, "attempt": run.task.attempt}
+            log.info("ended %s%s", result.status, reason, extra=log_fields)
         self._runs.ended(run, result)
 
-    def _no_thread(self, run: RunningTask, error: RuntimeError) -> None:
+    def _fail_without_thread(self, run: RunningTask, error: RuntimeError) -> None:
         self._end(run, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
 
     def close(self) -> None:
-        if not self._drained():
+        all_ended = self._drain()
+        if not all_ended:
             log.warning("ending %d running tasks; they will run again, unless maxLost forbids it", self._runs.busy())
             self._runs.end_all(Reason.AGENT_STOPPED)
         self._runs.wait_idle()
@@ -100,7 +114,7 @@ class TaskRunner(Service):
     def after_crash(self) -> None:
         self._threads.close()
 
-    def _drained(self) -> bool:
+    def _drain(self) -> bool:
         """Wait for the running tasks. Returns whether all have ended."""
         if self._runs.busy():
             log.info("stopping: waiting for %d running tasks", self._runs.busy())
@@ -128,7 +142,8 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
         raised = SHORT.repr(error) + place_of(error)
         returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {raised}")
-    if type(returned) is Result and returned.output and not getattr(output, "total", 0):
+    returned_output = type(returned) is Result and returned.output
+    if returned_output and not getattr(output, "total", 0):
         # A custom executor may return `success("text")` instead of writing its output.
         output.write(str(returned.output).encode(errors="replace"))
     return valid_result(returned, task, cancelled)

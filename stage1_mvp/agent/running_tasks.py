@@ -62,7 +62,9 @@ class CancelToken:
             if self._closed:
                 raise ValueError("this cancellation is closed: its attempt is over")
             if self._event is None:
-                self._event = os.eventfd(1 if self._reason else 0)
+                # An eventfd is readable while its counter is above 0.
+                counter = 1 if self._reason else 0
+                self._event = os.eventfd(counter)
             return self._event
 
     def close(self) -> None:
@@ -89,7 +91,8 @@ class RunningTask:
     @property
     def seconds(self) -> float:
         """For how many seconds the attempt has run so far, or ran until it ended."""
-        return (self.ended or time.monotonic()) - self.began
+        until = self.ended or time.monotonic()
+        return until - self.began
 
 
 class RunningTasks:
@@ -108,18 +111,22 @@ class RunningTasks:
         """Called when an attempt has ended. Returns the result to report."""
         self._lock = threading.Lock()
         # One condition for each event, so that an event wakes only the threads that wait for it.
-        self._room, self._idle, self._some_held = (threading.Condition(self._lock) for _ in range(3))
+        self._room = threading.Condition(self._lock)
+        self._idle = threading.Condition(self._lock)
+        self._some_held = threading.Condition(self._lock)
         self._held: dict[Attempt, RunningTask] = {}
         self._ended: list[tuple[RunningTask, Result]] = []
         self._executing = 0
         self._slots = 0
         self._free_soon = 0
-        self._wanted = 0
+        """How many slots `expect_short` expects to be free again soon."""
+        self._wanted_slots = 0
         """How many free slots the thread in `wait_for_room` waits for; 0 if no thread waits."""
-        self._ending: Reason | None = None
-        self._not_reporting = False
+        self._end_reason: Reason | None = None
+        self._reporting_stopped = False
         self._added_at = 0.0
         self._sleepers: list[threading.Event] = []
+        """The events of the services that sleep until the next attempt is added."""
 
     def add(self, tasks: Iterable[Task]) -> list[RunningTask]:
         """Add attempts that start now. After `end_all` they are cancelled at once."""
@@ -133,8 +140,8 @@ class RunningTasks:
                 while self._sleepers:
                     self._sleepers.pop().set()
             for run in runs:
-                if self._ending:
-                    run.cancelled.set(self._ending)
+                if self._end_reason:
+                    run.cancelled.set(self._end_reason)
                 self._held[Attempt.of(run.task)] = run
             self._executing += len(runs)
         self.on_added(runs)
@@ -144,7 +151,8 @@ class RunningTasks:
         """Set the result of an attempt, free its slot, and deliver the result."""
         result = self.on_ended(run, result)
         with self._lock:
-            run.result, run.ended = result, time.monotonic()
+            run.ended = time.monotonic()
+            run.result = result
             self._executing -= 1
             self._ended.append((run, result))
             self._notify_room()
@@ -204,7 +212,7 @@ class RunningTasks:
     def end_all(self, reason: Reason) -> None:
         """Cancel all attempts, including those that are added later."""
         with self._lock:
-            self._ending = reason
+            self._end_reason = reason
         for run in self.running():
             run.cancelled.set(reason)
 
@@ -214,7 +222,7 @@ class RunningTasks:
         Call it when this process is about to die. The next boot then reports what has happened to the attempts.
         """
         with self._lock:
-            self._not_reporting = True
+            self._reporting_stopped = True
 
     def wait_for_room(self, slots: int, seconds: float) -> int:
         """Return how many more tasks may start. Waits up to `seconds` for the first free slot.
@@ -226,13 +234,14 @@ class RunningTasks:
             if self._free_soon:
                 self._wait_until_free(self._free_soon, TOGETHER_WITHIN)
                 self._free_soon = 0
-            if (free := self._free()) > slots // 4:
-                return free
+            free_slots = self._free_slots()
+            if free_slots > slots // 4:
+                return free_slots
             self._wait_until_free(1, seconds)
             # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more free
             # slots.
             self._wait_until_free(slots // 4, GATHER_WITHIN)
-            return self._free()
+            return self._free_slots()
 
     def expect_short(self) -> None:
         """Internal. Announce that the attempts that are added next will probably be short.
@@ -240,7 +249,7 @@ class RunningTasks:
         The next `wait_for_room` then waits up to TOGETHER_WITHIN seconds for those attempts to end.
         """
         with self._lock:
-            self._free_soon = self._free()
+            self._free_soon = self._free_slots()
 
     def can_hold(self, more: int) -> bool:
         """Internal. Return whether `more` further attempts may start even if no result is stored until then."""
@@ -253,24 +262,29 @@ class RunningTasks:
 
     def some_ended(self) -> bool:
         """Return whether `take_ended` would return any attempts."""
-        return bool(self._ended) and not self._not_reporting
+        return bool(self._ended) and not self._reporting_stopped
 
     def take_ended(self) -> list[tuple[RunningTask, Result]]:
         """Return the attempts that have ended since the last call."""
         with self._lock:
-            if self._not_reporting:
+            if self._reporting_stopped:
                 return []
-            ended, self._ended = self._ended, []
+            ended = self._ended
+            self._ended = []
             return ended
 
-    def _free(self) -> int:
-        return 0 if self._ending else max(0, min(self._slots - self._executing, 2 * self._slots - len(self._held)))
+    def _free_slots(self) -> int:
+        if self._end_reason:
+            return 0
+        unused_slots = self._slots - self._executing
+        room_for_results = 2 * self._slots - len(self._held)
+        return max(0, min(unused_slots, room_for_results))
 
     def _wait_until_free(self, wanted: int, seconds: float) -> None:
-        self._wanted = wanted
-        self._room.wait_for(lambda: self._free() >= wanted, seconds)
-        self._wanted = 0
+        self._wanted_slots = wanted
+        self._room.wait_for(lambda: self._free_slots() >= wanted, seconds)
+        self._wanted_slots = 0
 
     def _notify_room(self) -> None:
-        if self._wanted and self._free() >= self._wanted:
+        if self._wanted_slots and self._free_slots() >= self._wanted_slots:
             self._room.notify()

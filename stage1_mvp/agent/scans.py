@@ -31,22 +31,25 @@ class RecoveryScan(Service):
     name = "recover"
 
     def __init__(self, store: CoreStore, agent: str, boot: str, inherited: threading.Event) -> None:
-        self._store, self._agent, self._boot, self._inherited = store, agent, boot, inherited
+        self._store = store
+        self._agent = agent
+        self._boot = boot
+        self._inherited = inherited
 
     def step(self) -> float:
         if not self._inherited.is_set():
             return 0.05
         # This boot holds the lease, so the leases of this agent's earlier boots have ended.
-        left = [task for task in self._store.with_agent(self._agent) if task.boot != self._boot]
-        for task in left:
+        lost_tasks = [task for task in self._store.with_agent(self._agent) if task.boot != self._boot]
+        for task in lost_tasks:
             # End the task's processes before its next attempt can start.
             kill_marked(marker_variables(task), spare=os.getpid())
-        answers = self._store.requeue(left, Reason.AGENT_LOST, self._agent)
-        for task, (answer, after) in zip(left, answers, strict=True):
+        answers = self._store.requeue(lost_tasks, Reason.AGENT_LOST, self._agent)
+        for task, (answer, new_status) in zip(lost_tasks, answers, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "taken back from an earlier boot: now %s",
-                    after,
+                    new_status,
                     extra={"task_id": task.task_id, "attempt": task.attempt},
                 )
         return 2.0
@@ -64,12 +67,13 @@ class PromotionScan(Service):
     name = "promote"
 
     def __init__(self, store: CoreStore, agent: str) -> None:
-        self._store, self._agent = store, agent
-        self._rank, self._steps = 0, 0
+        self._store = store
+        self._agent = agent
+        self._rank = 0
+        self._steps = 0
 
     def step(self) -> float:
-        while self._store.promote(self._agent) == BATCH:
-            pass
+        _promote_all(self._store, self._agent)
         self._steps += 1
         if self._steps % SWEEP_EVERY == 1:
             self._sweep()
@@ -77,11 +81,23 @@ class PromotionScan(Service):
 
     def _sweep(self) -> None:
         # Check a part of the index each time, so that a million waiting tasks cost no more than a few.
-        back, looked = self._store.enqueue(self._agent, self._rank)
-        # Tasks that are back in the queue have left this index, so the next part begins at a lower rank.
-        self._rank = self._rank + looked - back if looked == BATCH else 0
-        if back:
-            log.warning("%d waiting tasks were in no queue; they are in it again", back)
+        requeued, checked = self._store.enqueue(self._agent, self._rank)
+        reached_end = checked != BATCH
+        if reached_end:
+            self._rank = 0
+        else:
+            # Tasks that are back in the queue have left this index, so the next part begins at a lower rank.
+            self._rank += checked - requeued
+        if requeued:
+            log.warning("%d waiting tasks were in no queue; they are in it again", requeued)
+
+
+def _promote_all(store: CoreStore, by: str) -> None:
+    """Run the script `promote` until it has no more work. Each call handles at most BATCH tasks."""
+    while True:
+        promoted = store.promote(by)
+        if promoted != BATCH:
+            return
 
 
 class ExpiryScan(Service):
@@ -90,13 +106,15 @@ class ExpiryScan(Service):
     name = "expire"
 
     def __init__(self, store: CoreStore, agent: str) -> None:
-        self._store, self._agent = store, agent
+        self._store = store
+        self._agent = agent
 
     def step(self) -> float:
-        ended, looked = self._store.expire(self._agent)
-        if ended:
-            log.info("%d tasks failed, because they did not start in time", ended)
-        return 0 if looked == BATCH else 0.2
+        expired, checked = self._store.expire(self._agent)
+        if expired:
+            log.info("%d tasks failed, because they did not start in time", expired)
+        has_more_work = checked == BATCH
+        return 0 if has_more_work else 0.2
 
 
 class PurgeScan(Service):
@@ -105,11 +123,15 @@ class PurgeScan(Service):
     name = "purge"
 
     def __init__(self, store: BasicStore, agent: str) -> None:
-        self._store, self._agent = store, agent
+        self._store = store
+        self._agent = agent
 
     def step(self) -> float:
-        gone = self._store.purge(self._agent) + self._store.trim_audit()
-        return 0 if gone else 10.0
+        deleted_tasks = self._store.purge(self._agent)
+        deleted_entries = self._store.trim_audit()
+        if deleted_tasks or deleted_entries:
+            return 0
+        return 10.0
 
 
 class DependencyScan(Service):
@@ -123,10 +145,13 @@ class DependencyScan(Service):
     name = "judge"
 
     def __init__(self, store: CoreStore, by: str, bell: Callable[[float], bool]) -> None:
-        self._store, self._by, self._bell = store, by, bell
+        self._store = store
+        self._by = by
+        self._bell = bell
 
     def step(self) -> float:
-        if self._bell(LONG_WAIT if self.interrupt else LISTEN):
-            while self._store.promote(self._by) == BATCH:
-                pass
+        timeout = LONG_WAIT if self.interrupt else LISTEN
+        needed_task_ended = self._bell(timeout)
+        if needed_task_ended:
+            _promote_all(self._store, self._by)
         return 0

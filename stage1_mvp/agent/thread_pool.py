@@ -17,7 +17,8 @@ class ThreadPool:
     def __init__(
         self, work: Callable[[RunningTask], None], refused: Callable[[RunningTask, RuntimeError], None]
     ) -> None:
-        self._work, self._refused = work, refused
+        self._work = work
+        self._refused = refused
         self._lock = threading.Lock()
         self._ready: deque[RunningTask] = deque()
         self._all_taken = threading.Condition(self._lock)
@@ -31,12 +32,12 @@ class ThreadPool:
     def run(self, runs: Sequence[RunningTask]) -> None:
         """Start these runs, each in its own thread. Does not block."""
         with self._lock:
-            reused = self._idle - len(self._ready)
-            self._ready.extend(runs[:reused])
-            self._wake()
-        for run in runs[reused:]:
+            spare_threads = self._idle - len(self._ready)
+            self._ready.extend(runs[:spare_threads])
+            self._wake_one_thread()
+        for run in runs[spare_threads:]:
             try:
-                threading.Thread(target=self._repeat, args=[run], name="slot", daemon=True).start()
+                threading.Thread(target=self._work_until_closed, args=[run], name="slot", daemon=True).start()
             except RuntimeError as error:
                 self._refused(run, error)
 
@@ -53,14 +54,15 @@ class ThreadPool:
             while self._asleep:
                 self._asleep.pop().release()
 
-    def _repeat(self, run: RunningTask | None) -> None:
+    def _work_until_closed(self, run: RunningTask | None) -> None:
+        # The thread sleeps by acquiring this lock a second time. Another thread wakes it by releasing the lock.
         alarm = threading.Lock()
         alarm.acquire()
         while run:
             self._work(run)
-            run = self._next(alarm)
+            run = self._wait_for_run(alarm)
 
-    def _next(self, alarm: "threading.Lock") -> RunningTask | None:
+    def _wait_for_run(self, alarm: "threading.Lock") -> RunningTask | None:
         """Wait for another run. Returns None if the pool is closed."""
         with self._lock:
             self._idle += 1
@@ -71,14 +73,16 @@ class ThreadPool:
                 self._lock.acquire()
                 self._waking = False
             self._idle -= 1
-            run = self._ready.popleft() if self._ready else None
+            run = None
             if self._ready:
-                self._wake()
+                run = self._ready.popleft()
+            if self._ready:
+                self._wake_one_thread()
             else:
                 self._all_taken.notify_all()
             return run
 
-    def _wake(self) -> None:
+    def _wake_one_thread(self) -> None:
         """Wake one thread if runs are waiting. That thread wakes the next thread if more runs are waiting.
 
         A thread that has finished a short run also takes another run. So short runs need few threads, and waking a

@@ -72,7 +72,7 @@ GUARDS = (
     Guard(
         "started tasks are found if the answer was lost",
         "stage1_mvp/agent/inbox.py",
-        (("            self._check_store()\n", ""),),
+        (("            self._requeue_lost_grants()\n", ""),),
         _crashing("lose-start-granted"),
     ),
     Guard(
@@ -127,18 +127,13 @@ GUARDS = (
     Guard(
         "the fence ends a killed agent's tasks",
         "stage1_mvp/agent/safety/fence.py",
-        (
-            (
-                "proof = end_descendants({self._pid} if code is None else set())",
-                "proof = TerminationProof(BY, certain=True)",
-            ),
-        ),
+        (("proof = end_descendants(known_children)", "proof = TerminationProof(BY, certain=True)"),),
         _crashing("kill-output-read"),
     ),
     Guard(
         "an agent that can't renew its lease ends its tasks by itself",
         "stage1_mvp/agent/safety/lease.py",
-        (("if late and not self._survives():", "if False:"),),
+        (("if too_late and not self._survives():", "if False:"),),
         ("tests/stage2/test_registration_and_lease.py", "tests/stage1/test_fence.py"),
     ),
     Guard(

@@ -93,7 +93,7 @@ def test_an_error_while_closing_does_not_keep_others_from_closing(caplog: pytest
     host.start()
     host.stop()
     assert closed == ["second", "first"]
-    assert "did not close well" in caplog.text
+    assert "failed to close" in caplog.text
 
 
 def test_while_one_service_closes_the_earlier_ones_still_work() -> None:

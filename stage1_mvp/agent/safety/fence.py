@@ -27,14 +27,18 @@ from common.domain.result import TerminationProof
 
 log = logging.getLogger("dts.fence")
 
-PR_SET_DUMPABLE, PR_SET_NAME, PR_SET_CHILD_SUBREAPER = 4, 15, 36
-FENCE, AGENT = b"dts-fence", b"dts-agent"
-"""The names of the two processes in `ps -e` and /proc/PID/comm."""
+PR_SET_DUMPABLE = 4
+PR_SET_NAME = 15
+PR_SET_CHILD_SUBREAPER = 36
+FENCE = b"dts-fence"
+"""The name of the fence's process in `ps -e` and /proc/PID/comm."""
+AGENT = b"dts-agent"
+"""The name of the agent's process."""
 HANDLED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
 DEADLINE = struct.Struct("<d")
 """The format of a deadline message: the monotonic time at which all tasks must be dead, or infinity if no task runs."""
 BY = "fence"
-"""Value of TerminationProof.by if the fence has ended the processes of a boot."""
+"""The value of TerminationProof.means if the fence has ended the processes of a boot."""
 NAME = 128
 """The size of the longest message, in bytes. A message whose size differs from a deadline's is the id of the boot."""
 CHILDREN = "/proc/thread-self/children"
@@ -52,6 +56,15 @@ class KillResult:
     proof: TerminationProof
 
 
+@dataclass(frozen=True, slots=True)
+class _WatchResult:
+    """Why the fence has stopped watching an agent."""
+
+    exit_code: int | None
+    """Negative if a signal has killed the agent. None if the agent is still alive."""
+    reason: str
+
+
 class Fence:
     """Starts the agent, watches its deadline, and starts it again if it dies.
 
@@ -66,22 +79,22 @@ class Fence:
         self.ended: KillResult | None = None
         self._boot = ""
         self._stopping = False
-        self._pid = 0
+        self._agent_pid = 0
         self.children: int | None = None
         with contextlib.suppress(OSError):
             self.children = os.open(CHILDREN, os.O_RDONLY | os.O_CLOEXEC)
         # Signals arrive as bytes in a pipe, so that one `select` waits for them, the agent and the deadline.
-        self._signals, self._wake = os.pipe()
-        os.set_blocking(self._signals, False)
-        os.set_blocking(self._wake, False)
-        signal.set_wakeup_fd(self._wake, warn_on_full_buffer=False)
-        # Under `nohup`, SIGHUP is ignored, and it must stay ignored in the agent.
-        handled = [
-            number
-            for number in HANDLED_SIGNALS
-            if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN
-        ]
-        self._usual = {number: signal.signal(number, lambda *_: None) for number in handled}
+        self._signal_reader, self._signal_writer = os.pipe()
+        os.set_blocking(self._signal_reader, False)
+        os.set_blocking(self._signal_writer, False)
+        signal.set_wakeup_fd(self._signal_writer, warn_on_full_buffer=False)
+        self._original_handlers = {}
+        for number in HANDLED_SIGNALS:
+            # Under `nohup`, SIGHUP is ignored, and it must stay ignored in the agent.
+            if number == signal.SIGHUP and signal.getsignal(number) == signal.SIG_IGN:
+                continue
+            # The handler does nothing, but Python writes a signal to the pipe only if it has a handler.
+            self._original_handlers[number] = signal.signal(number, lambda *_: None)
 
     def run(self) -> socket.socket | int:
         """Start the agent again and again, until it exits by itself or is stopped.
@@ -90,105 +103,139 @@ class Fence:
         is a fork of the fence, it returns the agent's end of the socket.
         """
         while True:
-            link = self._start()
-            if not self._pid:
+            link = self._fork_agent()
+            in_agent = self._agent_pid == 0
+            if in_agent:
                 return link
-            code, why = self._watch(link)
-            proof = end_descendants({self._pid} if code is None else set())
+            agent = self._watch(link)
+            proof = self._kill_boot(agent_is_alive=agent.exit_code is None)
             link.close()
-            if not proof.certain:
-                log.error("some processes of tasks still run, because this user can't kill them")
-            if not self.subreaper:
-                proof = replace(proof, certain=False)
-            if code is not None and (code >= 0 or self._stopping):
-                return code if code >= 0 else 128 - code
-            log.warning("%s; %d processes were killed", why, sum(count for _, count in proof.signals))
-            if self._boot:
-                # An agent that died before it sent its boot id has run no tasks. In that case, `ended` keeps describing
-                # the previous boot.
-                self.ended, self._boot = KillResult(self._boot, proof), ""
-            if self._stopping or self._rest(RESTART_PAUSE):
+            if agent.exit_code is not None:
+                exited_by_itself = agent.exit_code >= 0
+                if exited_by_itself:
+                    return agent.exit_code
+                if self._stopping:
+                    signal_number = -agent.exit_code
+                    return 128 + signal_number  # as a shell reports it
+            log.warning("%s; %d processes were killed", agent.reason, proof.killed)
+            self._record_kill(proof)
+            if self._stopping or self._wait_for_stop_signal(RESTART_PAUSE):
                 return 0
             log.warning("the agent is started again, as a new boot")
 
-    def _start(self) -> socket.socket:
+    def _kill_boot(self, *, agent_is_alive: bool) -> TerminationProof:
+        """Kill the agent, if it is still alive, and all processes of its tasks."""
+        known_children = {self._agent_pid} if agent_is_alive else set()
+        proof = end_descendants(known_children)
+        if not proof.certain:
+            log.error("some processes of tasks still run, because this user can't kill them")
+        if not self.subreaper:
+            # Orphans were adopted by another process, so the fence may have missed them.
+            return replace(proof, certain=False)
+        return proof
+
+    def _record_kill(self, proof: TerminationProof) -> None:
+        """Keep the proof for the next boot, which inherits `ended` when it is forked."""
+        if not self._boot:
+            # The agent died before it sent its boot id, so it ran no tasks. `ended` still describes the previous boot.
+            return
+        self.ended = KillResult(self._boot, proof)
+        self._boot = ""
+
+    def _fork_agent(self) -> socket.socket:
         """Fork an agent. In both processes, the call returns that process's end of the socket."""
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self._pid = os.fork()
-        if self._pid:
-            theirs.close()
-            return ours
-        ours.close()
+        fence_end, agent_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._agent_pid = os.fork()
+        if self._agent_pid:
+            agent_end.close()
+            return fence_end
+        fence_end.close()
         set_process_name(AGENT)
         # In its own process group, the agent gets Ctrl-C only from the fence, and not also from the terminal.
         os.setpgid(0, 0)
         signal.set_wakeup_fd(-1)
-        for number, usual in self._usual.items():
-            signal.signal(number, usual)
-        os.close(self._signals)
-        os.close(self._wake)
-        return theirs
+        for number, handler in self._original_handlers.items():
+            signal.signal(number, handler)
+        os.close(self._signal_reader)
+        os.close(self._signal_writer)
+        return agent_end
 
-    def _watch(self, link: socket.socket) -> tuple[int | None, str]:
-        """Wait until the agent dies or misses its deadline. Returns its exit code (None if it lives) and the reason."""
+    def _watch(self, link: socket.socket) -> _WatchResult:
+        """Wait until the agent dies or misses its deadline."""
         deadline = math.inf
         while True:
-            wait = None if deadline == math.inf else max(0.0, deadline - time.monotonic())
-            ready, _, _ = select.select([link.fileno(), self._signals], [], [], wait)
-            if self._signals in ready:
-                self._pass_on()
+            ready, _, _ = select.select([link.fileno(), self._signal_reader], [], [], _timeout_until(deadline))
+            if self._signal_reader in ready:
+                self._forward_signals()
             if link.fileno() in ready:
                 message = link.recv(NAME)
                 if not message:
                     # The socket is closed, so the agent has exited or was killed.
-                    return self._reap(block=True), "the agent died"
+                    return _WatchResult(self._wait_for_agent(), "the agent died")
                 if len(message) == DEADLINE.size:
                     (deadline,) = DEADLINE.unpack(message)  # later with each renewal of the lease
                 else:
                     self._boot = message.decode()
             elif time.monotonic() >= deadline:
-                return None, "the agent let its lease run out"
-            elif (code := self._reap(block=False)) is not None:
-                return code, "the agent died"
+                return _WatchResult(None, "the agent let its lease run out")
+            elif (exit_code := self._reap_children()) is not None:
+                return _WatchResult(exit_code, "the agent died")
 
-    def _pass_on(self) -> None:
-        """Pass signals on to the agent."""
-        for number in self._received():
+    def _forward_signals(self) -> None:
+        """Send the received stop signals to the agent. After such a signal, the agent is not started again."""
+        for number in self._read_stop_signals():
             self._stopping = True
             try:
-                os.kill(self._pid, number)
+                os.kill(self._agent_pid, number)
             except ProcessLookupError:
                 pass
 
-    def _received(self) -> list[int]:
+    def _read_stop_signals(self) -> list[int]:
+        """Return the signals that have arrived since the last call, except SIGCHLD. Never blocks."""
         try:
-            return [number for number in os.read(self._signals, 512) if number != signal.SIGCHLD]
+            numbers = os.read(self._signal_reader, 512)
         except BlockingIOError:
             return []
+        return [number for number in numbers if number != signal.SIGCHLD]
 
-    def _reap(self, *, block: bool) -> int | None:
-        """Return the agent's exit code, which is negative for a signal, or None if the agent has not died.
+    def _wait_for_agent(self) -> int | None:
+        """Block until the agent has died, and return its exit code. Returns None if it was reaped already."""
+        try:
+            _, status = os.waitpid(self._agent_pid, 0)
+        except ChildProcessError:
+            return None
+        return os.waitstatus_to_exitcode(status)
 
-        Without `block`, this also reaps the orphaned processes of tasks.
+    def _reap_children(self) -> int | None:
+        """Reap dead children, including the orphaned processes of tasks. Never blocks.
+
+        Returns the agent's exit code if the agent is among them, and otherwise None.
         """
         while True:
             try:
-                pid, status = os.waitpid(self._pid if block else -1, 0 if block else os.WNOHANG)
+                pid, status = os.waitpid(-1, os.WNOHANG)
             except ChildProcessError:
                 return None
-            if pid == self._pid:
+            if pid == self._agent_pid:
                 return os.waitstatus_to_exitcode(status)
-            if pid == 0:
+            if pid == 0:  # All remaining children are alive.
                 return None
 
-    def _rest(self, seconds: float) -> bool:
-        """Wait before the next start. Returns whether a signal to stop came meanwhile."""
+    def _wait_for_stop_signal(self, seconds: float) -> bool:
+        """Wait up to `seconds` for a signal to stop. Returns whether one has arrived."""
         until = time.monotonic() + seconds
-        while (left := until - time.monotonic()) > 0:
-            select.select([self._signals], [], [], left)
-            if self._received():
+        while (seconds_left := until - time.monotonic()) > 0:
+            select.select([self._signal_reader], [], [], seconds_left)
+            if self._read_stop_signals():
                 return True
         return False
+
+
+def _timeout_until(deadline: float) -> float | None:
+    """Return the timeout for a `select` that ends at this monotonic time. None means no timeout."""
+    if deadline == math.inf:
+        return None
+    return max(0.0, deadline - time.monotonic())
 
 
 def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
@@ -201,7 +248,10 @@ def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
     killed: set[int] = set()
     began = time.monotonic()
     alive = set(known)
-    while not (gone := _childless()) and time.monotonic() < began + GONE_WITHIN:
+    while True:
+        all_gone = _reap_and_check_childless()
+        if all_gone or time.monotonic() >= began + GONE_WITHIN:
+            break
         for pid in alive:
             # Skip processes of other users, which can't be killed.
             with contextlib.suppress(ProcessLookupError, PermissionError):
@@ -209,9 +259,10 @@ def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
         killed |= alive
         alive = _descendants(os.getpid())
     if not killed:
-        return TerminationProof(BY, certain=gone)
-    took = time.monotonic() - began
-    return TerminationProof(BY, gone, (("KILL", len(killed)),), seconds=took, after_kill=took)
+        return TerminationProof(BY, certain=all_gone)
+    seconds = time.monotonic() - began
+    signals = (("KILL", len(killed)),)
+    return TerminationProof(BY, certain=all_gone, signals=signals, seconds=seconds, after_kill=seconds)
 
 
 def _descendants(root: int) -> set[int]:
@@ -219,22 +270,35 @@ def _descendants(root: int) -> set[int]:
 
     Its children come from the kernel's list, and their descendants from /proc.
     """
-    children: dict[int, list[int]] = {root: own_children()}
+    children_of: dict[int, list[int]] = {root: own_children()}
     for name in os.listdir("/proc"):
-        if name.isdigit():
-            try:
-                with open(f"/proc/{name}/stat", "rb") as stat:
-                    # The program's name, in parentheses, may contain anything. Only numbers follow it.
-                    parent = int(stat.read().rpartition(b")")[2].split()[1])
-            except (OSError, IndexError):
-                continue
-            children.setdefault(parent, []).append(int(name))
-    found: set[int] = set()
-    front = [root]
-    while front:
-        front = [child for pid in front for child in children.get(pid, ()) if child not in found]
-        found.update(front)
-    return found
+        if not name.isdigit():
+            continue
+        pid = int(name)
+        parent = _read_parent(pid)
+        if parent is not None:
+            children_of.setdefault(parent, []).append(pid)
+    descendants: set[int] = set()
+    to_visit = [root]
+    while to_visit:
+        pid = to_visit.pop()
+        for child in children_of.get(pid, ()):
+            if child not in descendants:
+                descendants.add(child)
+                to_visit.append(child)
+    return descendants
+
+
+def _read_parent(pid: int) -> int | None:
+    """Return the id of a process's parent, or None if the process is gone or hidden."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb") as file:
+            stat = file.read()
+        # The line is "pid (name) state parent …". The name may contain anything, even spaces and parentheses.
+        _, _, after_name = stat.rpartition(b")")
+        return int(after_name.split()[1])
+    except (OSError, IndexError):
+        return None
 
 
 def own_children() -> list[int]:
@@ -249,14 +313,15 @@ def own_children() -> list[int]:
         return []
 
 
-def _childless() -> bool:
-    """Reap all children that have ended. Returns whether none is left."""
-    try:
-        while os.waitpid(-1, os.WNOHANG)[0]:
-            pass
-    except ChildProcessError:
-        return True
-    return False
+def _reap_and_check_childless() -> bool:
+    """Reap all children that have ended. Returns whether no child is left. Never blocks."""
+    while True:
+        try:
+            pid, _ = os.waitpid(-1, os.WNOHANG)
+        except ChildProcessError:
+            return True
+        if pid == 0:  # All remaining children are alive.
+            return False
 
 
 def make_undumpable() -> None:
@@ -272,7 +337,8 @@ def become_subreaper() -> bool:
 
     Returns whether that worked, and logs an error if it did not.
     """
-    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0:
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0:
         return True
     log.error(
         "the fence can't become the subreaper (%s), so tasks can outlive their agent, and no end is certain. "

@@ -30,25 +30,28 @@ class FenceLink:
     ) -> None:
         """`line` is the socket to the fence. For `ended`, `children` and `subreaper` see Fence."""
         self.subreaper = subreaper
-        self._line, self.ended, self.children = line, ended, children
-        self._cut: Callable[[], None] = lambda: None
-        self._lock, self._disconnected = threading.Lock(), False
+        self._socket = line
+        self.ended = ended
+        self.children = children
+        self._on_disconnect: Callable[[], None] = lambda: None
+        self._lock = threading.Lock()
+        self._disconnected = False
         # Read the id now: after the death of the fence, the parent is another process.
         self._parent = os.getppid()
         if line is not None:
-            threading.Thread(target=self._watch, args=[line], name="fence-link", daemon=True).start()
+            threading.Thread(target=self._wait_for_disconnect, args=[line], name="fence-link", daemon=True).start()
 
     @property
     def pid(self) -> int:
-        """The id of the process to signal in order to stop the agent: the fence if there is one, or else this
-        process.
-        """
+        """The id of the process to signal in order to stop the agent: the fence, or this process if it has none."""
         return self.fence or os.getpid()
 
     @property
     def fence(self) -> int | None:
         """The process id of the fence; None without a fence."""
-        return None if self._line is None else self._parent
+        if self._socket is None:
+            return None
+        return self._parent
 
     def send_boot(self, boot: str) -> None:
         """Send the id of this process' boot."""
@@ -69,22 +72,25 @@ class FenceLink:
     def on_disconnect(self, act: Callable[[], None]) -> None:
         """Set the function to call when the fence dies. If the fence has died already, `act` is called at once."""
         with self._lock:
-            self._cut, missed = act, self._disconnected
-        if missed:
+            self._on_disconnect = act
+            already_disconnected = self._disconnected
+        if already_disconnected:
             act()
 
     def _send(self, message: bytes) -> None:
-        if self._line is not None:
-            # If the fence has died, the thread in `_watch` notices that.
+        if self._socket is not None:
+            # If the fence has died, the thread in `_wait_for_disconnect` notices that.
             with contextlib.suppress(OSError):
-                self._line.send(message)
+                self._socket.send(message)
 
-    def _watch(self, line: socket.socket) -> None:
+    def _wait_for_disconnect(self, line: socket.socket) -> None:
+        # The fence never sends anything, so `recv` returns only when the socket closes.
         with contextlib.suppress(OSError):
             line.recv(1)
         with self._lock:
-            self._disconnected, act = True, self._cut
-        act()
+            self._disconnected = True
+            callback = self._on_disconnect
+        callback()
 
 
 def start_fence() -> FenceLink:
@@ -104,12 +110,14 @@ def start_fence() -> FenceLink:
     gc.freeze()
     memory.trim()
     parent = fence.Fence()
-    found = parent.run()
-    if isinstance(found, socket.socket):
-        link = FenceLink(found, parent.ended, parent.children, subreaper=parent.subreaper)
+    socket_or_exit_code = parent.run()
+    if isinstance(socket_or_exit_code, socket.socket):
+        # This process is an agent.
+        link = FenceLink(socket_or_exit_code, parent.ended, parent.children, subreaper=parent.subreaper)
         # Until a boot sets its own action, there are no tasks to end.
         link.on_disconnect(lambda: os._exit(1))
         return link
+    # This process is the fence, and its last agent has exited.
     sys.stderr.flush()
     # Skip the exit handlers, which belong to the agent.
-    os._exit(found)
+    os._exit(socket_or_exit_code)

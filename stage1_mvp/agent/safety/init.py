@@ -14,14 +14,25 @@ def fork_from_init() -> None:
     """
     if os.getpid() != 1:
         return
+    # Block the signals until their handlers are installed, so that none is lost.
     signal.pthread_sigmask(signal.SIG_BLOCK, PASSED_ON)
     child = os.fork()
-    if child:
-        for number in PASSED_ON:
-            signal.signal(number, lambda received, _: os.kill(child, received))
+    if child == 0:
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, PASSED_ON)
+        return
+    for number in PASSED_ON:
+        signal.signal(number, lambda received, _: os.kill(child, received))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, PASSED_ON)
-    while child:
-        ended, status = os.wait()
-        if ended == child:
-            code = os.waitstatus_to_exitcode(status)
-            os._exit(code if code >= 0 else 128 - code)
+    exit_code = _reap_until_exit(child)
+    os._exit(exit_code)
+
+
+def _reap_until_exit(child: int) -> int:
+    """Reap orphans until `child` has ended. Returns its exit code, or 128 + n if signal n has killed it."""
+    while True:
+        pid, status = os.wait()
+        if pid != child:
+            continue
+        if os.WIFSIGNALED(status):
+            return 128 + os.WTERMSIG(status)
+        return os.WEXITSTATUS(status)

@@ -48,8 +48,10 @@ class LeaseTiming:
 
     @property
     def margin(self) -> float:
-        """How long before the end of the lease all tasks must have ended."""
-        return min(max(0.5, self.seconds / 10), self.seconds / 3)
+        """How many seconds before the end of the lease all tasks must have ended."""
+        margin = max(0.5, self.seconds / 10)
+        # A very short lease must still leave time for its renewal.
+        return min(margin, self.seconds / 3)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,14 @@ class LeaseHolder:
     info: Mapping[str, str | int]
     seconds: float
     """The duration of the lease."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Obstacle:
+    """Why the lease could not be taken."""
+
+    message: str
+    store_unavailable: bool = False
 
 
 class LeaseKeeper(Service):
@@ -91,12 +101,16 @@ class LeaseKeeper(Service):
         also: Callable[[], float] = lambda: 0.0,
         timing: Callable[[], LeaseTiming] | None = None,
     ) -> None:
-        self._leases, self._holder = leases, holder
+        self._leases = leases
+        self._holder = holder
         self.survivor: Survivor | None = None
         self._timing = timing or (lambda: LeaseTiming(holder.seconds, answer_within, holder.seconds / 5))
-        self._clock, self._lost, self._on_deadline, self._also = clock, lost, on_deadline, also
+        self._clock = clock
+        self._on_lost = lost
+        self._on_deadline = on_deadline
+        self._registered_until = also
         self._deadline = 0.0
-        self._over = False
+        self._gave_up = False
         self.killed: Callable[[], bool] = lambda: False
         """Returns whether the agent was killed. If so, `close` lets the lease expire, because a released lease means
         that the agent stopped on purpose.
@@ -112,83 +126,97 @@ class LeaseKeeper(Service):
         The lease of a killed boot expires by itself. If another boot still holds the lease after a whole duration,
         another live process has the same agent id, and DuplicateAgent is raised.
         """
-        since = self._clock.monotonic()
-        logged = ""
-        while not self._taken():
-            waiting_for, timing = self._waiting_for, self._timing()
-            if self._away:
-                since = self._clock.monotonic()
-            elif self._clock.monotonic() > since + timing.seconds + timing.margin:
+        refused_since = self._clock.monotonic()
+        last_logged = ""
+        while obstacle := self._try_to_take():
+            timing = self._timing()
+            if obstacle.store_unavailable:
+                # An outage does not show that another boot holds the lease, so the count starts again.
+                refused_since = self._clock.monotonic()
+            elif self._clock.monotonic() > refused_since + timing.seconds + timing.margin:
                 raise DuplicateAgent(
                     f"another live process is agent {self._holder.agent!r}; "
                     "stop it, or give this one another id with --id"
                 )
-            if waiting_for != logged:
-                logged = waiting_for
-                log.warning("waiting: %s", waiting_for)
-            if pause(timing.take_after):
+            if obstacle.message != last_logged:
+                last_logged = obstacle.message
+                log.warning("waiting: %s", obstacle.message)
+            should_stop = pause(timing.take_after)
+            if should_stop:
                 return False
-        self._check_server()
+        self._log_server_change()
         return True
 
     def step(self) -> float:
-        if self._over:
+        if self._gave_up:
             return 1.0
-        sent = self._clock.monotonic()
-        trusted = self._trusted()
-        late = sent + self._timing().answer_within > trusted
-        if late and not self._survives():
-            # The answer to another request would come too late.
+        sent_at = self._clock.monotonic()
+        deadline = self._announce_deadline()
+        latest_answer_at = sent_at + self._timing().answer_within
+        too_late = latest_answer_at > deadline
+        if too_late and not self._survives():
             self._give_up("it could not be renewed in time")
             return 1.0
         try:
-            held = self._renewed(sent)
+            held = self._renew_or_retake(sent_at)
         except Unavailable:
-            # Other services log that Redis is away. Try again, early enough for an answer before the deadline.
-            timing = self._timing()
-            left = max(0.0, trusted - timing.answer_within - self._clock.monotonic())
-            return timing.renew_after if late else min(timing.renew_after, left)
+            # Other services log that Redis is unavailable.
+            if too_late:
+                # Only a boot that outlives its lease gets here, and it has no deadline to meet.
+                return self._timing().renew_after
+            return self._pause_before_retry(deadline)
         if not held:
             self._give_up("it has expired, or another boot has it")
-            self._check_server()
+            self._log_server_change()
             return 1.0
-        self._hold_from(sent)
+        self._extend_deadline(sent_at)
         if self.survivor:
             self.survivor.renewed()
-        self._check_server()
+        self._log_server_change()
         return self._timing().renew_after
 
     def deadline(self) -> float:
         """Return the monotonic time until which tasks may run. Thread-safe."""
-        return max(self._deadline, self._also())
+        return max(self._deadline, self._registered_until())
 
     def close(self) -> None:
-        if not (self._over or self.killed()):
-            try:
-                self._leases.release(self._holder.agent, self._holder.boot)
-            except Unavailable as error:
-                log.warning("could not release the lease, it will expire: %s", error)
-
-    def _taken(self) -> bool:
-        sent = self._clock.monotonic()
-        self._away = False
+        if self._gave_up or self.killed():
+            return
         try:
-            taken = self._leases.take(self._holder.agent, self._holder.boot, self._holder.seconds, self._holder.info)
+            self._leases.release(self._holder.agent, self._holder.boot)
         except Unavailable as error:
-            self._away, self._waiting_for = True, str(error)
-            return False
-        if taken:
-            self._hold_from(sent)
-        self._waiting_for = (
-            f"the lease of agent {self._holder.agent!r} is still held; it ends within {self._timing().seconds:g} s"
-        )
-        return taken
+            log.warning("could not release the lease, it will expire: %s", error)
 
-    def _renewed(self, now: float) -> bool:
+    def _try_to_take(self) -> _Obstacle | None:
+        """Request the lease once. Returns None if this boot holds it now, and otherwise what prevents that."""
+        holder = self._holder
+        sent_at = self._clock.monotonic()
+        try:
+            taken = self._leases.take(holder.agent, holder.boot, holder.seconds, holder.info)
+        except Unavailable as error:
+            return _Obstacle(str(error), store_unavailable=True)
+        if not taken:
+            seconds = self._timing().seconds
+            return _Obstacle(f"the lease of agent {holder.agent!r} is still held; it ends within {seconds:g} s")
+        self._extend_deadline(sent_at)
+        return None
+
+    def _pause_before_retry(self, deadline: float) -> float:
+        """Return the seconds to wait after a failed renewal, so that the next answer can arrive before `deadline`."""
+        timing = self._timing()
+        last_chance = deadline - timing.answer_within
+        seconds_left = max(0.0, last_chance - self._clock.monotonic())
+        return min(timing.renew_after, seconds_left)
+
+    def _renew_or_retake(self, now: float) -> bool:
+        """Renew the lease, or take an expired lease again if that is safe. Returns whether this boot holds it."""
         holder = self._holder
         if self._leases.renew(holder.agent, holder.boot, holder.seconds):
             return True
-        if self._also() <= now + self._timing().answer_within and not self._survives():
+        # While this boot is registered, no scheduler gives its tasks to another agent.
+        stays_registered = self._registered_until() > now + self._timing().answer_within
+        may_retake = stays_registered or self._survives()
+        if not may_retake:
             return False
         taken = self._leases.take(holder.agent, holder.boot, holder.seconds, holder.info)
         if taken:
@@ -198,7 +226,7 @@ class LeaseKeeper(Service):
     def _survives(self) -> bool:
         return self.survivor is not None and self.survivor.survives()
 
-    def _check_server(self) -> None:
+    def _log_server_change(self) -> None:
         """Log if Redis was restarted or replaced since the last call."""
         try:
             server = self._leases.server()
@@ -208,18 +236,19 @@ class LeaseKeeper(Service):
             log.warning("Redis was restarted, or a replica took over. Its last changes may be lost")
         self._server = server
 
-    def _hold_from(self, sent: float) -> None:
+    def _extend_deadline(self, sent_at: float) -> None:
+        """Set the deadline after a successful request. It counts from `sent_at`, because answers can be delayed."""
         timing = self._timing()
-        self._deadline = sent + timing.seconds - timing.margin
-        self._trusted()
+        self._deadline = sent_at + timing.seconds - timing.margin
+        self._announce_deadline()
 
-    def _trusted(self) -> float:
+    def _announce_deadline(self) -> float:
         """Return the monotonic time until which tasks may run, and pass that time to `on_deadline`."""
-        until = self.deadline()
-        self._on_deadline(until)
-        return until
+        deadline = self.deadline()
+        self._on_deadline(deadline)
+        return deadline
 
     def _give_up(self, why: str) -> None:
-        self._over = True
+        self._gave_up = True
         log.error("lease lost: %s", why, extra={"agent": self._holder.agent, "boot": self._holder.boot})
-        self._lost()
+        self._on_lost()

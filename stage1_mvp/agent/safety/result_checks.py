@@ -26,9 +26,9 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
         returned = with_lost_options(returned, task.spec)
     if _is_plain_success(returned):
         return returned
-    result = _checked(returned, task)
+    result = _with_valid_fields(returned, task)
     if result.status is not Status.SUCCESS:
-        result = _with_reason(result, task, cancelled)
+        result = _with_stop_reason(result, task, cancelled)
     if type(returned) is not Result:
         return result
     return _with_details(result, returned, task)
@@ -37,7 +37,7 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
 def _with_details(result: Result, returned: Result, task: Task) -> Result:
     """Copy the fields that only the executors of dts set from `returned` to the checked result."""
     if returned.has_artifacts or returned.warnings:
-        text = result.error or _text(returned.error or "")
+        text = result.error or _storable_text(returned.error or "")
         result = replace(result, error=text, has_artifacts=returned.has_artifacts, warnings=returned.warnings)
     if returned.gaps_json:
         result = replace(result, gaps_json=returned.gaps_json)
@@ -50,7 +50,7 @@ def _with_details(result: Result, returned: Result, task: Task) -> Result:
     return replace(
         result,
         # A success may have a warning.
-        error=result.error or _text(returned.error or ""),
+        error=result.error or _storable_text(returned.error or ""),
         proof=returned.proof,
         background_ended=returned.background_ended,
         returned_json=returned.returned_json,
@@ -65,31 +65,42 @@ def _is_plain_success(returned: Any) -> bool:
         type(returned) is Result
         and returned.status is Status.SUCCESS
         and type(returned.exit_code) is int
-        and (returned.reason, returned.error, returned.output, returned.output_bytes) == (None, "", "", 0)
+        and returned.reason is None
+        and returned.error == ""
+        and returned.output == ""
+        and returned.output_bytes == 0
         and (type(returned.proof) is TerminationProof or returned == _SUCCESS)
     )
 
 
-def _checked(returned: Any, task: Task) -> Result:
+def _with_valid_fields(returned: Any, task: Task) -> Result:
     """Return the result with fields of the right types, or a failure if the executor returned something else."""
-    cause = ""
     try:
         status = Status(returned.status)
-        reason = Reason(returned.reason) if returned.reason else None
-        exit_code = None if returned.exit_code is None else int(returned.exit_code)
-        error = _text(returned.error) if returned.error else ""
+        reason = None
+        if returned.reason:
+            reason = Reason(returned.reason)
+        exit_code = returned.exit_code
+        if exit_code is not None:
+            exit_code = int(exit_code)
+        error = _storable_text(returned.error or "")
     except (AttributeError, TypeError, ValueError) as invalid:
-        status = Status.RUNNING
-        cause = f"an invalid value ({invalid})" if isinstance(returned, Result) else ""
+        if isinstance(returned, Result):
+            return _invalid_result_failure(task, f"an invalid value ({invalid})")
+        return _invalid_result_failure(task, SHORT.repr(returned))
     if not status.final:
-        what = cause or SHORT.repr(returned)
-        return failure(Reason.EXECUTOR_ERROR, _text(f"executor {task.spec.type} returned {what} instead of a result"))
+        return _invalid_result_failure(task, SHORT.repr(returned))
     if status is Status.SUCCESS:
         return Result(status, None, exit_code)
     return Result(status, reason or Reason.EXECUTOR_ERROR, exit_code, error)
 
 
-def _with_reason(result: Result, task: Task, cancelled: Cancellation) -> Result:
+def _invalid_result_failure(task: Task, description: str) -> Result:
+    error = f"executor {task.spec.type} returned {description} instead of a result"
+    return failure(Reason.EXECUTOR_ERROR, _storable_text(error))
+
+
+def _with_stop_reason(result: Result, task: Task, cancelled: Cancellation) -> Result:
     """Return the result with the right reason if the attempt was stopped.
 
     Only a task that somebody cancelled can be CANCELLED. Only an attempt that its agent stopped is repeated without
@@ -98,17 +109,20 @@ def _with_reason(result: Result, task: Task, cancelled: Cancellation) -> Result:
     stop_reason = Reason(cancelled.reason) if cancelled.is_set() else None
     if result.reason is stop_reason:
         return result
-    broke_off = result.status is Status.CANCELLED or result.reason in {Reason.EXECUTOR_ERROR, Reason.SIGNAL}
-    if stop_reason and broke_off:
+    is_cancelled = result.status is Status.CANCELLED
+    was_aborted = is_cancelled or result.reason in {Reason.EXECUTOR_ERROR, Reason.SIGNAL}
+    if stop_reason and was_aborted:
         return stopped_result(stop_reason, result.exit_code, task.spec.timeout)
-    if result.status is Status.CANCELLED or result.reason in {Reason.CANCELLED, Reason.AGENT_STOPPED, Reason.FENCED}:
+    claims_a_stop = is_cancelled or result.reason in {Reason.CANCELLED, Reason.AGENT_STOPPED, Reason.FENCED}
+    if claims_a_stop:
         error = f"executor {task.spec.type} returned {result.reason}, but was not asked to stop"
         return failure(Reason.EXECUTOR_ERROR, error, exit_code=result.exit_code)
     return result
 
 
-def _text(value: object) -> str:
+def _storable_text(value: object) -> str:
     """Return the value as text that can be stored: valid Unicode of at most LONGEST_ERROR characters."""
     text = str(value)
-    text = text if len(text) <= LONGEST_ERROR else f"{text[: LONGEST_ERROR - 3]}..."
+    if len(text) > LONGEST_ERROR:
+        text = f"{text[: LONGEST_ERROR - 3]}..."
     return text.encode(errors="replace").decode()

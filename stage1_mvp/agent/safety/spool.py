@@ -24,6 +24,7 @@ from common.process.logs import task_fields
 log = logging.getLogger("dts.spool")
 
 STORED = b"\n"
+"""The empty line that marks all results before it as stored."""
 LONGEST = 4_194_304
 """The size at which the file is emptied even if the agent is busy, in bytes."""
 
@@ -36,10 +37,11 @@ class Spool:
     """
 
     def __init__(self, directory: Path, boot: str) -> None:
-        self._directory, self._path = directory, directory / boot
+        self._directory = directory
+        self._path = directory / boot
         self._file: int | None = None
         self._size = 0
-        self._settled = True
+        self._all_stored = True
         self._failing = False
 
     def keep(self, ends: Sequence[FinishedAttempt]) -> None:
@@ -48,26 +50,32 @@ class Spool:
         They survive a crash of this process, but not of the machine (there is no fsync).
         """
         lines = b"".join(to_json(encode_finished(end)) + b"\n" for end in ends)
-        if self._settled and self._size:
+        if self._all_stored and self._size:
             lines = STORED + lines
-        self._settled = False
+        self._all_stored = False
         try:
-            if self._file is None:
-                self._directory.mkdir(0o700, parents=True, exist_ok=True)
-                self._file = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
-                fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            written = os.write(self._file, lines)
-            # Remove a line that was written only in part. Otherwise the next line could not be read.
-            whole = written if written == len(lines) else lines.rfind(b"\n", 0, written) + 1
-            self._size += whole
-            if written < len(lines):
-                os.ftruncate(self._file, self._size)
-                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+            self._append(lines)
             self._failing = False
         except OSError as error:
             if not self._failing:
                 self._failing = True
                 log.warning("results can't be written to disk: %s: %s", self._path, error.strerror)
+
+    def _append(self, lines: bytes) -> None:
+        """Write whole lines to the file. The first call creates and locks the file. Raises OSError."""
+        if self._file is None:
+            self._directory.mkdir(0o700, parents=True, exist_ok=True)
+            self._file = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+            fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        written = os.write(self._file, lines)
+        if written == len(lines):
+            self._size += written
+            return
+        # The disk is full. Remove the line that was written only in part, or else the next line could not be read.
+        end_of_whole_lines = lines.rfind(b"\n", 0, written) + 1
+        self._size += end_of_whole_lines
+        os.ftruncate(self._file, self._size)
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     @property
     def large(self) -> bool:
@@ -76,13 +84,13 @@ class Spool:
 
     def settle(self) -> None:
         """Note that all results are stored. The file records that later: with the next results, or in `tidy`."""
-        self._settled = True
+        self._all_stored = True
         if self.large:
             self.tidy()
 
     def tidy(self) -> None:
         """Empty the file if all its results are stored. Call it when there is nothing else to do."""
-        if self._settled and self._size and self._file is not None:
+        if self._all_stored and self._size and self._file is not None:
             try:
                 os.ftruncate(self._file, 0)
                 self._size = 0
@@ -94,7 +102,7 @@ class Spool:
         if self._file is not None:
             os.close(self._file)
             self._file = None
-            if self._settled:
+            if self._all_stored:
                 self._path.unlink(missing_ok=True)
 
     def replay(self, report: Report) -> None:
@@ -102,41 +110,46 @@ class Spool:
 
         Files of boots that still run are locked, and left alone.
         """
-        for path in self._left():
+        for path in self._files_of_other_boots():
             with path.open("rb") as file:
                 try:
                     fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 except BlockingIOError:
                     continue
-                ends = _unstored(file, path)
+                ends = _read_unstored(file, path)
                 report.finished(ends)
                 path.unlink(missing_ok=True)
             if ends:
-                known = task_fields((end.task.task_id, end.task.attempt) for end in ends)
-                log.warning("%d results of an earlier boot are reported now", len(ends), extra=known)
+                log_fields = task_fields((end.task.task_id, end.task.attempt) for end in ends)
+                log.warning("%d results of an earlier boot are reported now", len(ends), extra=log_fields)
 
     def unreported(self) -> list[FinishedAttempt]:
         """Return the results that earlier boots have left for `replay`. Raises OSError."""
         ends: list[FinishedAttempt] = []
-        for path in self._left():
+        for path in self._files_of_other_boots():
             with path.open("rb") as file:
-                ends += _unstored(file, path)
+                ends += _read_unstored(file, path)
         return ends
 
-    def _left(self) -> list[Path]:
+    def _files_of_other_boots(self) -> list[Path]:
         try:
             return sorted(path for path in self._directory.iterdir() if path != self._path)
         except FileNotFoundError:
             return []
 
 
-def _unstored(file: IO[bytes], path: Path) -> list[FinishedAttempt]:
-    lines = list(enumerate(file, 1))
-    stored = max((number for number, line in lines if line == STORED), default=0)
-    return list(_read(lines[stored:], path))
+def _read_unstored(file: IO[bytes], path: Path) -> list[FinishedAttempt]:
+    """Return the results after the file's last STORED line."""
+    unstored: list[tuple[int, bytes]] = []
+    for number, line in enumerate(file, 1):
+        if line == STORED:
+            unstored.clear()
+        else:
+            unstored.append((number, line))
+    return list(_decode_lines(unstored, path))
 
 
-def _read(lines: Iterable[tuple[int, bytes]], path: Path) -> Iterator[FinishedAttempt]:
+def _decode_lines(lines: Iterable[tuple[int, bytes]], path: Path) -> Iterator[FinishedAttempt]:
     for number, line in lines:
         try:
             yield decode_finished(json.loads(line))

@@ -1,6 +1,8 @@
 """Watchdog: enforces the time limit of tasks with a custom executor. Built-in executors do that themselves. Internal.
 
-the limit ── sets `cancelled` ── DTS_GRACE ── interrupts the executor ── MARGIN ── parks its thread; the task ends
+1. At the time limit, the watchdog sets `cancelled`.
+2. If the executor still runs DTS_GRACE + MARGIN seconds later, the watchdog raises Interrupted in its thread.
+3. If it still runs after another MARGIN, the watchdog parks the thread (blocks it for ever), and the task ends.
 """
 
 import logging
@@ -33,7 +35,10 @@ class Interrupted(BaseException):
 
 
 class _Parked(BaseException):
-    """Stops a thread for good, even inside a bare `except`: the thread must create this error, and hangs in that."""
+    """Blocks the thread in which it is raised for ever.
+
+    That thread runs the constructor, which never returns. So not even a bare `except` can catch this error.
+    """
 
     def __init__(self) -> None:
         threading.Event().wait()
@@ -41,12 +46,14 @@ class _Parked(BaseException):
 
 @dataclass(slots=True)
 class _Call:
+    """A running call of an executor."""
+
     thread: threading.Thread
     deadline: float = 0.0
-    """The monotonic time of the next measure; 0 until the attempt is cancelled."""
+    """The monotonic time of the next escalation; 0 until the attempt is cancelled."""
     interrupted: bool = False
     lock: threading.Lock = field(default_factory=threading.Lock)
-    """Keeps the thread in `watch` while an error is raised in it."""
+    """Prevents the thread from leaving `watch` while the watchdog raises an error in it."""
 
 
 class Watchdog(Service):
@@ -55,7 +62,9 @@ class Watchdog(Service):
     name = "watchdog"
 
     def __init__(self, runs: RunningTasks, types: Collection[str], grace: float) -> None:
-        self._runs, self.types, self._grace = runs, types, grace
+        self._runs = runs
+        self.types = types
+        self._grace = grace
         self._calls: dict[RunningTask, _Call] = {}
         self.wakeup = threading.Event()
 
@@ -63,15 +72,16 @@ class Watchdog(Service):
         """Call `execute` in this thread, and return its result. Never returns if the thread is parked."""
         if run.task.spec.type not in self.types:
             return execute()
-        call = self._calls[run] = _Call(threading.current_thread())
+        call = _Call(threading.current_thread())
+        self._calls[run] = call
         try:
             result = execute()
-            self._release(run, call)
+            self._stop_watching(run, call)
         except Interrupted:
-            result = _stopped(run)
-            self._release(run, call)
+            result = _stop_result(run)
+            self._stop_watching(run, call)
         if run.cancelled.reason == Reason.TIMEOUT and result.reason is not Reason.TIMEOUT:
-            result = replace(_stopped(run), proof=result.proof, has_artifacts=result.has_artifacts)
+            result = replace(_stop_result(run), proof=result.proof, has_artifacts=result.has_artifacts)
         return result
 
     def step(self) -> float:
@@ -80,48 +90,68 @@ class Watchdog(Service):
                 run.cancelled.set(Reason.TIMEOUT)
             with call.lock:
                 if run.cancelled.is_set() and run in self._calls:
-                    self._insist(run, call, time.monotonic())
-        return UNTIL_WOKEN if self._runs.quiet(self.wakeup) else EVERY
+                    self._escalate(run, call, time.monotonic())
+        if self._runs.quiet(self.wakeup):
+            return UNTIL_WOKEN
+        return EVERY
 
-    def _insist(self, run: RunningTask, call: _Call, now: float) -> None:
-        call.deadline = call.deadline or now + self._grace + MARGIN
+    def _escalate(self, run: RunningTask, call: _Call, now: float) -> None:
+        """Take the next step against the executor of a cancelled attempt, if that step is due."""
+        if not call.deadline:
+            call.deadline = now + self._grace + MARGIN
         if now < call.deadline:
             return
         if not call.interrupted:
-            call.deadline, call.interrupted = now + MARGIN, True
+            call.deadline = now + MARGIN
+            call.interrupted = True
             _interrupt(run, call.thread, Interrupted)
-        # Otherwise the task would be handed back, and could start elsewhere while a call of this thread still works.
-        elif not _stopped(run).handed_back:
-            log.error("executor %s hangs", run.task.spec.type, extra={"task_id": run.task.task_id})
-            del self._calls[run]
-            _interrupt(run, call.thread, _Parked)
-            self._runs.ended(run, replace(_stopped(run), error=f"{_stopped(run).error}. {HANGS}", retryable=False))
+            return
+        stopped = _stop_result(run)
+        if stopped.handed_back:
+            # This result would let the task start elsewhere, while its thread may still work in a blocking call.
+            return
+        log.error("executor %s hangs", run.task.spec.type, extra={"task_id": run.task.task_id})
+        del self._calls[run]
+        _interrupt(run, call.thread, _Parked)
+        self._runs.ended(run, replace(stopped, error=f"{stopped.error}. {HANGS}", retryable=False))
 
-    def _release(self, run: RunningTask, call: _Call) -> None:
+    def _stop_watching(self, run: RunningTask, call: _Call) -> None:
         with call.lock:
             self._calls.pop(run, None)
 
 
 def _interrupt(run: RunningTask, thread: threading.Thread, error: type[BaseException]) -> None:
+    """Raise `error` in the executor's thread, and kill the processes that the thread has started for this attempt."""
     processes = _processes_of(thread, run.seconds)
     raise_in(thread, error)
     send_signal(processes, signal.SIGKILL)
 
 
-def _stopped(run: RunningTask) -> Result:
+def _stop_result(run: RunningTask) -> Result:
     return stopped_result(Reason(run.cancelled.reason), None, run.task.spec.timeout)
 
 
 def _processes_of(thread: threading.Thread, seconds: float) -> list[int]:
-    """Return the processes that a thread has started in the last seconds, and their descendants.
+    """Return the processes that a thread has started within the last `seconds`, and their descendants.
 
-    Its older ones, like a warm interpreter, work for other tasks.
+    The thread's older processes, like a warm interpreter, work for other tasks.
     """
-    first_tick = int((time.clock_gettime(time.CLOCK_BOOTTIME) - seconds) * os.sysconf("SC_CLK_TCK"))
-    found: list[int] = []
+    seconds_since_boot = time.clock_gettime(time.CLOCK_BOOTTIME)
+    first_tick = int((seconds_since_boot - seconds) * os.sysconf("SC_CLK_TCK"))
+    pids: list[int] = []
     with suppress(OSError):
-        for pid in map(int, Path(f"/proc/self/task/{thread.native_id}/children").read_text().split()):
-            fields = proc_file(pid, "stat").rpartition(b")")[2].split()
-            if fields and int(fields[19]) >= first_tick:  # starttime in proc_pid_stat(5)
-                found += [pid, *descendants(pid)]
-    return found
+        children = Path(f"/proc/self/task/{thread.native_id}/children").read_text()
+        for pid in map(int, children.split()):
+            start_tick = _read_start_tick(pid)
+            if start_tick is not None and start_tick >= first_tick:
+                pids += [pid, *descendants(pid)]
+    return pids
+
+
+def _read_start_tick(pid: int) -> int | None:
+    """Return when a process started, in clock ticks since the machine booted. Returns None if it is gone."""
+    _, _, after_name = proc_file(pid, "stat").rpartition(b")")
+    fields = after_name.split()
+    if not fields:
+        return None
+    return int(fields[19])  # starttime in proc_pid_stat(5)

@@ -22,7 +22,8 @@ class WorkDirectory:
     """
 
     def __init__(self, parent: Path, boot: str) -> None:
-        self._parent, self._boot = parent, boot
+        self._parent = parent
+        self._boot = boot
         self.path = parent / boot
         self._lock: int | None = None
         self._groups: Sequence[Path] = ()
@@ -39,7 +40,7 @@ class WorkDirectory:
     def check(self) -> str:
         """Return why no task can run in the directory, or '' if tasks can run. A deleted directory is created again."""
         try:
-            if self._lock is None or not os.fstat(self._lock).st_nlink:
+            if not self._exists_and_is_locked():
                 self.leave()
                 self.path.mkdir(0o700, parents=True, exist_ok=True)
                 self._lock = lock_directory(self.path)
@@ -54,13 +55,16 @@ class WorkDirectory:
             )
         if not os.access(self.path, os.W_OK):
             return phrase("directory.read-only", "can't write to the directory {} (DTS_WORK_DIR)", str(self._parent))
-        if (disk.f_blocks and not disk.f_bavail) or (disk.f_files and not disk.f_favail):
+        # A file system without a fixed number of blocks or inodes reports a total of 0.
+        out_of_blocks = disk.f_blocks > 0 and disk.f_bavail == 0
+        out_of_inodes = disk.f_files > 0 and disk.f_favail == 0
+        if out_of_blocks or out_of_inodes:
             return phrase("directory.full", "the disk of the directory {} (DTS_WORK_DIR) is full", str(self._parent))
         return ""
 
     def clear(self) -> None:
         """End the processes of dead boots, and delete their directories. May block for seconds."""
-        for directory in self._others():
+        for directory in self._directories_of_other_boots():
             try:
                 lock = lock_directory(directory)
             except OSError:
@@ -85,7 +89,13 @@ class WorkDirectory:
             os.close(self._lock)
             self._lock = None
 
-    def _others(self) -> Iterator[Path]:
+    def _exists_and_is_locked(self) -> bool:
+        if self._lock is None:
+            return False
+        # `_lock` is a descriptor of the directory, and a deleted directory has no links.
+        return os.fstat(self._lock).st_nlink > 0
+
+    def _directories_of_other_boots(self) -> Iterator[Path]:
         with contextlib.suppress(OSError), os.scandir(self._parent) as entries:
             for entry in entries:
                 if entry.name != self._boot and entry.is_dir(follow_symlinks=False):
@@ -101,7 +111,9 @@ class BootRecovery(Service):
     name = "inherit"
 
     def __init__(self, workplace: WorkDirectory, spool: Spool, report: Report) -> None:
-        self._workplace, self._spool, self._report = workplace, spool, report
+        self._workplace = workplace
+        self._spool = spool
+        self._report = report
         self.done = threading.Event()
 
     def step(self) -> float:

@@ -91,7 +91,7 @@ def test_a_process_without_the_marks_of_its_task_does_not_block_the_slot(
     result = attempt.result()
     assert result.status is Status.SUCCESS
     os.kill(pid, signal.SIGKILL)
-    assert "still holds its output" in caplog.text
+    assert "still holds the task's output open" in caplog.text
     assert result.proof
     assert not result.proof.certain
 
