@@ -73,7 +73,7 @@ class Registration(Protocol):
         ...
 
     def close(self) -> None:
-        """Leave the group at once or, if the registry is away, when it is back. Blocks for up to two seconds."""
+        """Leave the group at once or, if the registry is unavailable, when it is back. Blocks for up to two seconds."""
         ...
 
 
@@ -86,8 +86,8 @@ class Closing(Protocol):
 class Registry(Protocol):
     """Stores which members are live and who leads. Thread-safe; callbacks run in the registry's own threads.
 
-    `register`, `watch` and `campaign` return soon even if the registry is away, and take effect when it is back. Only
-    `members` and `leader` need it at once, and raise Unavailable.
+    `register`, `watch` and `campaign` return soon even if the registry is unavailable, and take effect when it is back.
+    Only `members` and `leader` need an answer at once, and raise Unavailable without one.
     """
 
     def register(self, group: str, member: str, info: Info) -> Registration:
@@ -153,9 +153,9 @@ class Candidate:
     shut: str = ""
     """Why it gets no new tasks, like "drained"; empty if it gets them."""
     turn: int = 0
-    """The number of the pool's choice that last selected it; 0 if none did."""
+    """The pool numbers its choices. This is the number of the last choice that selected this agent; 0 if none did."""
     busy: float = 0.0
-    """How much of its machine is in use, as its heartbeats say: its processors, and its own tasks' part once more."""
+    """Its load according to its heartbeats: the CPU usage of its machine, in which its own tasks count twice."""
     lacks: frozenset[str] = frozenset()
     """The fields of a task that it does not understand."""
     unready: str = ""
@@ -170,11 +170,13 @@ class Candidate:
     @property
     def room(self) -> int:
         """How many more tasks it may get now; can be negative."""
-        return 0 if self.shut else self.slots + self.window - self.held
+        if self.shut:
+            return 0
+        return self.slots + self.window - self.held
 
     @property
     def load(self) -> float:
-        """Tasks held for each slot."""
+        """The number of held tasks per slot."""
         return self.held / self.slots
 
 
@@ -199,7 +201,7 @@ class Candidates(Protocol):
         ...
 
     def least(self, by: Callable[[Candidate], Any]) -> Candidate:
-        """Return the agent with the lowest value of `by`; of equal ones, any.
+        """Return the agent with the lowest value of `by`. In a tie, any of those agents may be returned.
 
         It is fast if you pass the same function each time. Between two choices, the value for an unchanged candidate
         may rise but not fall.
@@ -310,12 +312,12 @@ class Inlet(Queue[T], Protocol[T]):
 
 @dataclass(frozen=True, slots=True)
 class Traffic:
-    """A destination on the bus, with the number of its messages so far, and of those that wait."""
+    """A destination on the bus: how many messages wait in it, and how many were sent to it so far."""
 
     name: str
     waiting: int
     sent: int | None = None
-    """None if they are not counted."""
+    """None if the bus does not count sent messages."""
 
 
 class Bus(Protocol):

@@ -1,4 +1,7 @@
-"""Attempt: identifies one run of a task. Also what an agent reports about it, output and result, and their JSON."""
+"""Attempt identifies one run of a task. LogChunk and FinishedAttempt are what an agent reports about that run.
+
+This module also converts them to and from JSON.
+"""
 
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
@@ -16,8 +19,8 @@ from common.domain.task import Task
 from common.domain.tracing import remember_trace, traces
 from dts_client.status import exception_of, warning_documents, warnings_of
 
-_of_proof = attrgetter(*TerminationProof.__slots__)
-_CONTROLS = bytes(set(range(32)) - set(b"\t\n\r"))
+_proof_values = attrgetter(*TerminationProof.__slots__)
+_CONTROL_BYTES = bytes(set(range(32)) - set(b"\t\n\r"))
 
 
 class Attempt(NamedTuple):
@@ -39,8 +42,9 @@ class Attempt(NamedTuple):
         return tuple.__new__(cls, (task.task_id, task.attempt, task.agent, task.boot))
 
 
-Held, Granted = Attempt, Task | Attempt
-"""Old names. They are kept for programs that import them."""
+# Old names. They are kept for programs that import them.
+Held = Attempt
+Granted = Task | Attempt
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +60,7 @@ class LogChunk:
     tail: TailPart | None = field(default=None, kw_only=True)
     """Output for the live tail. `offset` is then the length of the head, and `text` is empty."""
     progress: ProgressUpdate | None = field(default=None, kw_only=True)
-    """Internal. It has a chunk of its own, without text and at offset 0, which older versions store as nothing."""
+    """Internal. Progress is sent in a separate chunk, without text and at offset 0, which older versions ignore."""
 
     @property
     def end(self) -> int:
@@ -66,14 +70,15 @@ class LogChunk:
     def pieces(self, longest: int) -> Iterator["LogChunk"]:
         """Split it into parts of at most `longest` characters; yields nothing if it is empty."""
         offset = self.offset
-        for at in range(0, len(self.text), longest):
-            piece = LogChunk(self.task, offset, self.text[at : at + longest])
+        for start in range(0, len(self.text), longest):
+            piece = LogChunk(self.task, offset, self.text[start : start + longest])
             yield piece
             offset = piece.end
         if self.progress:
             yield self
         if self.tail:
-            for piece in LogChunk(self.task, *self.tail).pieces(longest):
+            tail_as_chunk = LogChunk(self.task, self.tail.position, self.tail.text)
+            for piece in tail_as_chunk.pieces(longest):
                 yield LogChunk(self.task, offset, "", tail=TailPart(piece.offset, piece.text))
 
 
@@ -101,16 +106,21 @@ def corrupt_task_result(own: Attempt, error: CorruptTask) -> FinishedAttempt:
 
 
 def encode_attempt(task: Task | Attempt) -> dict[str, Any]:
-    """Return what identifies an attempt in messages, and its trace, for the log lines of who reads them."""
-    of = {"task_id": task.task_id, "attempt": task.attempt, "agent": task.agent, "boot": task.boot}
+    """Return the JSON object that identifies an attempt in messages. It includes the trace id, for log lines."""
+    fields = {"task_id": task.task_id, "attempt": task.attempt, "agent": task.agent, "boot": task.boot}
     trace = traces.get(task.task_id)
-    return {**of, "trace": trace} if trace else of
+    if trace:
+        fields["trace"] = trace
+    return fields
 
 
 def decode_attempt(of: Any) -> Attempt:
     """Read what `encode_attempt` returned. Raises BadMessage."""
     if isinstance(of, dict):
-        task_id, attempt, agent, boot = of.get("task_id"), of.get("attempt"), of.get("agent"), of.get("boot")
+        task_id = of.get("task_id")
+        attempt = of.get("attempt")
+        agent = of.get("agent")
+        boot = of.get("boot")
         if isinstance(task_id, str) and type(attempt) is int and isinstance(agent, str) and isinstance(boot, str):
             if trace := of.get("trace"):
                 remember_trace(task_id, str(trace))
@@ -122,7 +132,7 @@ def encode_finished(end: FinishedAttempt) -> dict[str, Any]:
     """Convert a result to a JSON object."""
     record: dict[str, Any] = {
         "of": encode_attempt(end.task),
-        "result": _members(end.result),
+        "result": _encode_result(end.result),
         "offset": end.log.offset,
         **encode_log(end.log.text),
     }
@@ -136,31 +146,12 @@ def encode_finished(end: FinishedAttempt) -> dict[str, Any]:
 def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
     """Convert the JSON object from `encode_finished` back to a result. Raises BadMessage."""
     try:
-        task, result = decode_attempt(record["of"]), record["result"]
-        status = STATUSES.get(result["status"])
-        if status is None or status not in FINAL:
-            raise ValueError(f"{result['status']!s:.50} is not a final status")
-        retry_after = retry_time_of(result.get("retry_after"))
-        read = Result(
-            status=status,
-            reason=Reason(result["reason"]) if result["reason"] else None,
-            exit_code=None if result["exit_code"] is None else _whole(result["exit_code"]),
-            error=received_error(str(result["error"]), retry_after),
-            output=str(result["output"]),
-            output_bytes=_whole(result["output_bytes"]),
-            proof=_proof(result.get("proof")),
-            background_ended=_whole(result.get("background_ended", 0)),
-            returned_json=str(result.get("returned_json", "")),
-            gaps_json=str(result.get("gaps_json", "")),
-            retryable=result.get("retryable") is not False,
-            has_artifacts=result.get("has_artifacts") is True,
-            warnings=warnings_of(result),
-            exception=exception_of(result.get("exception")),
-            retry_after=retry_after,
-        )
-        log = LogChunk(task, _whole(record["offset"]), decode_log(record))
+        task = decode_attempt(record["of"])
+        result = _decode_result(record["result"])
+        log = LogChunk(task, _checked_int(record["offset"]), decode_log(record))
         progress = decode_progress(record.get("progress"))
-        return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0), progress=progress)
+        seconds = float(record.get("seconds") or 0.0)
+        return FinishedAttempt(task, result, log, seconds, progress=progress)
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         raise BadMessage(f"not the end of an attempt: {error!r}") from error
 
@@ -172,10 +163,24 @@ def encode_log(text: str) -> dict[str, str]:
     """
     try:
         data = text.encode()
-        binary = 1000 < len(data) < 20 * (len(data) - len(data.translate(None, _CONTROLS)))
     except UnicodeEncodeError:
-        data, binary = as_bytes(text), True
-    return {"log": "", "logBase64": b64encode(data).decode()} if binary else {"log": text}
+        return _encode_log_in_base64(as_bytes(text))
+    if _is_binary(data):
+        return _encode_log_in_base64(data)
+    return {"log": text}
+
+
+def _encode_log_in_base64(data: bytes) -> dict[str, str]:
+    return {"log": "", "logBase64": b64encode(data).decode()}
+
+
+def _is_binary(data: bytes) -> bool:
+    """Return whether there are over 1,000 bytes, of which more than one in twenty is a control character."""
+    if len(data) <= 1000:
+        return False
+    without_controls = data.translate(None, _CONTROL_BYTES)
+    control_count = len(data) - len(without_controls)
+    return 20 * control_count > len(data)
 
 
 def decode_log(members: Mapping[str, Any]) -> str:
@@ -189,23 +194,33 @@ def decode_log(members: Mapping[str, Any]) -> str:
     return text
 
 
-def _whole(value: Any) -> int:
+def _checked_int(value: Any) -> int:
     if type(value) is not int:
         raise ValueError(f"{value!r} is not a whole number")
     return value
 
 
-def _members(result: Result) -> dict[str, Any]:
+def _encode_result(result: Result) -> dict[str, Any]:
     """Return a result as plain values, which pydantic writes ten times as fast as a dataclass."""
     members: dict[str, Any] = {
         "status": str(result.status),
-        "reason": None if result.reason is None else str(result.reason),
+        "reason": None,
         "exit_code": result.exit_code,
         "error": result.error,
         "output": result.output,
         "output_bytes": result.output_bytes,
-        "proof": result.proof and dict(zip(TerminationProof.__slots__, _of_proof(result.proof), strict=True)),
+        "proof": None,
     }
+    if result.reason is not None:
+        members["reason"] = str(result.reason)
+    if result.proof:
+        members["proof"] = dict(zip(TerminationProof.__slots__, _proof_values(result.proof), strict=True))
+    _add_rare_fields(members, result)
+    return members
+
+
+def _add_rare_fields(members: dict[str, Any], result: Result) -> None:
+    """Add the fields that are sent only if they differ from their defaults."""
     if result.background_ended or result.returned_json or not result.whole:
         members.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
     if not result.retryable:
@@ -221,8 +236,43 @@ def _members(result: Result) -> dict[str, Any]:
     if result.retry_after:
         members["retry_after"] = result.retry_after.document()
         members["error"] = error_to_send(result.error, result.retry_after)
-    return members
 
 
-def _proof(fields: dict[str, Any] | None) -> TerminationProof | None:
-    return TerminationProof(**{**fields, "signals": tuple(map(tuple, fields["signals"]))}) if fields else None
+def _decode_result(members: Mapping[str, Any]) -> Result:
+    """Read what `_encode_result` returned. Raises ValueError, TypeError, KeyError and AttributeError."""
+    status = STATUSES.get(members["status"])
+    if status is None or status not in FINAL:
+        raise ValueError(f"{members['status']!s:.50} is not a final status")
+    retry_after = retry_time_of(members.get("retry_after"))
+    reason = None
+    if members["reason"]:
+        reason = Reason(members["reason"])
+    exit_code = members["exit_code"]
+    if exit_code is not None:
+        exit_code = _checked_int(exit_code)
+    return Result(
+        status=status,
+        reason=reason,
+        exit_code=exit_code,
+        error=received_error(str(members["error"]), retry_after),
+        output=str(members["output"]),
+        output_bytes=_checked_int(members["output_bytes"]),
+        proof=_decode_proof(members.get("proof")),
+        background_ended=_checked_int(members.get("background_ended", 0)),
+        returned_json=str(members.get("returned_json", "")),
+        gaps_json=str(members.get("gaps_json", "")),
+        retryable=members.get("retryable") is not False,
+        has_artifacts=members.get("has_artifacts") is True,
+        warnings=warnings_of(members),
+        exception=exception_of(members.get("exception")),
+        retry_after=retry_after,
+    )
+
+
+def _decode_proof(fields: dict[str, Any] | None) -> TerminationProof | None:
+    if not fields:
+        return None
+    arguments = {**fields}
+    # JSON has turned the tuples into lists.
+    arguments["signals"] = tuple(map(tuple, fields["signals"]))
+    return TerminationProof(**arguments)

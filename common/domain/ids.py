@@ -13,9 +13,9 @@ from common.clock import Clock
 _ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 _PAIRS = [a + b for a in _ALPHABET for b in _ALPHABET]
 _RANDOM_BITS = 80
-_LAST = 1023
-"""The bits of the last two letters."""
-_GAP = (1 << 48) - 1
+_PAIR_MASK = 1023
+"""Selects the lowest ten bits of a number, which are written as two letters."""
+_GAP_MASK = (1 << 48) - 1
 
 
 class IdGenerator:
@@ -29,38 +29,45 @@ class IdGenerator:
 
     def new(self) -> str:
         """Return a new id, larger than all earlier ones of this object."""
-        return _text(self._next(1))
+        return _to_base32(self._reserve(1))
 
     def batch(self, count: int) -> list[str]:
         """Return `count` new ids in ascending order."""
-        first = self._next(count)
+        first = self._reserve(count)
         ids = []
-        shared = ""
+        prefix = ""
         for value in range(first, first + count):
-            # A thousand consecutive ids differ only in their last two letters, so the rest is reused.
-            shared = shared if shared and value & _LAST else _text(value)[:-2]
-            ids.append(shared + _PAIRS[value & _LAST])
+            # A thousand consecutive ids differ only in their last two letters, so their prefix is reused.
+            last_pair = value & _PAIR_MASK
+            if last_pair == 0 or not prefix:
+                prefix = _to_base32(value)[:-2]
+            ids.append(prefix + _PAIRS[last_pair])
         return ids
 
-    def _next(self, count: int) -> int:
-        """The first of so many values in a row that nobody else gets."""
-        stamp = int(self._clock.time() * 1000) << _RANDOM_BITS
-        fresh = stamp | int.from_bytes(self._entropy(_RANDOM_BITS // 8), "big")
+    def _reserve(self, count: int) -> int:
+        """Reserve `count` consecutive ids, and return the first one as a number."""
+        milliseconds = int(self._clock.time() * 1000)
+        random_part = int.from_bytes(self._entropy(_RANDOM_BITS // 8), "big")
         with self._lock:
-            # Within one millisecond, and when the clock steps back, count on from the last one. The random gap
-            # keeps one caller from guessing, and taking, the id of the next.
-            first = fresh if fresh >> _RANDOM_BITS > self._last >> _RANDOM_BITS else self._last + 1 + (fresh & _GAP)
+            last_milliseconds = self._last >> _RANDOM_BITS
+            if milliseconds > last_milliseconds:
+                first = (milliseconds << _RANDOM_BITS) | random_part
+            else:
+                # Within one millisecond, and when the clock steps back, count on from the last id. The random gap
+                # keeps one caller from guessing, and taking, the id of the next caller.
+                random_gap = random_part & _GAP_MASK
+                first = self._last + 1 + random_gap
             self._last = first + count - 1
             return first
 
 
 def first_id_at(seconds: float) -> str:
     """Return the smallest id that can be generated at this time. Internal."""
-    return _text(int(seconds * 1000) << _RANDOM_BITS)
+    return _to_base32(int(seconds * 1000) << _RANDOM_BITS)
 
 
-def _text(value: int) -> str:
-    pairs = [_PAIRS[(value >> shift) & _LAST] for shift in range(120, -1, -10)]
+def _to_base32(value: int) -> str:
+    pairs = [_PAIRS[(value >> shift) & _PAIR_MASK] for shift in range(120, -1, -10)]
     return "".join(pairs)
 
 
@@ -70,5 +77,7 @@ def task_id_of(workflow_id: str, name: str) -> str:
 
 
 def name_of(task_id: str, workflow_id: str) -> str:
-    """Return the name of a task in its workflow; the id of a task outside of it."""
-    return task_id.removeprefix(f"{workflow_id}.") if workflow_id else task_id
+    """Return the name of a task in its workflow, or the task's id if it is not part of that workflow."""
+    if not workflow_id:
+        return task_id
+    return task_id.removeprefix(f"{workflow_id}.")

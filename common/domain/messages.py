@@ -7,8 +7,9 @@ objects with a `schema` number. Unknown fields are ignored; an unknown schema is
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from operator import attrgetter
-from typing import Any, ClassVar, Self, TypeVar
+from typing import Any, ClassVar, NamedTuple, Self, TypeVar
 
 from pydantic_core import from_json, to_json
 
@@ -29,7 +30,7 @@ from common.domain.progress import decode_progress, encode_progress
 from common.domain.task import Task
 
 SCHEMA = 1
-"""Fields that every message has."""
+"""The version of the format. Every message has it in the field `schema`."""
 SHORT = 1_000
 """The largest size of an update in bytes, without its texts."""
 Attempts = Sequence[tuple[str, int]]
@@ -37,7 +38,7 @@ Attempts = Sequence[tuple[str, int]]
 T = TypeVar("T")
 
 MARKER = "~"
-"""Before an agent's id in a StatusUpdate: the leader has put this empty update behind those of the agent."""
+"""The prefix of the agent's id in an empty StatusUpdate, with which the leader marks the end of an agent's updates."""
 LARGEST = 900_000
 """The largest encoded message in bytes. Kafka's default limit is 1 MB, including its own overhead."""
 MAX_BATCH_BYTES = 262_144
@@ -61,14 +62,14 @@ class Order:
 
     def encode(self) -> str:
         """Return the message as JSON."""
-        tasks = [{"taskId": task_id, "attempt": attempt} for task_id, attempt in self.tasks]
+        tasks = _encode_numbered_attempts(self.tasks)
         return json.dumps({"schema": SCHEMA, "kind": self.kind, "agent": self.agent, "boot": self.boot, "tasks": tasks})
 
     def parts(self) -> "list[Order]":
         """Split the order so that each part fits into one message."""
-        return [
-            replace(self, tasks=tasks) for tasks in split_batches(self.tasks, _max_attempt_size, together=10_000)
-        ] or [self]
+        batches = split_batches(self.tasks, _max_attempt_size, together=10_000)
+        parts: list[Order] = [replace(self, tasks=tasks) for tasks in batches]
+        return parts or [self]
 
     @classmethod
     def decode(cls, raw: bytes) -> Self:
@@ -105,14 +106,16 @@ ORDERS: Mapping[str, type[Order]] = {order.kind: order for order in (Dispatch, C
 
 def decode_order(raw: bytes) -> Order:
     """Read an order of any kind. Raises BadMessage."""
-    message = _message(raw)
+    message = _parse_message(raw)
     kind = ORDERS.get(message.get("kind", Dispatch.kind))
     if kind is None:
         raise BadMessage(f"kind is {message.get('kind')!r}; this dts knows {', '.join(ORDERS)}")
-    agent, boot, tasks = message.get("agent"), message.get("boot"), message.get("tasks")
+    agent = message.get("agent")
+    boot = message.get("boot")
+    tasks = message.get("tasks")
     if not (isinstance(agent, str) and isinstance(boot, str) and isinstance(tasks, list)):
         raise BadMessage(f"a {kind.kind} has an agent, a boot and a list of tasks")
-    return kind(agent, boot, [_attempt(task) for task in tasks])
+    return kind(agent, boot, [_decode_numbered_attempt(task) for task in tasks])
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,11 +142,14 @@ def update_size(update: Update) -> int:
         return SHORT
     result = update.result
     texts = (update.log.text, result.output, result.error, result.returned_json, str(result.exception or ""))
-    widest = SHORT + WIDEST * sum(map(len, texts))
+    upper_bound = SHORT + WIDEST * sum(map(len, texts))
     if update.progress:
-        widest += SHORT + WIDEST * len(update.progress.text)
-    # An estimate for short ones, because encoding each update twice would cost too much.
-    return widest if widest <= 4 * SHORT else len(to_json(encode_finished(update), inf_nan_mode="constants"))
+        upper_bound += SHORT + WIDEST * len(update.progress.text)
+    if upper_bound <= 4 * SHORT:
+        # An estimate is enough for short updates, and encoding each update twice would cost too much.
+        return upper_bound
+    encoded = to_json(encode_finished(update), inf_nan_mode="constants")
+    return len(encoded)
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,18 +163,21 @@ class StatusUpdate:
 
     def encode(self) -> bytes:
         """Return the message as JSON."""
-        entries = [_entry(update) for update in self.updates]
+        entries = [_encode_update(update) for update in self.updates]
         payload = {"schema": SCHEMA, "agent": self.agent, "boot": self.boot, "number": self.number, "updates": entries}
         return to_json(payload, inf_nan_mode="constants")
 
     @classmethod
     def decode(cls, raw: bytes) -> Self:
         """Decode the message. Raises BadMessage with the reason."""
-        message = _message(raw)
-        agent, boot, number, entries = (message.get(name) for name in ("agent", "boot", "number", "updates"))
+        message = _parse_message(raw)
+        agent = message.get("agent")
+        boot = message.get("boot")
+        number = message.get("number")
+        entries = message.get("updates")
         if not (isinstance(agent, str) and isinstance(boot, str) and type(number) is int and isinstance(entries, list)):
             raise BadMessage("a status update has an agent, a boot, a number and a list of updates")
-        return cls(agent, boot, number, [_update(entry) for entry in entries])
+        return cls(agent, boot, number, [_decode_update(entry) for entry in entries])
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +197,7 @@ class LogUpdate:
     @classmethod
     def decode(cls, raw: bytes) -> Self:
         """Decode the message. Raises BadMessage."""
-        message = _message(raw)
+        message = _parse_message(raw)
         offset = message.get("offset")
         try:
             text = decode_log(message)
@@ -197,11 +206,12 @@ class LogUpdate:
         if type(offset) is not int or offset < 0:
             raise BadMessage("a piece of a log has an offset and a log")
         progress = decode_progress(message.get("progress"))
-        tail = _tail(message.get("tail"))
-        return cls(LogChunk(decode_attempt(message.get("of")), offset, text, tail=tail, progress=progress))
+        tail = _decode_tail(message.get("tail"))
+        attempt = decode_attempt(message.get("of"))
+        return cls(LogChunk(attempt, offset, text, tail=tail, progress=progress))
 
 
-def _tail(members: Any) -> TailPart | None:
+def _decode_tail(members: Any) -> TailPart | None:
     if members is None:
         return None
     try:
@@ -211,6 +221,16 @@ def _tail(members: Any) -> TailPart | None:
     if type(part.position) is not int or not 0 <= part.position <= LAST_POSITION:
         raise BadMessage("a tail has a position and a log")
     return part
+
+
+class _ListedAttempt(NamedTuple):
+    """An attempt in one of the two lists of a heartbeat."""
+
+    attempt: tuple[str, int]
+    is_waiting: bool
+
+    def size(self) -> int:
+        return _max_attempt_size(self.attempt)
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,54 +274,61 @@ class Heartbeat:
 
     def beside(self, cpu: float) -> float:
         """Return the load from 0 to 1, if its machine has this CPU usage."""
-        # The agent's own tasks count twice, so that agents on one machine differ. Both are rounded, because small
-        # differences should not stop agents from taking turns.
-        return (round(cpu * 5) / 5 + round(self.own * 10) / 10) / 2
+        # Both values are rounded, because small differences should not stop agents from taking turns.
+        machine_usage = round(cpu * 5) / 5
+        own_usage = round(self.own * 10) / 10
+        # The agent's own tasks are part of both values. They count twice, so that agents on one machine differ.
+        return (machine_usage + own_usage) / 2
 
     def split(self) -> "list[Heartbeat]":
         """Split the heartbeat so that each part fits into one message."""
-        whole = [(attempt, True) for attempt in self.waiting] + [(attempt, False) for attempt in self.held]
-        parted = list(split_batches(whole, lambda one: _max_attempt_size(one[0]), LARGEST, len(whole) + 1))
-        if len(parted) < 2:
+        total_size = sum(map(_max_attempt_size, chain(self.waiting, self.held)))
+        if total_size <= LARGEST:
             return [self]
-        return [
-            replace(
-                self,
-                waiting=frozenset(attempt for attempt, waits in part if waits),
-                held=frozenset(attempt for attempt, waits in part if not waits),
-                part=number,
-                parts=len(parted),
-            )
-            for number, part in enumerate(parted, 1)
-        ]
+        listed = [_ListedAttempt(attempt, is_waiting=True) for attempt in self.waiting]
+        listed += [_ListedAttempt(attempt, is_waiting=False) for attempt in self.held]
+        batches = list(split_batches(listed, _ListedAttempt.size, most=LARGEST, together=len(listed) + 1))
+        heartbeats = []
+        for number, batch in enumerate(batches, 1):
+            waiting = frozenset(item.attempt for item in batch if item.is_waiting)
+            held = frozenset(item.attempt for item in batch if not item.is_waiting)
+            heartbeats.append(replace(self, waiting=waiting, held=held, part=number, parts=len(batches)))
+        return heartbeats
 
     def encode(self) -> bytes:
         """Return the message as JSON."""
         payload: dict[str, Any] = {
             "schema": SCHEMA,
-            **{name: getattr(self, name) for name in _BEAT},
-            "waiting": _pairs(self.waiting),
-            "held": _pairs(self.held),
-            **({"part": self.part, "parts": self.parts} if self.parts > 1 else {}),
-            **({"disk": self.disk} if self.disk else {}),
-            **({"diskPath": self.disk_path} if self.disk_path else {}),
+            **{name: getattr(self, name) for name in _HEARTBEAT_TYPES},
+            "waiting": _encode_numbered_attempts(self.waiting),
+            "held": _encode_numbered_attempts(self.held),
         }
+        if self.parts > 1:
+            payload["part"] = self.part
+            payload["parts"] = self.parts
+        if self.disk:
+            payload["disk"] = self.disk
+        if self.disk_path:
+            payload["diskPath"] = self.disk_path
         return to_json(payload)
 
     @classmethod
     def decode(cls, raw: bytes) -> Self:
         """Decode the message. Raises BadMessage."""
-        message = _message(raw)
+        message = _parse_message(raw)
         values: dict[str, Any] = {}
-        for name, kinds in _BEAT.items():
+        for name, kinds in _HEARTBEAT_TYPES.items():
             values[name] = message.get(name)
             if not isinstance(values[name], kinds):
                 raise BadMessage(f"{name} of a heartbeat is {values[name]!r:.50}")
-        waiting, held = message.get("waiting"), message.get("held")
+        waiting = message.get("waiting")
+        held = message.get("held")
         if not (isinstance(waiting, list) and isinstance(held, list)):
             raise BadMessage("a heartbeat has two lists of attempts, waiting and held")
-        part, parts = message.get("part", 1), message.get("parts", 1)
-        if not (type(part) is type(parts) is int and 1 <= part <= parts):
+        part = message.get("part", 1)
+        parts = message.get("parts", 1)
+        are_numbers = type(part) is int and type(parts) is int
+        if not are_numbers or not 1 <= part <= parts:
             raise BadMessage("the parts of a heartbeat are numbered from 1 on")
         match message.get("disk"):
             case [int(free), int(size)]:
@@ -309,8 +336,8 @@ class Heartbeat:
                 values["disk_path"] = str(message.get("diskPath", ""))
         return cls(
             **values,
-            waiting=frozenset(map(_attempt, waiting)),
-            held=frozenset(map(_attempt, held)),
+            waiting=frozenset(map(_decode_numbered_attempt, waiting)),
+            held=frozenset(map(_decode_numbered_attempt, held)),
             part=part,
             parts=parts,
         )
@@ -325,34 +352,44 @@ def agent_loads(beats: Collection[Heartbeat]) -> dict[str, float]:
 
     Agents on one machine measure its load at different moments. So similar machines count as equally busy.
     """
-    found, level = {}, -1.0
+    loads = {}
+    group_cpu = -1.0
     for beat in sorted(beats, key=attrgetter("cpu")):
-        if beat.cpu > level + CPU_TOLERANCE:
-            level = beat.cpu
-        found[beat.agent] = beat.beside(level)
-    return found
+        starts_new_group = beat.cpu > group_cpu + CPU_TOLERANCE
+        if starts_new_group:
+            group_cpu = beat.cpu
+        loads[beat.agent] = beat.beside(group_cpu)
+    return loads
 
 
 def join_heartbeat(parts: Iterable[Heartbeat]) -> Heartbeat | None:
     """Join the parts of a heartbeat. Returns None if a part is missing."""
-    known = {beat.part: beat for beat in parts}
-    first = next(iter(known.values()), None)
-    if first is None or len(known) < first.parts:
+    by_part = {beat.part: beat for beat in parts}
+    beats = list(by_part.values())
+    if not beats or len(beats) < beats[0].parts:
         return None
-    waiting = frozenset[tuple[str, int]]().union(*(beat.waiting for beat in known.values()))
-    held = frozenset[tuple[str, int]]().union(*(beat.held for beat in known.values()))
-    return replace(first, waiting=waiting, held=held, part=1, parts=1)
+    no_attempts: frozenset[tuple[str, int]] = frozenset()
+    waiting = no_attempts.union(*(beat.waiting for beat in beats))
+    held = no_attempts.union(*(beat.held for beat in beats))
+    return replace(beats[0], waiting=waiting, held=held, part=1, parts=1)
 
 
-_BEAT: Mapping[str, tuple[type, ...]] = {
-    **dict.fromkeys(("agent", "boot"), (str,)),
-    **dict.fromkeys(("number", "told", "running", "free"), (int,)),
-    **dict.fromkeys(("cpu", "own", "memory", "idle"), (float, int)),
+_HEARTBEAT_TYPES: Mapping[str, tuple[type, ...]] = {
+    "agent": (str,),
+    "boot": (str,),
+    "number": (int,),
+    "told": (int,),
+    "running": (int,),
+    "free": (int,),
+    "cpu": (float, int),
+    "own": (float, int),
+    "memory": (float, int),
+    "idle": (float, int),
     "draining": (bool,),
 }
 
 
-def _message(raw: bytes) -> dict[str, Any]:
+def _parse_message(raw: bytes) -> dict[str, Any]:
     try:
         message = from_json(raw)
     except ValueError as error:
@@ -364,9 +401,10 @@ def _message(raw: bytes) -> dict[str, Any]:
     return message
 
 
-def _attempt(task: Any) -> tuple[str, int]:
+def _decode_numbered_attempt(task: Any) -> tuple[str, int]:
     if isinstance(task, dict):
-        task_id, attempt = task.get("taskId"), task.get("attempt")
+        task_id = task.get("taskId")
+        attempt = task.get("attempt")
         if isinstance(task_id, str) and type(attempt) is int and attempt > 0:
             return task_id, attempt
     raise BadMessage("each task of an order or heartbeat has a taskId and an attempt above 0")
@@ -374,15 +412,20 @@ def _attempt(task: Any) -> tuple[str, int]:
 
 def _max_attempt_size(attempt: tuple[str, int]) -> int:
     """Return the largest size of an attempt in an order or heartbeat, in bytes."""
-    return 50 + WIDEST * len(attempt[0]) if not attempt[0].isascii() else 50 + len(attempt[0])
+    task_id, _ = attempt
+    bytes_per_character = 1 if task_id.isascii() else WIDEST
+    return 50 + bytes_per_character * len(task_id)
 
 
-def _pairs(attempts: Iterable[tuple[str, int]]) -> list[dict[str, Any]]:
+def _encode_numbered_attempts(attempts: Iterable[tuple[str, int]]) -> list[dict[str, Any]]:
     return [{"taskId": task_id, "attempt": attempt} for task_id, attempt in attempts]
 
 
-def _entry(update: Update) -> dict[str, Any]:
-    """`status` is only for other consumers of the topic. Older agents don't send it, so `_update` does not read it."""
+def _encode_update(update: Update) -> dict[str, Any]:
+    """Return an update as a JSON object.
+
+    Its `status` is only for other consumers of the topic. Older agents don't send it, so `_decode_update` ignores it.
+    """
     if isinstance(update, FinishedAttempt):
         return {"status": update.result.status, **encode_finished(update)}
     if isinstance(update, StartedAttempt):
@@ -390,7 +433,7 @@ def _entry(update: Update) -> dict[str, Any]:
     return {"status": "PENDING", "of": encode_attempt(update.task), "returned": True}
 
 
-def _update(entry: Any) -> Update:
+def _decode_update(entry: Any) -> Update:
     if not isinstance(entry, dict):
         raise BadMessage("each update is an object")
     if "result" in entry:
@@ -411,17 +454,19 @@ def split_batches(
 
     An item that is too large gets its own list.
     """
-    portion: list[T] = []
+    batch: list[T] = []
     total = 0
     for item in items:
-        own = size(item)
-        if portion and (total + own > most or len(portion) >= together):
-            yield portion
-            portion, total = [], 0
-        portion.append(item)
-        total += own
-    if portion:
-        yield portion
+        item_size = size(item)
+        is_full = total + item_size > most or len(batch) >= together
+        if batch and is_full:
+            yield batch
+            batch = []
+            total = 0
+        batch.append(item)
+        total += item_size
+    if batch:
+        yield batch
 
 
 def truncate(text: str, most: int) -> str:

@@ -12,7 +12,7 @@ class NeededResult:
     """How a needed task ended. Its output is read in parts, because it can be larger than the agent's memory allows."""
 
     name: str
-    """Its name in their workflow, or its id."""
+    """Its name in the workflow of both tasks, or else its id."""
     status: Status | None
     """None if it was deleted."""
     exit_code: int | None = None
@@ -20,6 +20,6 @@ class NeededResult:
     read: Callable[[int], LogPage] | None = None
     """Returns the part of its output from a byte offset; raises Unavailable. None if it has no output."""
     large_value: bool = False
-    """Whether its value is left out for its size. Thousands of tasks may need it without reading it."""
+    """Whether its value is omitted because it is large. Thousands of tasks may need this task, but not its value."""
     masked: bool = False
     """Whether a secret in its value was replaced."""

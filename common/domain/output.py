@@ -16,8 +16,10 @@ _MARK = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\
 """Matches the mark. Older versions wrote an ellipsis, whose bytes depend on the encoding."""
 MARK_WITHIN = 80
 """How many bytes to search for a mark. It begins at most 16 bytes before the middle of the limit."""
-EXCERPT_HEAD, EXCERPT_TAIL = 1024, 3072
-"""The size of an excerpt's beginning and end, in bytes."""
+EXCERPT_HEAD = 1024
+"""The size of an excerpt's beginning, in bytes."""
+EXCERPT_TAIL = 3072
+"""The size of an excerpt's end, in bytes."""
 _ERROR_BYTES = 800
 """How much an excerpt keeps of the line that names the error."""
 _WIDEST = 4
@@ -58,8 +60,8 @@ class TaskOutput:
         self._first = bytearray()
         """The first EXCERPT_HEAD bytes."""
         self._head = bytearray()
-        """The head from `_from` on: the part that was not drained, and at least the last SEARCHED bytes."""
-        self._from = 0
+        """The head from `_head_offset` on: the part that was not drained, and at least the last SEARCHED bytes."""
+        self._head_offset = 0
         self._drained = 0
         """How much of the head was drained. This never splits a character."""
         self._tail: _Ring | None = None
@@ -82,19 +84,28 @@ class TaskOutput:
     def drain(self) -> tuple[int, str]:
         """Return new text of the head since the last call, which may be empty, and its byte offset in the log."""
         with self._lock:
-            offset, rest = self._drained, self._undrained()
-            whole = rest if self._tail else rest[: len(rest) - _incomplete_length(rest)]
-            self._drained += len(whole)
-            self._discard()
-            return offset, as_text(whole)
+            offset = self._drained
+            data = self._undrained()
+            if self._tail is None:
+                # The rest of the last character may still be written.
+                data = _trim_partial_end(data)
+            self._drained += len(data)
+            self._free_drained_head()
+            return offset, as_text(data)
 
     def full_head(self) -> int:
         """Return the length of the head if more output has followed it and all of it was drained; otherwise 0."""
         with self._lock:
-            return self._drained if self._tail and self._drained == self._from + len(self._head) else 0
+            head_is_full = self._tail is not None
+            if head_is_full and self._drained == self._head_length():
+                return self._drained
+            return 0
 
     def newest(self, position: int, most: int, otherwise: int) -> TailPart:
-        """Return the tail from `position` on. If that exceeds `most` bytes or is gone, return the last `otherwise`."""
+        """Return the tail from `position` on.
+
+        If that is more than `most` bytes, or more than the tail keeps, return only the last `otherwise` bytes.
+        """
         with self._lock:
             if self._tail is None:
                 return TailPart(position, "")
@@ -113,14 +124,15 @@ class TaskOutput:
             start = max(oldest, position - most)
             if start >= position:
                 return TailPart(position, "")
-            return TailPart(start, as_text(self._tail.last(self._total - start)[: position - start]))
+            from_start = self._tail.last(self._total - start)
+            return TailPart(start, as_text(from_start[: position - start]))
 
     def finish(self) -> tuple[int, str]:
         """Return the rest of the log after the last `drain`, as offset and text. Can be called repeatedly."""
         with self._lock:
             if self._tail is None:
                 return self._drained, as_text(self._undrained())
-            cut, tail = self._ending()
+            cut, tail = self._cut_and_tail()
             mark = truncation_marker(cut) if cut else ""
             return self._drained, as_text(self._undrained()) + mark + as_text(tail)
 
@@ -133,14 +145,15 @@ class TaskOutput:
         with self._lock:
             if self._tail is None and self._total <= EXCERPT_HEAD:
                 return self._first.decode(encoding, "replace")
-            cut, tail = self._ending()
-            first, size = bytes(self._first), self._from + len(self._head) + len(tail)
-            last = (tail if cut else bytes(self._head[-EXCERPT_TAIL:]) + tail)[-EXCERPT_TAIL:]
+            cut, tail = self._cut_and_tail()
+            first = bytes(self._first)
+            size = self._head_length() + len(tail)
+            last = self._last_kept_bytes(EXCERPT_TAIL, tail, has_cut=cut > 0)
         if not cut and size <= EXCERPT_HEAD + EXCERPT_TAIL:
-            in_both = max(0, len(first) + len(last) - size)
-            return (first + last[in_both:]).decode(encoding, "replace")
-        first = _to_whole_character(first)
-        last = _from_whole_character(last)
+            overlap = max(0, len(first) + len(last) - size)
+            return (first + last[overlap:]).decode(encoding, "replace")
+        first = _trim_partial_end(first)
+        last = _trim_partial_start(last)
         mark = truncation_marker(size + cut - len(first) - len(last))
         return first.decode(encoding, "replace") + mark + last.decode(encoding, "replace")
 
@@ -150,19 +163,26 @@ class TaskOutput:
         If `excerpt` lacks that line, it replaces a part of the first KiB, between two marks.
         """
         excerpt = self.excerpt(encoding)
-        if self._total <= EXCERPT_HEAD + EXCERPT_TAIL or _encoded("\n", encoding) != b"\n":
+        if self._total <= EXCERPT_HEAD + EXCERPT_TAIL:
+            return excerpt
+        is_utf_16_or_32 = _encode_without_bom("\n", encoding) != b"\n"
+        if is_utf_16_or_32:
             return excerpt
         encoding = encoding or "utf-8"
         lines = self._last_lines()
         texts = [line.decode(encoding, "replace") for line in lines]
         index = find_error(texts)
         from_error = b"\n".join(lines[index:])
-        if len(from_error) < EXCERPT_TAIL or error_line(texts[index]) == error_line(excerpt):
+        excerpt_has_error = len(from_error) < EXCERPT_TAIL or error_line(texts[index]) == error_line(excerpt)
+        if excerpt_has_error:
             return excerpt
         position = self._total - len(from_error)
-        line = _to_whole_character(lines[index][:_ERROR_BYTES])
-        first = _to_whole_character(bytes(self._first[: min(position, EXCERPT_HEAD - MARK_WITHIN - len(line))]))
-        last = _from_whole_character(from_error[len(line) + 1 :][-EXCERPT_TAIL:])
+        line = _trim_partial_end(lines[index][:_ERROR_BYTES])
+        room_for_first = EXCERPT_HEAD - MARK_WITHIN - len(line)
+        first_length = min(position, room_for_first)
+        first = _trim_partial_end(bytes(self._first[:first_length]))
+        after_line = from_error[len(line) + 1 :]
+        last = _trim_partial_start(after_line[-EXCERPT_TAIL:])
         before = truncation_marker(position - len(first))
         after = truncation_marker(len(from_error) - len(line) - len(last))
         return b"".join([first, before.encode(), line, after.encode(), last]).decode(encoding, "replace")
@@ -170,27 +190,38 @@ class TaskOutput:
     def _last_lines(self) -> list[bytes]:
         """Return the whole lines in the last SEARCHED bytes that are kept, or one empty line."""
         with self._lock:
-            cut, tail = self._ending()
-            end = tail[-SEARCHED:]
-            if not cut:
-                end = (bytes(self._head[-SEARCHED:]) + end)[-SEARCHED:]
+            cut, tail = self._cut_and_tail()
+            end = self._last_kept_bytes(SEARCHED, tail, has_cut=cut > 0)
         if len(end) < self._total:
-            end = end.partition(b"\n")[2]
+            # The first line may be incomplete.
+            _, _, end = end.partition(b"\n")
         return end.split(b"\n")
 
-    def _undrained(self) -> bytes:
-        return bytes(self._head[self._drained - self._from :])
+    def _last_kept_bytes(self, count: int, tail: bytes, *, has_cut: bool) -> bytes:
+        """Return up to `count` bytes from the end of the output. They include the head only if no cut follows it."""
+        from_tail = tail[-count:]
+        if has_cut:
+            return from_tail
+        from_head = bytes(self._head[-count:])
+        return (from_head + from_tail)[-count:]
 
-    def _discard(self) -> None:
+    def _head_length(self) -> int:
+        """Return the length of the head, including the bytes that were freed."""
+        return self._head_offset + len(self._head)
+
+    def _undrained(self) -> bytes:
+        return bytes(self._head[self._drained - self._head_offset :])
+
+    def _free_drained_head(self) -> None:
         """Free the drained part of the head, except for the bytes that an excerpt needs."""
-        spare = min(self._drained - self._from, len(self._head) - SEARCHED)
+        spare = min(self._drained - self._head_offset, len(self._head) - SEARCHED)
         if spare > 0:
             del self._head[:spare]
-            self._from += spare
+            self._head_offset += spare
 
     def _fill_head(self, data: bytes) -> bytes:
         """Add data to the head until it is full. Returns the rest, which belongs to the tail."""
-        room = self._limit // 2 - self._from - len(self._head)
+        room = self._limit // 2 - self._head_offset - len(self._head)
         taken = data[:room]
         if len(self._first) < EXCERPT_HEAD:
             self._first += taken[: EXCERPT_HEAD - len(self._first)]
@@ -198,23 +229,27 @@ class TaskOutput:
         if len(data) <= room:
             return b""
         # The head must not split a character: an incomplete one belongs to the tail.
-        half = _incomplete_length(self._head)
-        begun = bytes(self._head[len(self._head) - half :])
-        del self._head[len(self._head) - half :]
-        self._tail = _Ring(self._limit - self._from - len(self._head))
-        return begun + data[room:]
+        end_of_head = len(self._head) - _incomplete_length(self._head)
+        partial_character = bytes(self._head[end_of_head:])
+        del self._head[end_of_head:]
+        self._tail = _Ring(self._limit - self._head_length())
+        return partial_character + data[room:]
 
-    def _ending(self) -> tuple[int, bytes]:
+    def _cut_and_tail(self) -> tuple[int, bytes]:
         """Return the number of missing bytes, and the tail."""
         if self._tail is None:
             return 0, b""
         raw = self._tail.last(self._tail.size)
-        tail = _from_whole_character(raw) if self._tail.lost else raw
-        cut = self._tail.lost + len(raw) - len(tail)
-        # The mark must not shift the characters of UTF-16 and UTF-32.
-        while cut and (len(truncation_marker(cut)) - cut) % len(_encoded("\n", self._encoding)):
+        lost = self._tail.lost
+        if not lost:
+            return 0, raw
+        partial_length = len(raw) - len(_trim_partial_start(raw))
+        cut = lost + partial_length
+        # The mark must not shift the characters of UTF-16 and UTF-32. So cut more bytes until the tail is aligned.
+        code_unit = len(_encode_without_bom("\n", self._encoding))
+        while (len(truncation_marker(cut)) - cut) % code_unit:
             cut += 1
-        return cut, raw[cut - self._tail.lost :]
+        return cut, raw[cut - lost :]
 
 
 class _Ring:
@@ -241,31 +276,54 @@ class _Ring:
         self._next = (self._next + len(view)) % self.size
 
     def last(self, count: int) -> bytes:
-        newer = self._bytes[max(0, self._next - count) : self._next]
-        older = self._bytes[max(self._next, len(self._bytes) - count + len(newer)) :]
+        """Return up to `count` of the newest bytes, oldest first."""
+        newer_start = max(0, self._next - count)
+        newer = self._bytes[newer_start : self._next]
+        # The remaining bytes were written before the ring wrapped around, so they are at the end of the buffer.
+        remaining = count - len(newer)
+        older_start = max(self._next, len(self._bytes) - remaining)
+        older = self._bytes[older_start:]
         return bytes(older + newer)
 
 
 def _incomplete_length(data: bytes | bytearray) -> int:
     """Return the length of an incomplete UTF-8 character at the end."""
-    for back in range(1, min(_WIDEST, len(data) + 1)):
-        byte = data[-back]
-        if byte & 0b1100_0000 == 0b1000_0000:
+    for length in range(1, min(_WIDEST, len(data) + 1)):
+        byte = data[-length]
+        if _is_continuation_byte(byte):
             continue
-        width = 4 if byte >= 0xF0 else 3 if byte >= 0xE0 else 2 if byte >= 0xC2 else 1
-        return back if back < width else 0
+        is_incomplete = length < _character_width(byte)
+        return length if is_incomplete else 0
     return 0
 
 
-def _to_whole_character(raw: bytes) -> bytes:
+def _is_continuation_byte(byte: int) -> bool:
+    """Return whether this is the second, third or fourth byte of a UTF-8 character."""
+    return byte & 0b1100_0000 == 0b1000_0000
+
+
+def _character_width(first_byte: int) -> int:
+    """Return the length in bytes of the UTF-8 character that begins with this byte."""
+    if first_byte >= 0xF0:
+        return 4
+    if first_byte >= 0xE0:
+        return 3
+    if first_byte >= 0xC2:
+        return 2
+    return 1
+
+
+def _trim_partial_end(raw: bytes) -> bytes:
     """Remove an incomplete character at the end."""
     return raw[: len(raw) - _incomplete_length(raw)]
 
 
-def _from_whole_character(raw: bytes) -> bytes:
+def _trim_partial_start(raw: bytes) -> bytes:
     """Remove the rest of a character at the beginning whose first byte was cut off."""
     start = 0
-    while raw[start : start + 1] and start < _WIDEST - 1 and raw[start] & 0b1100_0000 == 0b1000_0000:
+    for byte in raw[: _WIDEST - 1]:
+        if not _is_continuation_byte(byte):
+            break
         start += 1
     return raw[start:]
 
@@ -279,25 +337,36 @@ def gap_marker(start: int, stop: int, encoding: str = "") -> bytes:
     """Return the line that replaces the bytes between these positions, in this encoding; b'' if there are none."""
     if stop <= start:
         return b""
-    padding = bytes(-start % len(_encoded("\n", encoding)))
-    return padding + _encoded(truncation_marker(stop - start), encoding)
+    # In UTF-16 and UTF-32, zeros complete the code unit that the gap has cut.
+    code_unit = len(_encode_without_bom("\n", encoding))
+    padding = bytes(-start % code_unit)
+    return padding + _encode_without_bom(truncation_marker(stop - start), encoding)
 
 
 def from_line_start(data: bytes, position: int, encoding: str = "") -> bytes:
-    """Return output that follows a gap from its first start of a line on, or else from its first whole character."""
-    line_end = _encoded("\n", encoding)
-    data = data[-position % len(line_end) :]
-    for at in range(0, min(LINE_WITHIN, len(data) - len(line_end)), len(line_end)):
-        if data.startswith(line_end, at):
-            return data[at + len(line_end) :]
-    return data if encoding else _from_whole_character(data)
+    """Remove the incomplete line at the start of output that follows a gap.
+
+    If no line ends within LINE_WITHIN bytes, remove only an incomplete character.
+    """
+    line_end = _encode_without_bom("\n", encoding)
+    code_unit = len(line_end)
+    bytes_until_aligned = -position % code_unit
+    data = data[bytes_until_aligned:]
+    search_end = min(LINE_WITHIN, len(data) - code_unit)
+    for index in range(0, search_end, code_unit):
+        if data.startswith(line_end, index):
+            return data[index + code_unit :]
+    if encoding:
+        return data
+    return _trim_partial_start(data)
 
 
-def _encoded(text: str, encoding: str) -> bytes:
+def _encode_without_bom(text: str, encoding: str) -> bytes:
     """Encode ASCII text for the middle of a log, where no byte order mark belongs."""
     if not encoding.startswith(("utf-16", "utf-32")):
         return text.encode()
-    return text.encode(encoding).removeprefix("".encode(encoding))
+    byte_order_mark = "".encode(encoding)
+    return text.encode(encoding).removeprefix(byte_order_mark)
 
 
 class Cut(NamedTuple):
@@ -310,10 +379,11 @@ class Cut(NamedTuple):
 
 def find_cut(piece: bytes, offset: int = 0) -> Cut | None:
     """Return the first mark in this part of a log, which begins at `offset`."""
-    found = _MARK.search(piece)
-    if found is None:
+    match = _MARK.search(piece)
+    if match is None:
         return None
-    return Cut(offset + found.start(), offset + found.end(), int(found[1].replace(b",", b"") or 0))
+    digits = match[1].replace(b",", b"")
+    return Cut(offset + match.start(), offset + match.end(), missing=int(digits or 0))
 
 
 def shortest_head(limit: int) -> int:
@@ -334,7 +404,8 @@ def marker_offset(limit: int) -> int:
 
 def is_complete(excerpt: str, size: int, limit: int) -> bool:
     """Return whether the excerpt has the whole output, which was `size` bytes, with a limit of `limit`."""
-    return size <= min(EXCERPT_HEAD + EXCERPT_TAIL, limit) and not truncated_bytes(excerpt.encode(errors="replace"))
+    fits = size <= min(EXCERPT_HEAD + EXCERPT_TAIL, limit)
+    return fits and not truncated_bytes(excerpt.encode(errors="replace"))
 
 
 def decoded_part(data: bytes, encoding: str = "", *, last: bool) -> tuple[str, int]:
@@ -345,10 +416,12 @@ def decoded_part(data: bytes, encoding: str = "", *, last: bool) -> tuple[str, i
     if encoding in ("utf-16", "utf-32"):
         # Only the first part has a byte order mark, and these decoders refuse a part without one.
         marks = tuple("\ufeff".encode(f"{encoding}-{order}") for order in ("le", "be"))
-        encoding += "" if data.startswith(marks) else "-le"
+        if not data.startswith(marks):
+            encoding += "-le"
     decoder = getincrementaldecoder(encoding or "utf-8")("replace")
     text = decoder.decode(data, last)
-    return text, len(data) - len(decoder.getstate()[0])
+    undecoded, _ = decoder.getstate()
+    return text, len(data) - len(undecoded)
 
 
 def as_text(data: bytes) -> str:

@@ -4,7 +4,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 LONGEST_ESTIMATE = 10**9
-"""In seconds."""
+"""The largest estimate of a task's remaining time, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,12 +21,14 @@ class ProgressUpdate:
 
 
 def encode_progress(update: ProgressUpdate | None) -> dict[str, Any]:
-    """Return the field of a message that has the update; no field for None."""
-    return {"progress": asdict(update)} if update else {}
+    """Return the field `progress` for a message, or an empty dict without an update."""
+    if not update:
+        return {}
+    return {"progress": asdict(update)}
 
 
 def decode_progress(found: object) -> ProgressUpdate | None:
-    """Read that field. An invalid one is ignored, so that the output or result beside it is still stored."""
+    """Read the field `progress`. An invalid value is ignored, so that the rest of its message is still stored."""
     match found:
         case {"number": int(number), "text": str(text), "seconds_left": int() | None as left, "flaw": str(flaw)}:
             return ProgressUpdate(number, text, left, flaw)

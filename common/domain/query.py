@@ -1,4 +1,4 @@
-"""Which tasks somebody asks for in a list."""
+"""Query: the filters of a request that lists tasks."""
 
 from dts_client.query import Query
 
@@ -16,5 +16,10 @@ def names_function(query: Query) -> bool:
 
 
 def function_of(task_type: str, content: object) -> str:
-    """Return the function by which a task is found, or ''. Django's tasks all call dts_client, and have own names."""
-    return content if task_type == "CALL" and isinstance(content, str) and not content.startswith("dts_client.") else ""
+    """Return the name of the function by which queries find a CALL task, or '' for other tasks."""
+    if task_type != "CALL" or not isinstance(content, str):
+        return ""
+    if content.startswith("dts_client."):
+        # Django's tasks all call the same function of dts_client. They are found by their own names.
+        return ""
+    return content

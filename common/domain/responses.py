@@ -48,7 +48,7 @@ class LogPage:
     tail: int | None = field(default=None, kw_only=True)
     """Set at the end of a running attempt's full head, and in its live tail: the position after its newest byte.
 
-    Go on with `read_tail(task_id, attempt, next_offset)`, and keep to it until a page is `complete`; it also works
+    Continue with `read_tail(task_id, attempt, next_offset)`, and use that until a page is `complete`; it also works
     after the attempt has ended. For only the newest N bytes, begin at `tail - N`. With an older agent, which sends no
     live tail, this stays the length of the head.
     """
@@ -58,14 +58,25 @@ class LogPage:
         """Read the API's answer. Without one, return an empty part at `offset`."""
         if document is None:
             return cls("", offset, offset)
-        raw = b64decode(document["base64"]) if document.get("base64") else None
-        ended = document.get("complete"), document.get("lostBytes", 0)
-        return cls(document["text"], document["offset"], document["nextOffset"], raw, *ended, tail=document.get("tail"))
+        raw = None
+        if document.get("base64"):
+            raw = b64decode(document["base64"])
+        return cls(
+            text=document["text"],
+            offset=document["offset"],
+            next_offset=document["nextOffset"],
+            raw=raw,
+            complete=document.get("complete"),
+            lost=document.get("lostBytes", 0),
+            tail=document.get("tail"),
+        )
 
     @property
     def data(self) -> bytes:
         """The original bytes of this part."""
-        return self.text.encode() if self.raw is None else self.raw
+        if self.raw is None:
+            return self.text.encode()
+        return self.raw
 
     def read_as(self, encoding: str = "") -> "LogPage":
         """Return a copy with its text decoded from this encoding or, by default, in the task's `output_encoding`."""

@@ -36,7 +36,7 @@ class Reason(StrEnum):
     EXPIRED = "EXPIRED"
     """The task did not start before its deadline (`startBy` or `startWithin`)."""
     SKIPPED = "SKIPPED"
-    """The tasks that it needs did not end as its `when` asks for."""
+    """The results of the tasks that it needs do not meet its condition `when`."""
 
 
 LARGEST_VALUE = task_rules.LARGEST_VALUE
@@ -76,7 +76,8 @@ class TerminationProof:
         if not self.certain:
             document["certain"] = False
         if self.signals:
-            document |= {"signals": [list(sent) for sent in self.signals], "seconds": _rounded(self.seconds)}
+            document["signals"] = [list(sent) for sent in self.signals]
+            document["seconds"] = _rounded(self.seconds)
         if self.after_kill is not None:
             document["afterKill"] = _rounded(self.after_kill)
         return document
@@ -123,7 +124,9 @@ class Result:
     @property
     def returned(self) -> Any:
         """What a function, or a command with `returns`, returned; None for other tasks."""
-        return json.loads(self.returned_json) if self.returned_json else None
+        if not self.returned_json:
+            return None
+        return json.loads(self.returned_json)
 
     @property
     def charged(self) -> bool:
@@ -135,8 +138,9 @@ class Result:
 
     def warn(self, kind: str, message: str) -> "Result":
         """Internal. Return a copy with one more warning, which the run keeps if this is a success."""
-        warning = RunWarning(kind, message[:LONGEST_WARNING].encode(errors="replace").decode())
-        return replace(self, warnings=(*self.warnings, warning)[:MOST_WARNINGS])
+        storable_message = message[:LONGEST_WARNING].encode(errors="replace").decode()
+        warnings = (*self.warnings, RunWarning(kind, storable_message))
+        return replace(self, warnings=warnings[:MOST_WARNINGS])
 
     def with_output(self, output: str, output_bytes: int) -> "Result":
         """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""
@@ -159,10 +163,12 @@ def failure(reason: Reason, error: str, *, exit_code: int | None = None) -> Resu
 
 
 def _rounded(seconds: float | None) -> float | None:
-    return None if seconds is None else round(seconds, 4)
+    if seconds is None:
+        return None
+    return round(seconds, 4)
 
 
-_STOPPED = {
+_STOP_MESSAGES = {
     Reason.CANCELLED: "cancelled while it ran",
     Reason.AGENT_STOPPED: "the agent was stopped while it ran",
     Reason.FENCED: "its agent could not renew its lease in time",
@@ -178,11 +184,14 @@ def exit_result(code: int | None, overrun: str = "") -> Result:
         return failure(Reason.EXECUTOR_ERROR, "its exit code is unknown: another part of the agent collected it")
     if code == 0:
         return success()
-    met = f"; its processes met {overrun}" if overrun else ""
+    hint = ""
+    if overrun:
+        hint = f"; its processes met {overrun}"
+    elif code == -signal.SIGKILL:
+        hint = "; if nobody sent it, the machine was out of memory"
     if code > 0:
-        return failure(Reason.EXIT_CODE, f"exit code {code}{met}", exit_code=code)
-    hint = "; if nobody sent it, the machine was out of memory" if -code == signal.SIGKILL and not met else met
-    return failure(Reason.SIGNAL, f"ended by {signal_name(-code)}{hint}", exit_code=_as_shell(code))
+        return failure(Reason.EXIT_CODE, f"exit code {code}{hint}", exit_code=code)
+    return failure(Reason.SIGNAL, f"ended by {signal_name(-code)}{hint}", exit_code=_shell_exit_code(code))
 
 
 def stopped_result(reason: Reason, code: int | None, timeout: float) -> Result:
@@ -191,8 +200,10 @@ def stopped_result(reason: Reason, code: int | None, timeout: float) -> Result:
     if reason is Reason.TIMEOUT:
         error = f"stopped at its time limit of {timeout:g} s"
     else:
-        error = _STOPPED.get(reason, f"stopped by the agent: {reason}")
-    return Result(status, reason, None if code is None else _as_shell(code), error)
+        error = _STOP_MESSAGES.get(reason, f"stopped by the agent: {reason}")
+    if code is not None:
+        code = _shell_exit_code(code)
+    return Result(status, reason, code, error)
 
 
 def signal_name(number: int) -> str:
@@ -203,6 +214,8 @@ def signal_name(number: int) -> str:
         return f"signal {number}"
 
 
-def _as_shell(code: int) -> int:
-    """Return 128 + n for signal n, as shells do."""
-    return code if code >= 0 else 128 - code
+def _shell_exit_code(code: int) -> int:
+    """Return an exit code as shells report it: -n, which means signal n, becomes 128 + n."""
+    if code >= 0:
+        return code
+    return 128 - code

@@ -35,13 +35,21 @@ def retry_time_of(document: object) -> RetryTime | None:
 
 def error_to_send(error: str, retry_after: RetryTime | None) -> str:
     """Add a warning to an attempt's error. Only a server that does not know `retry_after` stores that warning."""
-    return error + _IGNORED if retry_after and retry_after.document() else error
+    if retry_after and retry_after.document():
+        return error + _IGNORED
+    return error
 
 
 def received_error(error: str, retry_after: RetryTime | None) -> str:
     """Remove the warning of `error_to_send`, unless an older server on the way has dropped `retry_after`."""
-    return error.removesuffix(_IGNORED) if retry_after else error
+    if retry_after:
+        return error.removesuffix(_IGNORED)
+    return error
 
 
 def _is_valid(value: object, most: float) -> bool:
-    return value is None or (isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= most)
+    if value is None:
+        return True
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        return False
+    return 0 <= value <= most

@@ -23,7 +23,9 @@ class Role(StrEnum):
 
     def covers(self, needed: "Role") -> bool:
         """Return whether this role includes the permissions of `needed`."""
-        return self in (needed, Role.ADMIN) or (self == Role.OPERATOR and needed != Role.ADMIN)
+        if self in (needed, Role.ADMIN):
+            return True
+        return self == Role.OPERATOR and needed != Role.ADMIN
 
 
 class Grant(NamedTuple):
@@ -52,10 +54,12 @@ class Rights:
         return any(grant.project for grant in self.grants)
 
     def allows(self, role: Role, project: str) -> bool:
-        """Return whether they include a role in a project, or with EVERYWHERE on the whole server."""
+        """Return whether the grants include `role` in `project`. With EVERYWHERE, ask about the whole server."""
         return any(grant.role.covers(role) and grant.project in (EVERYWHERE, project) for grant in self.grants)
 
     def projects(self, role: Role) -> frozenset[str] | None:
-        """Return the projects in which they include a role. None means everywhere."""
-        found = frozenset(grant.project for grant in self.grants if grant.role.covers(role))
-        return None if EVERYWHERE in found else found
+        """Return the projects in which the grants include `role`. None means everywhere."""
+        projects = frozenset(grant.project for grant in self.grants if grant.role.covers(role))
+        if EVERYWHERE in projects:
+            return None
+        return projects

@@ -66,7 +66,11 @@ class Transition:
 
 
 def _transition(before: str, after: str) -> Transition:
-    return Transition(frozenset(map(Status, before.split())), frozenset(map(Status, after.split())))
+    return Transition(_parse_statuses(before), _parse_statuses(after))
+
+
+def _parse_statuses(names: str) -> frozenset[Status]:
+    return frozenset(Status(name) for name in names.split())
 
 
 TRANSITIONS = MappingProxyType(
@@ -94,6 +98,9 @@ TRANSITIONS = MappingProxyType(
 
 def is_legal_transition(verb: Verb, before: Status | None, after: Status) -> bool:
     """Return whether `verb` may change a task from `before` (None for a new task) to `after`."""
-    move = TRANSITIONS[verb]
-    starts = before in move.before if before is not None else not move.before
-    return starts and after in move.after
+    transition = TRANSITIONS[verb]
+    if before is None:
+        may_start = not transition.before
+    else:
+        may_start = before in transition.before
+    return may_start and after in transition.after

@@ -47,29 +47,34 @@ MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
 DEFAULTS = {name: info.get_default(call_default_factory=True) for name, info in AllFields.model_fields.items()}
 """Internal. Don't change its lists and dicts."""
-_LATER = {name for name, since in DECLARED.items() if since.version != FIRST.version}
-_later = itemgetter(*_LATER)
-_LATER_DEFAULTS = _later(DEFAULTS)
-_OF_REQUEST = {"task_id", "request_id", "project"}
+_LATER_FIELDS = {name for name, since in DECLARED.items() if since.version != FIRST.version}
+"""The fields that were added after the first release."""
+_values_of_later_fields = itemgetter(*_LATER_FIELDS)
+_LATER_DEFAULTS = _values_of_later_fields(DEFAULTS)
+_REQUEST_FIELDS = {"task_id", "request_id", "project"}
 
 
-def _describe(schema: dict[str, Any], model: type) -> None:
+def _add_description(schema: dict[str, Any], model: type) -> None:
     if model is TaskSpec:
-        groups = [group for group in AllFields.__mro__[:0:-1] if issubclass(group, BaseFields)]
-        schema["description"] = "\n\n".join(inspect.getdoc(group) or "" for group in (AllFields, *groups))
+        base_classes = reversed(AllFields.__mro__[1:])
+        groups = [base for base in base_classes if issubclass(base, BaseFields)]
+        docstrings = [inspect.getdoc(group) or "" for group in (AllFields, *groups)]
+        schema["description"] = "\n\n".join(docstrings)
 
 
 class TaskSpec(AllFields):
     """The fields of a task. task_fields.py has the first ones; task_options.py and the features add the others."""
 
-    model_config = ConfigDict(defer_build=False, json_schema_extra=_describe)
+    model_config = ConfigDict(defer_build=False, json_schema_extra=_add_description)
 
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests, even if their JSON differs (F-MGR-03)."""
-        values, unused = self.__dict__, _LATER
-        if _later(values) != _LATER_DEFAULTS:
-            unused = {name for name in _LATER if values[name] == DEFAULTS[name]}
-        body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=unused | _OF_REQUEST)
+        values = self.__dict__
+        # Omit later fields that have their defaults, so that the digests of older releases still match.
+        unused = _LATER_FIELDS
+        if _values_of_later_fields(values) != _LATER_DEFAULTS:
+            unused = {name for name in _LATER_FIELDS if values[name] == DEFAULTS[name]}
+        body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=unused | _REQUEST_FIELDS)
         # The old default of 1 MiB, so that the digests of requests stored then still match.
         body = body.replace(b'"output_limit":%d' % OUTPUT_LIMIT, b'"output_limit":1048576', 1)
         return hashlib.blake2b(body, digest_size=12).hexdigest()
@@ -86,9 +91,9 @@ class Submission(RequestFields, TaskSpec):
 
     @field_validator("needs")
     @classmethod
-    def _few(cls, needs: list[str]) -> list[str]:
+    def _limit_needs(cls, needs: list[str]) -> list[str]:
         if len(needs) > MAX_NEEDS:
-            raise ValueError(f"names {len(needs)} tasks; at most {MAX_NEEDS} are taken")
+            raise ValueError(f"names {len(needs)} tasks; at most {MAX_NEEDS} are allowed")
         return needs
 
     def as_request(self) -> dict[str, Any]:
@@ -108,17 +113,27 @@ class Submission(RequestFields, TaskSpec):
         so no input can use up memory or time.
         """
         if len(raw) > 2 * MAX_CONTENT:
-            raise InvalidTask(f"the message is {len(raw):,} bytes long; at most {2 * MAX_CONTENT:,} are taken")
+            raise InvalidTask(f"the message is {len(raw):,} bytes long; at most {2 * MAX_CONTENT:,} are allowed")
         try:
-            text = raw.removeprefix("\ufeff") if isinstance(raw, str) else json_document(raw, "the message")
+            text: bytes | str
+            if isinstance(raw, str):
+                text = raw.removeprefix("\ufeff")
+            else:
+                text = json_document(raw, "the message")
         except BadText as error:
             raise InvalidTask(f"not JSON: {error}") from None
-        return _checked(lambda: parse_json(cls, text))
+        return _build_or_refuse(lambda: parse_json(cls, text))
 
     @classmethod
     def of(cls, **values: Any) -> Self:
         """Create one from Python values. Raises InvalidTask, like `parse`."""
-        return _checked(lambda: first_valid(lambda: cls(**values), lambda: cls(**coerce(values, cls))))
+
+        def build() -> Any:
+            # Most values are valid as they are, so they are coerced only if the first try fails.
+            return first_valid(lambda: cls(**values), lambda: cls(**coerce(values, cls)))
+
+        submission: Self = _build_or_refuse(build)
+        return submission
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +141,7 @@ class DependencyResult:
     """How a task ended, for the tasks that need it."""
 
     name: str
-    """Its name in their workflow, or its id."""
+    """Its name in the workflow of both tasks, or else its id."""
     status: Status
     exit_code: int | None
     output: bytes
@@ -165,7 +180,7 @@ class Task(Stage5State):
     traceparent: str = ""
     """The trace context of the request that submitted it (common.domain.tracing); empty without one."""
     needed: Sequence["DependencyResult"] = ()
-    """How the tasks ended that it needs. Only agents get this, with the permission to start."""
+    """The results of the tasks that it needs. Only agents get this, with the permission to start."""
     waiting: str = ""
     """Why it waits, as last stored by the leading scheduler; empty if it does not wait or the reason is unknown."""
     tracestate: str = ""
@@ -181,43 +196,56 @@ class Task(Stage5State):
 
     def as_submission(self) -> Submission:
         """Return the request for this task, with its id, project and job. Internal."""
-        own = {"task_id": self.task_id, "request_id": None, "project": self.project}
-        return Submission.trusted(vars(self.spec) | own).as_run(self.job)
+        request_fields = {"task_id": self.task_id, "request_id": None, "project": self.project}
+        submission = Submission.trusted(vars(self.spec) | request_fields)
+        return submission.as_run(self.job)
 
 
-def _checked(build: Callable[[], S]) -> S:
+def _build_or_refuse(build: Callable[[], S]) -> S:
+    """Return what `build` returns. Raises InvalidTask instead of the errors of pydantic and of the JSON parser."""
     try:
         return build()
     except DuplicateKey as error:
         raise InvalidTask(str(error)) from None
     except ValidationError as error:
         messages = [_shortened(_error_message(detail)) for detail in error.errors()[:10]]
-        # A single message keeps its id.
-        raise InvalidTask(messages[0] if len(messages) == 1 else "; ".join(messages)) from None
+        if len(messages) == 1:
+            # Pass the message itself, so that a Phrase keeps its id and can be translated.
+            raise InvalidTask(messages[0]) from None
+        raise InvalidTask("; ".join(messages)) from None
     except (BadSyntax, UnicodeError, RecursionError) as error:
         raise InvalidTask(f"not JSON: {error}") from None
 
 
 def _shortened(text: str) -> str:
     """Cut a text to MAX_ERROR_LENGTH characters, with a mark at the cut."""
-    return text if len(text) <= MAX_ERROR_LENGTH else f"{text[: MAX_ERROR_LENGTH - 3]}..."
+    if len(text) <= MAX_ERROR_LENGTH:
+        return text
+    return f"{text[: MAX_ERROR_LENGTH - 3]}..."
 
 
 def _error_message(detail: ErrorDetails) -> str:
-    where = _shortened(".".join(str(part) for part in detail["loc"] if part not in ("str", "list[str]")))
+    location = detail["loc"]
+    # pydantic's location also names the members of a union type.
+    parts = [str(part) for part in location if part not in ("str", "list[str]")]
+    path = _shortened(".".join(parts))
     cause = detail.get("ctx", {}).get("error")
     if isinstance(cause, BadItem):
-        where = f"{where}.{cause.number}"
-    if where in WORKFLOW_FIELDS:
-        return f"{where!r} is a field of tasks in workflows: submit a workflow with this task"
-    if where == "approval":
-        return f"{where!r} is not a field of a task{ONLY_JOBS}"
+        path = f"{path}.{cause.number}"
+    if path in WORKFLOW_FIELDS:
+        return f"{path!r} is a field of tasks in workflows: submit a workflow with this task"
+    if path == "approval":
+        return f"{path!r} is not a field of a task{ONLY_JOBS}"
     if detail["type"] == "extra_forbidden":
-        return f"{where!r} is not a field of a task{_suggestion(where, detail['input'])}"
+        return f"{path!r} is not a field of a task{_suggestion(path, detail['input'])}"
     message = error_message(detail)
-    if detail["loc"][-1:] == ("[key]",):
-        return f"{detail['loc'][0]}: the name {_shortened(str(detail['loc'][-2]))!r} {message}"
-    return in_field(where, message) if where else message
+    key_is_invalid = location[-1:] == ("[key]",)
+    if key_is_invalid:
+        key = _shortened(str(location[-2]))
+        return f"{location[0]}: the name {key!r} {message}"
+    if not path:
+        return message
+    return in_field(path, message)
 
 
 def _suggestion(name: str, value: object) -> str:
@@ -226,5 +254,6 @@ def _suggestion(name: str, value: object) -> str:
         return f" (did you mean {spelling}?)"
     if spelling := spelling_among(name, value, WORKFLOW_FIELDS):
         return in_step(spelling)
-    near = similar_fields(name, known)
-    return f" (did you mean {near[0]!r}?)" if near else ""
+    if similar := similar_fields(name, known):
+        return f" (did you mean {similar[0]!r}?)"
+    return ""

@@ -1,4 +1,4 @@
-"""The first fields of a task (F-API-01), and how further ones are declared. Use them by common.domain.task."""
+"""The first fields of a task (F-API-01), and how further ones are declared. Import them from common.domain.task."""
 
 import json
 from collections.abc import Iterable
@@ -103,34 +103,34 @@ class BaseFields(BaseModel):
 
     @field_validator("content")
     @classmethod
-    def _runnable(cls, content: str | list[str]) -> str | list[str]:
+    def _validate_content(cls, content: str | list[str]) -> str | list[str]:
         if isinstance(content, list) and not content:
             raise ValueError("must not be an empty list")
-        first = content[0] if isinstance(content, list) else content
-        if not first.strip().strip(INVISIBLE):
+        texts = [content] if isinstance(content, str) else content
+        if not texts[0].strip().strip(INVISIBLE):
             raise ValueError("must not be empty")
-        _check_texts([content] if isinstance(content, str) else content)
+        _check_texts(texts)
         return content
 
     @field_validator("args")
     @classmethod
-    def _texts(cls, args: list[Any], info: ValidationInfo) -> list[Any]:
+    def _validate_args(cls, args: list[Any], info: ValidationInfo) -> list[Any]:
         if info.data.get("type") == CALL:
             return args
-        odd = next((number for number, value in enumerate(args) if not isinstance(value, str)), None)
-        if odd is not None:
-            raise BadItem(odd, f"must be text; only {CALL} tasks take other values")
+        for index, value in enumerate(args):
+            if not isinstance(value, str):
+                raise BadItem(index, f"must be text; only {CALL} tasks take other values")
         _check_texts(args)
         return args
 
     @field_validator("env")
     @classmethod
-    def _sorted(cls, env: dict[str, str]) -> dict[str, str]:
+    def _validate_env(cls, env: dict[str, str]) -> dict[str, str]:
         _check_texts(env.values())
         return sorted_by_key(env)
 
     @model_validator(mode="after")
-    def _consistent(self) -> Self:
+    def _validate_together(self) -> Self:
         # One validator for all: calling it takes pydantic longer than most of these checks.
         self._check()
         return self
@@ -142,22 +142,26 @@ class BaseFields(BaseModel):
     def _check_size(self) -> None:
         if self.kwargs and self.type != CALL:
             raise ValueError(f"kwargs: only {CALL} tasks take them")
-        args = [_call_json(self)] if self.type == CALL else self.args
-        texts = [*([self.content] if isinstance(self.content, str) else self.content), *args]
+        texts = [self.content] if isinstance(self.content, str) else list(self.content)
+        if self.type == CALL:
+            texts.append(_call_json(self))
+        else:
+            texts += self.args
         texts += chain.from_iterable(self.env.items())
         # Encoding all text would cost more than all other checks.
         if MAX_CHARACTER_BYTES * sum(map(len, texts)) > MAX_CONTENT:
             size = sum(len(text.encode()) for text in texts)
             if size > MAX_CONTENT:
                 raise ValueError(
-                    f"content, args and env are {size:,} bytes together; at most {MAX_CONTENT:,} are taken. "
+                    f"content, args and env are {size:,} bytes together; at most {MAX_CONTENT:,} are allowed. "
                     f"{TOO_LARGE_HINT}"
                 )
 
     def _check_type(self, name: str, types: list[str]) -> None:
         if getattr(self, name) and self.type not in types:
             english = "only {} tasks take it, and this task's type is {}"
-            raise ValueError(in_field(to_camel(name), phrase("field.other-type", english, ", ".join(types), self.type)))
+            message = phrase("field.other-type", english, ", ".join(types), self.type)
+            raise ValueError(in_field(to_camel(name), message))
 
     @classmethod
     def trusted(cls, fields: dict[str, Any] | None = None, /, **values: Any) -> Self:
@@ -174,10 +178,14 @@ class BaseFields(BaseModel):
 def declarations(model: type[BaseFields]) -> dict[str, Since]:
     """Return the declaration of each field, by its name in Python. Internal."""
     fields = model.model_fields
-    found = _FIRST_FIELDS | {name: mark for name in fields for mark in fields[name].metadata if isinstance(mark, Since)}
-    for name in fields.keys() - found.keys():
-        raise TypeError(f'{name}: declare this field of a task as `Annotated[its whole type, Since("VERSION")]`')
-    return {name: found[name] for name in fields}
+    declared = dict(_FIRST_FIELDS)
+    for name, info in fields.items():
+        for annotation in info.metadata:
+            if isinstance(annotation, Since):
+                declared[name] = annotation
+        if name not in declared:
+            raise TypeError(f'{name}: declare this field of a task as `Annotated[its whole type, Since("VERSION")]`')
+    return {name: declared[name] for name in fields}
 
 
 def sorted_by_key(values: dict[str, Any]) -> dict[str, Any]:
@@ -192,9 +200,9 @@ def _all_fields(model: type[BaseModel]) -> set[str]:
 
 
 def _call_json(spec: BaseFields) -> str:
-    """Return the arguments of a CALL task as JSON. Raises ValueError if they can't be.
+    """Return the arguments of a CALL task as JSON. Raises ValueError if they are not valid JSON values.
 
-    Its content is checked by its executor, as agents may have another one of that name.
+    The task's content is checked only by its executor, because an agent may have a custom executor for CALL tasks.
     """
     if not spec.args and not spec.kwargs:
         return "[[],{}]"
@@ -216,7 +224,7 @@ def _check_texts(texts: Iterable[str]) -> None:
         except UnicodeEncodeError:
             raise ValueError("must be valid Unicode (it has a lone surrogate)") from None
     if size > MAX_CONTENT:
-        raise ValueError(f"is {size:,} bytes long; at most {MAX_CONTENT:,} are taken. {TOO_LARGE_HINT}")
+        raise ValueError(f"is {size:,} bytes long; at most {MAX_CONTENT:,} are allowed. {TOO_LARGE_HINT}")
 
 
 def in_field(name: str, message: str) -> str:

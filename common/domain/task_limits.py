@@ -5,8 +5,10 @@ common.domain.task offers them, too.
 
 MAX_CONTENT = 1_000_000
 """The largest size of content, arguments and environment together, in bytes. Put larger data into a file."""
-OUTPUT_LIMIT, LARGEST_OUTPUT = 8 * 1_048_576, 64 * 1_048_576
-"""Bytes of output that are kept for each attempt: the default and the maximum."""
+OUTPUT_LIMIT = 8 * 1_048_576
+"""How many bytes of output are kept for each attempt by default."""
+LARGEST_OUTPUT = 64 * 1_048_576
+"""The largest `outputLimit` of a task, in bytes."""
 PROJECT_ID_PATTERN = r"[a-z][a-z0-9]{0,23}"
 TASK_ID_PATTERN = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"
 CALL = "CALL"

@@ -28,8 +28,10 @@ class PlacementFields(BaseFields):
     _sorted_labels = field_validator("labels", "tags")(sorted_by_key)
 
     def given_priority(self) -> dict[str, int]:
-        """Return that field if it was given, even as the default. A child inherits it otherwise. Internal."""
-        return {"priority": self.priority} if "priority" in self.model_fields_set else {}
+        """Return the field `priority` if it was set, even to its default. Otherwise a child inherits it. Internal."""
+        if "priority" in self.model_fields_set:
+            return {"priority": self.priority}
+        return {}
 
 
 class TimingFields(BaseFields):
@@ -134,7 +136,7 @@ class CallFields(ReuseFields):
 
     @field_validator("retry_on")
     @classmethod
-    def _exceptions(cls, names: list[str]) -> list[str]:
+    def _validate_exception_names(cls, names: list[str]) -> list[str]:
         for number, name in enumerate(names):
             if not is_exception_name(name):
                 english = "must be a built-in exception, or have its module, like urllib.error.URLError"

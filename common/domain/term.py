@@ -11,18 +11,20 @@ class Term:
 
     def __init__(self, leader: str, epoch: int, lost: threading.Event | None = None) -> None:
         """`epoch` increases with every term."""
-        self.leader, self.epoch = leader, epoch
+        self.leader = leader
+        self.epoch = epoch
         self.lost = lost or threading.Event()
         """Set as soon as leadership is in doubt, before another candidate can lead; never cleared."""
         self.why = ""
         """Why the leader ended the term itself."""
 
     def check(self, answers: Iterable[Answer]) -> None:
-        """End the term if the store refused a command of it, because it knows a newer one."""
+        """End the term if the store has refused one of its commands because a newer term has begun."""
         if Answer.FENCED in answers:
             self.end("a newer term has begun")
 
     def end(self, why: str) -> None:
         """Let the leader step down. Further calls don't change the reason."""
-        self.why = self.why or why
+        if not self.why:
+            self.why = why
         self.lost.set()

@@ -16,10 +16,12 @@ from common.domain.rights import Rights
 P = ParamSpec("P")
 T = TypeVar("T")
 
-_FORM = re.compile(r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?")
+_TRACEPARENT = re.compile(r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?")
 _MEMBER = re.compile(r"[a-z0-9][a-z0-9_*/@-]{0,255}=[ -+\--<>-~]{1,256}")
-MOST_MEMBERS, LONGEST_STATE = 32, 512
-"""How many members and characters of a tracestate are kept."""
+MOST_MEMBERS = 32
+"""How many members of a tracestate are kept."""
+LONGEST_STATE = 512
+"""How many characters of a tracestate are kept."""
 MOST = 10_000
 """How many tasks with a trace to remember for log lines."""
 
@@ -56,9 +58,12 @@ class Caller:
 
     def in_trace(self, traceparent: str, tracestate: str) -> "Caller":
         """Return this caller with the valid parts of a trace context. A tracestate needs a valid traceparent."""
-        if parent := traceparent and parse_traceparent(traceparent):
-            return replace(self, traceparent=parent, tracestate=parse_tracestate(tracestate))
-        return self
+        if not traceparent:
+            return self
+        valid_parent = parse_traceparent(traceparent)
+        if not valid_parent:
+            return self
+        return replace(self, traceparent=valid_parent, tracestate=parse_tracestate(tracestate))
 
 
 SERVER = Caller()
@@ -73,7 +78,9 @@ class _CurrentCaller:
 
     def __init__(self) -> None:
         variable = ContextVar[Caller | None]("caller", default=None)
-        self.peek, self.set, self.reset = variable.get, variable.set, variable.reset
+        self.peek = variable.get
+        self.set = variable.set
+        self.reset = variable.reset
 
     def get(self) -> Caller:
         """Raises RuntimeError if a caller is required, and none is set. `peek` returns None instead."""
@@ -84,12 +91,12 @@ class _CurrentCaller:
 
 
 caller = _CurrentCaller()
-"""Who caused what this thread does."""
+"""The caller for whom the current thread works."""
 
 
 @contextmanager
 def called_by(who: Caller) -> Iterator[None]:
-    """Do what is in the block for this caller."""
+    """Run the block with `who` as the current caller."""
     token = caller.set(who)
     try:
         yield
@@ -99,7 +106,8 @@ def called_by(who: Caller) -> Iterator[None]:
 
 def as_caller(work: Callable[P, T], who: Caller | None = None) -> Callable[P, T]:
     """Return a function that does the work, in any thread, for `who` or else for the present caller."""
-    return called_by(who or caller.get())(work)
+    decorator = called_by(who or caller.get())
+    return decorator(work)
 
 
 def as_server(work: Callable[P, T]) -> Callable[P, T]:
@@ -112,18 +120,26 @@ def parse_traceparent(text: str) -> str:
 
     Later versions may have more fields, which are left out, as the standard says.
     """
-    found = _FORM.fullmatch(text.strip(" \t"))
-    if not found or (found[1] == "00" and found[5]):
+    match = _TRACEPARENT.fullmatch(text.strip(" \t"))
+    if not match:
         return ""
-    # Of the flags, version 00 knows only the lowest bit.
-    return f"00-{found[2]}-{found[3]}-{int(found[4], 16) & 1:02x}"
+    version, trace_id, parent_id, flags, further_fields = match.groups()
+    if version == "00" and further_fields:
+        return ""
+    # Version 00 defines only the lowest bit of the flags.
+    sampled = int(flags, 16) & 1
+    return f"00-{trace_id}-{parent_id}-{sampled:02x}"
 
 
 def parse_tracestate(text: str) -> str:
     """Return the valid members of a tracestate, like `a=1,b=2`. If it is too long, the last ones are left out."""
-    members = [member for part in text.split(",") if _MEMBER.fullmatch(member := part.strip(" \t"))][:MOST_MEMBERS]
-    while len(state := ",".join(members)) > LONGEST_STATE:
+    parts = [part.strip(" \t") for part in text.split(",")]
+    valid_members = [part for part in parts if _MEMBER.fullmatch(part)]
+    members = valid_members[:MOST_MEMBERS]
+    state = ",".join(members)
+    while len(state) > LONGEST_STATE:
         members.pop()
+        state = ",".join(members)
     return state
 
 
@@ -133,12 +149,13 @@ def trace_id_of(traceparent: str) -> str:
 
 
 def remember_trace(task_id: str, trace_id: str) -> None:
-    """Let log lines on this task name its trace. Thread-safe."""
+    """Remember a task's trace id, so that log lines about the task can include it. Thread-safe."""
     if traces.get(task_id) != trace_id:
         with _lock:
             traces[task_id] = trace_id
             if len(traces) > MOST:
-                del traces[next(iter(traces))]
+                oldest = next(iter(traces))
+                del traces[oldest]
 
 
 def trace_of(task_id: str) -> str:
@@ -148,11 +165,16 @@ def trace_of(task_id: str) -> str:
 
 def traces_of(attempts: Iterable[str]) -> list[str]:
     """Return the trace ids of attempts, each like `id/attempt`, without repetitions."""
-    return list(dict.fromkeys(filter(None, (trace_of(one.partition("/")[0]) for one in attempts))))
+    trace_ids = []
+    for attempt in attempts:
+        task_id, _, _ = attempt.partition("/")
+        if trace_id := trace_of(task_id):
+            trace_ids.append(trace_id)
+    return list(dict.fromkeys(trace_ids))
 
 
 @contextmanager
 def acting_as(*, admin: bool) -> Iterator[None]:
-    """Do what is in the block for the same caller, with or without the rights of an admin."""
+    """Run the block for the same caller, with or without the rights of an admin."""
     with called_by(replace(caller.get(), admin=admin)):
         yield

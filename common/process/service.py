@@ -190,7 +190,7 @@ class _Runner:
     def _rest(self, seconds: float) -> None:
         """Sleep for the `seconds` that the last step has returned, or longer if the service is idle."""
         idle_period = self._idle_period()
-        # A step that returns 0 has more work, unless it waits for work itself. Only such a step can be interrupted.
+        # A step that returns 0 has more work, unless it blocks while it waits for work. Such services have `interrupt`.
         has_more_work = seconds == 0 and not self._service.interrupt
         may_sleep_longer = idle_period > 0 and idle_period >= seconds
         if may_sleep_longer and not has_more_work:

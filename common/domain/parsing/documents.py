@@ -26,14 +26,16 @@ __all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking", "similar
 
 T = TypeVar("T")
 M = TypeVar("M", bound=BaseModel)
-_SKIPPED = frozenset({"str", "list[str]", "bool", "list[any]", "list[constrained-str]"})
+_TYPE_NAMES = frozenset({"str", "list[str]", "bool", "list[any]", "list[constrained-str]"})
 """Parts of a location that name a type, not a field."""
-_OF_WORKFLOWS = ["tasks", "notify", "lateAfter", "files"]
-_OF_STEPS = [*WORKFLOW_FIELDS, "needs"]
+_WORKFLOW_LEVEL_FIELDS = ["tasks", "notify", "lateAfter", "files"]
+_STEP_FIELDS = [*WORKFLOW_FIELDS, "needs"]
 
 
 class DocumentReader:
     """Reads one kind of document. `what` is its name in messages; `parts` is the model of the objects in it.
+
+    `refusal` is the class of the errors that the methods raise, and `largest` the size limit in bytes.
 
     `other_parts` are the models of the objects under some of its fields, where they differ.
     `not_in_task` are the fields that its `task` refuses, so that no message advises them.
@@ -51,14 +53,21 @@ class DocumentReader:
     ) -> None:
         self._not_in_task = not_in_task
         self._other_parts = other_parts or {}
-        self._what, self._refusal, self._parts, self._largest = what, refusal, parts, largest
+        self._what = what
+        self._refusal = refusal
+        self._parts = parts
+        self._largest = largest
 
     def parse(self, model: type[M], raw: bytes | str) -> M:
         """Read untrusted JSON. Raises the refusal."""
         if len(raw) > self._largest:
-            raise self._refusal(f"it is {len(raw):,} bytes long; at most {self._largest:,} are taken")
+            raise self._refusal(f"it is {len(raw):,} bytes long; at most {self._largest:,} are allowed")
         try:
-            text = raw if isinstance(raw, str) else json_document(raw, f"the {self._what}")
+            text: bytes | str
+            if isinstance(raw, str):
+                text = raw
+            else:
+                text = json_document(raw, f"the {self._what}")
         except BadText as error:
             raise self._refusal(f"not JSON: {error}") from None
         return self.checked(model, lambda: parse_json(model, text))
@@ -68,7 +77,7 @@ class DocumentReader:
         try:
             return model.model_validate(coerce(values, model), by_name=False, by_alias=True)
         except ValidationError as error:
-            raise self._refused(model, error, values) from None
+            raise self._to_refusal(model, error, values) from None
         except RecursionError:
             raise self._refusal(TOO_DEEP) from None
 
@@ -77,9 +86,11 @@ class DocumentReader:
     ) -> T:
         """Return what `build` returns. Raises the refusal instead of pydantic's errors."""
         try:
-            return first_valid(build, build_as_meant) if build_as_meant else build()
+            if build_as_meant:
+                return first_valid(build, build_as_meant)
+            return build()
         except ValidationError as error:
-            raise self._refused(model, error, None) from None
+            raise self._to_refusal(model, error, None) from None
         except DuplicateKey as error:
             raise self._refusal(str(error)) from None
         except (BadSyntax, UnicodeError, RecursionError) as error:
@@ -87,35 +98,35 @@ class DocumentReader:
 
     def check_size(self, document: Mapping[str, Any]) -> None:
         """Raise the refusal if `parse` could not read this document once it is stored."""
-        if (size := len(to_json(document))) > self._largest:
-            raise self._refusal(
-                Phrase(
-                    f"it is {size:,} bytes long as JSON; at most {self._largest:,} are taken",
-                    "document.large",
-                    size,
-                    self._largest,
-                )
-            )
+        size = len(to_json(document))
+        if size > self._largest:
+            text = f"it is {size:,} bytes long as JSON; at most {self._largest:,} are allowed"
+            raise self._refusal(Phrase(text, "document.large", size, self._largest))
 
-    def _refused(self, model: type[BaseModel], error: ValidationError, values: Any) -> Rejected:
-        sentences: dict[str, str] = {}
+    def _to_refusal(self, model: type[BaseModel], error: ValidationError, values: Any) -> Rejected:
+        """Return the error to raise instead of pydantic's, with one message for each invalid field."""
+        messages: dict[str, str] = {}
         for detail in error.errors()[:10]:
-            path = (*detail["loc"], *getattr(detail.get("ctx", {}).get("error"), "path", ()))
-            parts = (str(part) for part in path if part not in _SKIPPED)
-            where = ".".join(part for part in parts if "function-" not in part)[:100]
+            path = _path_of(detail)
+            where = _format_path(path)
             line = line_of(values, path)
-            # A field with several types has an error for each. One is enough.
             message = self._error_message(model, detail, where)
-            sentences.setdefault(where, phrase("document.line", "{} (line {})", message, line) if line else message)
-        return self._refusal(in_sequence(sentences.values()))
+            if line:
+                message = phrase("document.line", "{} (line {})", message, line)
+            # A field with several types has an error for each. One is enough.
+            messages.setdefault(where, message)
+        return self._refusal(in_sequence(messages.values()))
 
     def _error_message(self, model: type[BaseModel], detail: ErrorDetails, where: str) -> str:
         if detail["type"] == "extra_forbidden":
             hint = self._suggestion(model, where, detail["input"])
             return Phrase(f"{where!r} is not a field of a {self._what}{hint}", "document.unknown", where, hint)
         message = error_message(detail)
-        message = message if len(message) <= 500 else message[:500]
-        return phrase("in-field", "{}: {}", where, message) if where and not message.startswith(where) else message
+        if len(message) > 500:
+            message = message[:500]
+        if not where or message.startswith(where):
+            return message
+        return phrase("in-field", "{}: {}", where, message)
 
     def _suggestion(self, model: type[BaseModel], where: str, value: object) -> str:
         path, _, name = where.rpartition(".")
@@ -126,38 +137,65 @@ class DocumentReader:
             if spelling.field in OF_GROUPS:
                 return in_step(spelling)
             return Phrase(f"; did you mean {spelling}?", "document.near", str(spelling).strip("'"))
-        # `timeout` at the top of a job is in the wrong place, and no typing error for `timezone`.
-        is_about_runs = path.partition(".")[0] in ("", "task", "tasks", "workflow", "schedule")
-        if is_about_runs and (elsewhere := self._other_place(model, name, value)):
-            return elsewhere
-        near = similar_fields(name, known)
-        return Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0]) if near else ""
+        # `timeout` at the top of a job is in the wrong place. It is not a typo for `timezone`.
+        section, _, _ = path.partition(".")
+        if section in ("", "task", "tasks", "workflow", "schedule"):
+            advice = self._advice_for_misplaced_field(model, name, value)
+            if advice:
+                return advice
+        if similar := similar_fields(name, known):
+            return Phrase(f"; did you mean {similar[0]!r}?", "document.near", similar[0])
+        return ""
 
     def _fields_at(self, model: type[BaseModel], path: str) -> list[str]:
         """Return the fields that the object at this path takes."""
         if path == "workflow":
-            return _OF_WORKFLOWS
-        part = self._other_parts.get(path.partition(".")[0], self._parts) if path else model
+            return _WORKFLOW_LEVEL_FIELDS
+        keys = path.split(".")
+        part = model
+        if path:
+            part = self._other_parts.get(keys[0], self._parts)
         known = [info.alias or field for field, info in part.model_fields.items()]
-        if path.split(".")[-2:-1] == ["tasks"]:
-            return [*known, *_OF_STEPS, "params"]
-        return [field for field in known if path != "task" or field not in self._not_in_task]
+        is_step = keys[-2:-1] == ["tasks"]
+        if is_step:
+            return [*known, *_STEP_FIELDS, "params"]
+        if path == "task":
+            return [field for field in known if field not in self._not_in_task]
+        return known
 
-    def _other_place(self, model: type[BaseModel], name: str, value: object) -> str:
+    def _advice_for_misplaced_field(self, model: type[BaseModel], name: str, value: object) -> str:
         """Return where a field belongs that was written in another part of the document, or ''."""
-        top = self._fields_at(model, "")
-        if "task" not in top and "tasks" not in top:
+        top_level_fields = self._fields_at(model, "")
+        if "task" not in top_level_fields and "tasks" not in top_level_fields:
             return ""
-        if spelling := spelling_among(name, value, _OF_STEPS):
+        if spelling := spelling_among(name, value, _STEP_FIELDS):
             return in_step(spelling)
-        if spelling := spelling_among(name, value, top):
+        if spelling := spelling_among(name, value, top_level_fields):
             return phrase("document.at-top", "; write {} at the top level", str(spelling))
         for part in ("schedule", "workflow"):
-            if part in top and (spelling := spelling_among(name, value, self._fields_at(model, part))):
+            if part not in top_level_fields:
+                continue
+            if spelling := spelling_among(name, value, self._fields_at(model, part)):
                 return phrase("document.inside", "; write {} inside `{}`", str(spelling), part)
+        return self._advice_for_job_or_task_field(model, name, value)
+
+    def _advice_for_job_or_task_field(self, model: type[BaseModel], name: str, value: object) -> str:
         if spelling := spelling_among(name, value, ["oneAtATime"]):
             english = "; write {} beside `task` or `workflow`, at the top of a job"
             return phrase("document.of-job", english, str(spelling))
         if spelling := spelling_among(name, value, self._fields_at(model, "task")):
             return phrase("document.of-task", "; write {} inside the task that needs it", str(spelling))
         return ""
+
+
+def _path_of(detail: ErrorDetails) -> tuple[str | int, ...]:
+    """Return the location of an error. A BadField adds the path below the value that its validator has checked."""
+    cause = detail.get("ctx", {}).get("error")
+    return (*detail["loc"], *getattr(cause, "path", ()))
+
+
+def _format_path(path: tuple[str | int, ...]) -> str:
+    """Return a path like `tasks.build.timeout`, without the names of types and validators that pydantic adds."""
+    parts = [str(part) for part in path if part not in _TYPE_NAMES]
+    field_names = [part for part in parts if "function-" not in part]
+    return ".".join(field_names)[:100]

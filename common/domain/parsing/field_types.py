@@ -10,8 +10,10 @@ from pydantic import AfterValidator, BeforeValidator, ByteSize, Field, TypeAdapt
 from common.text.phrases import phrase
 from common.text.timestamps import from_datetime
 
-HIGHEST, USUAL = 9, 4
-"""Priorities: 9 runs first, 0 last."""
+HIGHEST = 9
+"""The highest priority: 9 runs first, 0 last."""
+USUAL = 4
+"""The default priority."""
 STEP = 60.0
 """How many seconds of waiting time one level of priority is worth.
 
@@ -19,11 +21,12 @@ So a task of low priority waits at most `9 * STEP` seconds longer than without p
 priority arrive later. common/store/scripts/lib/queue.lua has the same number.
 """
 MAX_DELAY = 30 * 86_400.0
-LEAST_MEMORY, MOST_MEMORY = 2**20, 2**50
+LEAST_MEMORY = 2**20
+MOST_MEMORY = 2**50
 SIZE = r"(?:[0-9]{1,20}(?:\.[0-9]{1,20})?|\.[0-9]{1,20}) *(?:[KMGTPkmgtp][Ii]?)?[Bb]?"
 
 
-def _in_utc(text: str) -> str:
+def _to_utc(text: str) -> str:
     try:
         moment = datetime.fromisoformat(text.upper())
         if moment.tzinfo is None:
@@ -41,28 +44,35 @@ def parse_size(text: str) -> int:
     # pydantic alone would ignore the rest of "1GB 512MB".
     if not re.fullmatch(SIZE, text):
         raise ValueError(phrase("field.size", "must be a number of bytes, or a size like 512MiB or 2GB"))
-    return int(TypeAdapter(ByteSize).validate_python(f"{text}B" if text[-1] in "iI" else text))
+    if text[-1] in "iI":
+        # pydantic knows MiB, but not Mi.
+        text += "B"
+    return int(TypeAdapter(ByteSize).validate_python(text))
 
 
-def _bytes(value: object) -> object:
+def _parse_size_if_text(value: object) -> object:
     """Convert text like 512MiB to a number. Other values are returned unchanged, for pydantic to validate."""
     return parse_size(value) if isinstance(value, str) else value
 
 
 def text_encoding(name: str) -> str:
     """Return the standard name of a character encoding; '' stays ''. Raises ValueError if it is unknown."""
+    if not name:
+        return ""
     try:
-        known = codecs.lookup(name).name if name else ""
-        codecs.getincrementaldecoder(known or "utf-8")
+        standard_name = codecs.lookup(name).name
+        codecs.getincrementaldecoder(standard_name)
         # This also refuses codecs that convert bytes to bytes, like hex.
-        b"a".decode(known or "utf-8", "replace")
+        b"a".decode(standard_name, "replace")
     except (LookupError, UnicodeError, ValueError):
         raise ValueError(
             phrase(
                 "field.encoding", "{} is not a character encoding; use one like gbk, latin-1 or utf-16", repr(name[:50])
             )
         ) from None
-    return "" if known == "utf-8" else known
+    if standard_name == "utf-8":
+        return ""
+    return standard_name
 
 
 Encoding = Annotated[
@@ -75,13 +85,13 @@ Encoding = Annotated[
 Instant = Annotated[
     str,
     # One spelling for each time, so that equal requests have equal digests.
-    AfterValidator(_in_utc),
+    AfterValidator(_to_utc),
     WithJsonSchema({"type": "string", "format": "date-time", "examples": ["2026-11-07T03:00:00Z"]}),
 ]
 """An ISO 8601 time with a time zone; stored in UTC, in milliseconds."""
 
 
-def _absolute(path: str) -> str:
+def _check_absolute(path: str) -> str:
     if not path.startswith("/") or "\0" in path:
         raise ValueError(
             phrase("field.directory", "must be the absolute path of a directory on the agent's machine, like /srv/app")
@@ -89,13 +99,13 @@ def _absolute(path: str) -> str:
     return path
 
 
-Directory = Annotated[str, Field(max_length=4095), AfterValidator(_absolute)]
+Directory = Annotated[str, Field(max_length=4095), AfterValidator(_check_absolute)]
 """The absolute path of a directory on an agent's machine."""
 
 Memory = Annotated[
     int,
     Field(ge=LEAST_MEMORY, le=MOST_MEMORY),
-    BeforeValidator(_bytes),
+    BeforeValidator(_parse_size_if_text),
     WithJsonSchema(
         {
             "anyOf": [

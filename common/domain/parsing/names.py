@@ -12,7 +12,7 @@ from common.text.decoding import UNSAFE, trimmed
 from common.text.durations import EXAMPLES
 from common.text.phrases import Phrase, id_of, phrase
 
-_UNSEEN = r"\x00-\x1f\x7f-\x9f\u061c\u2028-\u202e\u2066-\u2069\ufeff"
+_UNSAFE_CHARACTERS = r"\x00-\x1f\x7f-\x9f\u061c\u2028-\u202e\u2066-\u2069\ufeff"
 """The same characters as UNSAFE, written for JSON Schema."""
 _TYPE = r"^[A-Z][A-Z0-9_]{0,63}$"
 _TYPE_IN_ANY_CASE = r"^[A-Za-z][A-Za-z0-9_]{0,63}$"
@@ -24,17 +24,17 @@ _SECRET = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$"  # noqa: S105
 _JOB_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"
 _WORKFLOW_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$"
 _PROJECT = rf"^({PROJECT_ID_PATTERN})?$"
-_TAG = rf"^[^{_UNSEEN}:=,]{{1,63}}$"
-_TAG_VALUE = rf"^[^{_UNSEEN}]{{0,200}}$"
+_TAG = rf"^[^{_UNSAFE_CHARACTERS}:=,]{{1,63}}$"
+_TAG_VALUE = rf"^[^{_UNSAFE_CHARACTERS}]{{0,200}}$"
 _TAG_ASKED = r"^[^:]{1,63}:[^\n]{0,200}$"
-_LABEL_VALUE = rf"^[^{_UNSEEN},]{{0,200}}$"
+_LABEL_VALUE = rf"^[^{_UNSAFE_CHARACTERS},]{{0,200}}$"
 
 WORKFLOW_FIELDS = ("shards", "onEach", "onlyIf", "forEach", "atOnce", "stopAfter", "requireAll", "allowFailure")
 """Fields that only tasks in workflows have."""
 ONLY_JOBS = phrase(
     "approval.only-jobs", "; write it at the top of a job, or in a task of a job's workflow. Jobs need stage 5"
 )
-"""The end of the error for the field `approval` in another place."""
+"""The end of the error for the field `approval` in a document that can't have it."""
 DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 """Fields in seconds. They also take a duration like 5m."""
 SIZES = frozenset({"memory", "outputLimit"})
@@ -101,7 +101,7 @@ _SECONDS = {"d": 86_400, "h": 3600}
 """Only limits in seconds are multiples of these, so the names of their fields and settings need no list."""
 
 
-def _shown(name: str) -> str:
+def _check_printable(name: str) -> str:
     if name.isprintable() or not UNSAFE.search(name):
         return name
     # Only these names are trimmed. Other names were always stored with a trailing blank, and must stay the same.
@@ -115,7 +115,7 @@ def _trimmed(value: Any) -> Any:
     return trimmed(value) if isinstance(value, str) else value
 
 
-Name = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_shown)]
+Name = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_check_printable)]
 TaskId = Annotated[str, StringConstraints(pattern=TASK_ID_PATTERN)]
 RequestId = Annotated[str, StringConstraints(min_length=1, max_length=200)]
 ProjectId = Annotated[str, StringConstraints(pattern=_PROJECT)]
@@ -142,42 +142,60 @@ def error_message(detail: ErrorDetails) -> str:
         return WORDS.get(pattern) or Phrase(detail["msg"], "filter.pattern", pattern)
     if limit := limit_message(detail):
         return limit
-    advice = _advice(detail)
-    # pydantic's message for an object names the model's class.
-    message = "Input should be an object" if detail["type"] == "model_type" else detail["msg"]
+    advice = _type_advice(detail)
+    message = detail["msg"]
+    if detail["type"] == "model_type":
+        # pydantic's message names the model's class, which users don't know.
+        message = "Input should be an object"
     context = detail.get("ctx", {})
-    if id_of(cause := str(context.get("error", ""))):
+    cause = str(context.get("error", ""))
+    if id_of(cause):
         return cause
-    text = message.removeprefix("Value error, ") + (f": {advice}" if advice else "")
+    text = message.removeprefix("Value error, ")
+    if advice:
+        text += f": {advice}"
     # pydantic's errors have ids and values of their own.
-    return Phrase(text, id_of(advice) or f"pydantic.{detail['type']}", *map(_plain, context.values()))
+    phrase_id = id_of(advice) or f"pydantic.{detail['type']}"
+    return Phrase(text, phrase_id, *map(_format_value, context.values()))
 
 
 def limit_message(detail: ErrorDetails) -> str:
     """Return the message for a value that is too large, small, long or short; '' for other errors. Internal."""
-    kind, context = detail["type"], detail.get("ctx", {})
+    kind = detail["type"]
+    context = detail.get("ctx", {})
     if kind not in _BOUNDS and kind not in _LENGTHS:
         return ""
     if kind == "greater_than" and detail["loc"][-1:] == ("timeout",):
         return phrase(
             "field.timeout", "must be more than 0: every task has a time limit, 1h by default and 30d at most"
         )
-    units = _SECONDS if SIZES.isdisjoint(detail["loc"]) else _BYTES
     limit = next(value for name, value in context.items() if name not in ("field_type", "actual_length"))
-    shown = _with_unit(limit, units) if kind in _BOUNDS else _plain(limit)
-    text = "must not be empty" if context.get("min_length") == 1 else (_BOUNDS | _LENGTHS)[kind].format(shown)
+    if kind in _BOUNDS:
+        units = _SECONDS if SIZES.isdisjoint(detail["loc"]) else _BYTES
+        shown = _with_unit(limit, units)
+        text = _BOUNDS[kind].format(shown)
+    else:
+        shown = _format_value(limit)
+        text = _LENGTHS[kind].format(shown)
+    if context.get("min_length") == 1:
+        text = "must not be empty"
     return Phrase(text, f"pydantic.{kind}", shown)
 
 
 def _with_unit(limit: float, units: Mapping[str, int]) -> str:
-    """Return a limit like "2592000 (30d)"."""
-    unit = next((name for name, size in units.items() if limit > 0 and limit % size == 0), "")
-    return f"{_plain(limit)} ({_plain(limit / units[unit])}{unit})" if unit else _plain(limit)
+    """Return a limit with the first unit that divides it, like "2592000 (30d)". Without one, return only the number."""
+    for unit, size in units.items():
+        if limit > 0 and limit % size == 0:
+            return f"{_format_value(limit)} ({_format_value(limit / size)}{unit})"
+    return _format_value(limit)
 
 
-def _plain(value: object) -> str:
-    """Return a limit as pydantic prints it: 60, not 60.0. Choices have no English "or" between them."""
-    return str(int(value) if isinstance(value, float) and value.is_integer() else value).replace("' or '", "', '")
+def _format_value(value: object) -> str:
+    """Return a limit or a list of choices as text for a message: 60, not 60.0."""
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)
+    # Remove the English "or" between choices, because translations use this text too.
+    return str(value).replace("' or '", "', '")
 
 
 def _number_advice(name: str) -> str:
@@ -189,7 +207,7 @@ def _number_advice(name: str) -> str:
 
 
 def _rate_advice(detail: ErrorDetails) -> str:
-    if detail["loc"][-2:-1] == ("limits",) and "/" in str(detail["input"]):
+    if _is_item_of(detail, "limits") and "/" in str(detail["input"]):
         english = "`limits` counts the tasks that run at once; for a rate, use `rates` (--rate)"
         return Phrase(english, "field.rate-as-limit")
     if detail["loc"][-1:] == ("rates",) and detail["type"] == "dict_type":
@@ -197,11 +215,26 @@ def _rate_advice(detail: ErrorDetails) -> str:
     return ""
 
 
-def _advice(detail: ErrorDetails) -> str:
+def _is_item_of(detail: ErrorDetails, field: str) -> bool:
+    """Return whether the invalid value is an item of the map or list in `field`."""
+    return detail["loc"][-2:-1] == (field,)
+
+
+def _field_name(detail: ErrorDetails) -> str:
+    """Return the name of the invalid field in camelCase, or '' if the error is about the whole document."""
+    if not detail["loc"]:
+        return ""
+    name = str(detail["loc"][-1])
+    if "_" in name:
+        return to_camel(name)
+    return name
+
+
+def _type_advice(detail: ErrorDetails) -> str:
     """Return what to write instead of a value of the wrong type, or ''."""
-    kind, given = detail["type"], detail["input"]
-    name = str(detail["loc"][-1]) if detail["loc"] else ""
-    name = to_camel(name) if "_" in name else name
+    kind = detail["type"]
+    given = detail["input"]
+    name = _field_name(detail)
     if advice := _rate_advice(detail):
         return advice
     if kind in ("int_type", "float_type"):
@@ -212,8 +245,17 @@ def _advice(detail: ErrorDetails) -> str:
         return phrase("field.matrix", "it chooses the agent; for a matrix, write `forEach: [a, b]` in a step")
     if kind == "string_type" and isinstance(given, dict | list):
         return phrase("document.text", "if its brackets or colons are text, put it in quotes")
-    if kind == "model_type" and (name == "task" or detail["loc"][-2:-1] == ("tasks",)):
+    return _collection_advice(detail, name)
+
+
+def _collection_advice(detail: ErrorDetails, name: str) -> str:
+    """Return how to write the object, map or list that the field `name` needs, or '' for other errors."""
+    kind = detail["type"]
+    is_task = name == "task" or _is_item_of(detail, "tasks")
+    if kind == "model_type" and is_task:
         return Phrase("write its fields, like {content: ./run.sh}", "document.fields")
     if kind in ("dict_type", "model_type") and name:
         return Phrase("write names with their values, like {name: value}", "document.pairs")
-    return phrase("document.list", "write a list like [a, b]") if kind == "list_type" else ""
+    if kind == "list_type":
+        return phrase("document.list", "write a list like [a, b]")
+    return ""

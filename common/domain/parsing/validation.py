@@ -42,17 +42,29 @@ def checking(*path: str) -> Iterator[None]:
 
 
 def spelling_among(name: str, value: object, known: Collection[str]) -> Spelling | None:
-    """Return how to write a field with one of the `known` ones, which has its name or does the same."""
-    same = [Spelling(field) for field in known if bare_name(field) == bare_name(name)]
-    return next((spelling for spelling in (*spellings_for(name, value), *same) if spelling.field in known), None)
+    """Return how to write the unknown field `name` with one of the `known` fields, or None if none of them fits.
+
+    A known field fits if it does the same as `name` does in other tools, or if it is another spelling of `name`.
+    """
+    same_name = [Spelling(field) for field in known if bare_name(field) == bare_name(name)]
+    for spelling in (*spellings_for(name, value), *same_name):
+        if spelling.field in known:
+            return spelling
+    return None
 
 
 def similar_fields(name: str, known: list[str]) -> list[str]:
     """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
     if spelling := spelling_among(name, "", known):
         return [spelling.field]
-    near = [] if is_foreign(name) else get_close_matches(name, known, cutoff=SIMILAR)
-    return sorted(near, key=lambda field: (-SequenceMatcher(None, field, name).ratio(), known.index(field)))
+    if is_foreign(name):
+        return []
+
+    def rank(field: str) -> tuple[float, int]:
+        similarity = SequenceMatcher(None, field, name).ratio()
+        return -similarity, known.index(field)
+
+    return sorted(get_close_matches(name, known, cutoff=SIMILAR), key=rank)
 
 
 def in_step(spelling: Spelling) -> str:

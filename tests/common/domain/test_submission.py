@@ -276,7 +276,7 @@ def test_content_args_and_env_share_one_size_limit() -> None:
     error_text = refused(json.dumps({"content": part, "args": [part], "env": {"AA": part}}))
     assert (
         error_text
-        == f"content, args and env are 1,000,001 bytes together; at most 1,000,000 are taken. {TOO_LARGE_HINT}"
+        == f"content, args and env are 1,000,001 bytes together; at most 1,000,000 are allowed. {TOO_LARGE_HINT}"
     )
 
 
@@ -488,7 +488,7 @@ def test_digests_of_earlier_versions_are_still_valid() -> None:
     ("fields", "message"),
     [
         ({"kwargs": [1]}, "kwargs: Input should be an object"),
-        ({"args": ["x" * MAX_CONTENT]}, "at most 1,000,000 are taken"),
+        ({"args": ["x" * MAX_CONTENT]}, "at most 1,000,000 are allowed"),
     ],
 )
 def test_an_invalid_call_is_refused(fields: dict[str, object], message: str) -> None:

@@ -171,7 +171,7 @@ def test_a_workflow_can_be_written_in_several_ways(text: str) -> None:
 
 def test_a_workflow_too_large_to_store_is_refused() -> None:
     text = f"x-a: &a {{content: {'x' * 900_000}}}\ntasks: {{a: *a, b: *a, c: *a}}"
-    assert "at most 2,500,000 are taken" in refused(text)
+    assert "at most 2,500,000 are allowed" in refused(text)
 
 
 def test_a_file_is_read_only_up_to_the_limit() -> None:
