@@ -64,6 +64,10 @@ class _WatchResult:
     """Negative if a signal has killed the agent. None if the agent is still alive."""
     reason: str
 
+    @property
+    def is_alive(self) -> bool:
+        return self.exit_code is None
+
 
 class Fence:
     """Starts the agent, watches its deadline, and starts it again if it dies.
@@ -108,8 +112,10 @@ class Fence:
             if in_agent:
                 return link
             agent = self._watch(link)
-            proof = self._kill_boot(agent_is_alive=agent.exit_code is None)
+            known_children = {self._agent_pid} if agent.is_alive else set()
+            proof = end_descendants(known_children)
             link.close()
+            proof = self._check_certainty(proof)
             if agent.exit_code is not None:
                 exited_by_itself = agent.exit_code >= 0
                 if exited_by_itself:
@@ -123,10 +129,8 @@ class Fence:
                 return 0
             log.warning("the agent is started again, as a new boot")
 
-    def _kill_boot(self, *, agent_is_alive: bool) -> TerminationProof:
-        """Kill the agent, if it is still alive, and all processes of its tasks."""
-        known_children = {self._agent_pid} if agent_is_alive else set()
-        proof = end_descendants(known_children)
+    def _check_certainty(self, proof: TerminationProof) -> TerminationProof:
+        """Log an error if processes have survived. Returns the proof, which is never certain without a subreaper."""
         if not proof.certain:
             log.error("some processes of tasks still run, because this user can't kill them")
         if not self.subreaper:
