@@ -85,7 +85,7 @@ HIDES = "env -i PATH=/usr/bin:/bin setsid sh -c 'echo $$ > {0}/pid; sleep 60' & 
 def test_a_process_without_the_marks_of_its_task_does_not_block_the_slot(
     start: Start, tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(process_module, "_INSIST_AFTER", 0.1)
+    monkeypatch.setattr(process_module, "_FIRST_KILL_INTERVAL", 0.1)
     attempt = start(HIDES.format(tmp_path), settings={"linger": 0.1, "enclosures": ProcessTrees()})
     pid = pid_in(tmp_path / "pid")
     result = attempt.result()
