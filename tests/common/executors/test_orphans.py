@@ -85,13 +85,13 @@ HIDES = "env -i PATH=/usr/bin:/bin setsid sh -c 'echo $$ > {0}/pid; sleep 60' & 
 def test_a_process_without_the_marks_of_its_task_does_not_block_the_slot(
     start: Start, tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(process_module, "_INSIST_AFTER", 0.1)
+    monkeypatch.setattr(process_module, "_FIRST_KILL_INTERVAL", 0.1)
     attempt = start(HIDES.format(tmp_path), settings={"linger": 0.1, "enclosures": ProcessTrees()})
     pid = pid_in(tmp_path / "pid")
     result = attempt.result()
     assert result.status is Status.SUCCESS
     os.kill(pid, signal.SIGKILL)
-    assert "still holds its output" in caplog.text
+    assert "still holds the task's output open" in caplog.text
     assert result.proof
     assert not result.proof.certain
 
