@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from datetime import UTC, date, datetime, timedelta
 from itertools import product
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -225,8 +225,19 @@ def test_a_call_has_the_same_effect_and_returns_the_same_unless_documented(
         (["alice", "2099-01-07T06:00:00Z"], {}, "2099-01-07T06:00:00"),
         (["alice"], {}, "True"),
         ([], {"by": "1000"}, "True"),
+        ([], {"by": "May"}, "True"),
+        ([], {"by": "2099-01-07T06:00:00Z"}, "True"),
+        (["May", "2099-01-07T06:00:00Z"], {}, "2099-01-07T06:00:00"),
+        (["May"], {"until": LATER}, "2099-01-07T06:00:00"),
+        (["2099-01-07T06:00:00Z", None], {}, "2099-01-07T06:00:00"),
+        (["api-1/may"], {}, "True"),
+        (["Alice Smith"], {}, "True"),
+        (["jan.smith"], {}, "True"),
+        (["user42", None], {}, "True"),
+        ([None], {}, "True"),
+        ([""], {}, "True"),
     ],
-    ids=range(6),
+    ids=range(17),
 )
 def test_the_second_argument_of_a_pause_is_its_end_or_the_caller(
     backend: ApiBackend, client: FullClient, args: list[Any], kwargs: dict[str, Any], paused: str
@@ -237,13 +248,48 @@ def test_the_second_argument_of_a_pause_is_its_end_or_the_caller(
     assert str(changed.document["paused"]).startswith(paused)
 
 
-@pytest.mark.parametrize("until", ["2099-01-07", "2099-01-07 06:00", "7.1.2099", "2h", "tomorrow", date(2099, 1, 7)])
+@pytest.mark.parametrize(
+    "until",
+    [
+        *("2099-01-07", "2099-01-07 06:00", "7.1.2099", "2h", "+2h", "6pm", "2099", "tomorrow", date(2099, 1, 7)),
+        *("Jan 7 2027", "Jan7", "January", "monday", "on Friday", "noon", "one hour", "Thu, 07 Jan 2027 06:00:00 GMT"),
+    ],
+)
 def test_a_pause_with_an_invalid_end_is_refused(backend: ApiBackend, client: FullClient, until: Any) -> None:
     with Client(prepared(backend).url) as light:
         for dts in (light, client):
             with pytest.raises(Rejected):
                 dts.pause_schedule("s", until)
         assert [one["paused"] for one in light.schedules()] == [False]
+
+
+def test_an_argument_that_is_taken_as_a_name_or_an_id_is_reported(
+    backend: ApiBackend, client: FullClient, caplog: pytest.LogCaptureFixture
+) -> None:
+    prepared(backend)
+    client.pause_schedule("s", by="morgen")
+    client.pause_schedule("s", "cli", None)
+    client.test_notification(notification_id="slack")
+    assert not [record for record in caplog.records if record.name == "dts.client"]
+
+    client.pause_schedule("s", "morgen")
+    assert "'morgen' is taken as the caller's name" in caplog.text
+    assert client.test_notification("slack")["state"] == "waiting"
+    assert "'slack' is not a URL" in caplog.text
+
+
+def test_an_argument_that_would_be_ignored_is_refused(backend: ApiBackend, client: FullClient) -> None:
+    prepared(backend)
+    before = state_of(backend)
+    with pytest.raises(TypeError, match="did you mean until="):
+        client.pause_schedule("s", by=LATER)
+    with pytest.raises(TypeError, match="did you mean always="):
+        client.cancel_workflow("w", cast(Any, True))
+    with pytest.raises(Rejected, match="spared: the API takes only"):
+        client.cancel_workflow("w", "me", "failure")
+    with pytest.raises(Rejected, match="url"):
+        client.test_notification("slack", timeout=0)
+    assert state_of(backend) == before
 
 
 def test_the_full_client_still_takes_the_arguments_of_the_service(client: FullClient) -> None:

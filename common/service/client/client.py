@@ -4,7 +4,6 @@
 # mypy: disable-error-code="override"
 
 import os
-import re
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, overload
@@ -13,6 +12,7 @@ from common.domain.responses import ChangeResult
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
 from common.process.settings import Settings
+from common.service.client.arguments import check_caller, has_notification_id, until_may_come_second
 from common.service.client.tasks import ApiTasks
 from dts_client.agents import Agents
 from dts_client.apply import Apply
@@ -44,11 +44,6 @@ if TYPE_CHECKING:
     from common.features.workflows.workflow import Workflow
 
 __all__ = ["LOOK", "PATIENCE", "Client"]
-
-_LIKE_A_TIME = re.compile(
-    r"\s*(\+?\d+([-/.:T]\d|\s|[smhdw](\d|$))|\d{8}|(in|next) |today|tonight|tomorrow)", re.IGNORECASE
-)
-"""Text that is meant as a time, valid or not, and not as a caller's name."""
 
 
 class Client(
@@ -105,15 +100,16 @@ class Client(
         checked = [Submission.of(**document_of(one)) if isinstance(one, Mapping) else one for one in given]
         return super().submit_all(checked, by)
 
+    @until_may_come_second
     def pause_schedule(
         self, schedule_id: str, by: Time | timedelta | None = "", until: Time | timedelta | None = None
     ) -> ChangeResult:
         """Start no runs until `resume_schedule`, until a time, or for a timedelta.
 
-        `until` may be the second argument. The API ignores `by`, and records the name of the token.
+        The API ignores `by`, and records the name of the token. `until` may be the second argument, as in dts_client.
+        A second argument that could be a time or a name, like "Jan 7" or "May", raises InvalidSchedule.
         """
-        if until is None and (not isinstance(by, str) or _LIKE_A_TIME.match(by)):
-            until = by
+        check_caller(by, "until")
         return super().pause_schedule(schedule_id, "", until)
 
     @overload
@@ -139,6 +135,7 @@ class Client(
         self, workflow_id: str, by: str = "", spared: str = "always", *, always: bool = False
     ) -> Answer:
         """Cancel a workflow, with `always` also the tasks that would run in any case. OK, REQUESTED or NOT_FOUND."""
+        check_caller(by, "always")
         return super().cancel_workflow(workflow_id, by, "" if always else spared)
 
     @overload
@@ -154,9 +151,6 @@ class Client(
 
         If the URL follows a `notification_id`, this returns at once, and `notification` returns how it ended.
         """
-        # An id has none of these characters, and a URL with a typo has at least one.
-        url_first = args and re.search("[:/@.]", args[0]) and "url" not in kwargs
-        after_id = isinstance(args[1], str) if len(args) > 1 else args and args[0] and not url_first
-        if after_id or kwargs.keys() & {"notification_id", "by"} or (args and "url" in kwargs):
+        if has_notification_id(args, kwargs):
             return super().test_notification(*args, **kwargs)
         return Notifications.test_notification(self, *args, **kwargs)
