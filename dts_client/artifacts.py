@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Protocol, TypedDict, cast
+from typing import TypedDict, cast
 from urllib.parse import quote
 
 from dts_client.api import TaskOrId, id_of
@@ -68,13 +68,6 @@ class Artifacts:
         return saved
 
 
-class ArtifactSource(Protocol):
-    """Internal. Where files are read."""
-
-    def files(self, task_id: str, attempt: int) -> FileList: ...
-    def read(self, task_id: str, path: str, attempt: int) -> Iterator[bytes]: ...
-
-
 class ArtifactApi:
     """Internal. The requests."""
 
@@ -90,7 +83,7 @@ class ArtifactApi:
 
 
 def save_files(
-    source: ArtifactSource, listed: FileList, directory: Path, *, overwrite: bool, progress: Progress | None = None
+    source: ArtifactApi, listed: FileList, directory: Path, *, overwrite: bool, progress: Progress | None = None
 ) -> list[Path]:
     """Internal. Save the complete files of a list, and return their paths. Raises OSError, Rejected, Unavailable.
 
@@ -100,7 +93,7 @@ def save_files(
 
 
 def save_lists(
-    source: ArtifactSource,
+    source: ArtifactApi,
     lists: Mapping[str, FileList],
     directory: Path,
     *,

@@ -280,9 +280,7 @@ def _read(answer: Response, base: str) -> Document:
         document = None
     if status >= 300:
         ours = isinstance(document, dict) and ("code" in document or "detail" in document)
-        error = _refusal(status, document) if ours else _foreign(status, headers, base)
-        error.api_code = str(document.get("code", "")) if ours else ""
-        error.advised = ours and document.get("advised") is True
+        error = error_of_problem(status, document) if ours else _foreign(status, headers, base)
         if isinstance(error, Unavailable) and (rest := _retry_after(headers)) is not None:
             error.rest = rest  # type: ignore[attr-defined]  # read by `rest_of`
         raise error
@@ -297,8 +295,15 @@ def with_upgrade_advice(problem: str) -> str:
     return re.sub(wrong, r"\1this server is too old for rates, so upgrade it", problem)
 
 
+def error_of_problem(status: int, problem: Document) -> DtsError:
+    """Return the error for a problem document of the API. Internal."""
+    error = _refusal(status, problem)
+    error.api_code = str(problem.get("code", ""))
+    error.advised = problem.get("advised") is True
+    return error
+
+
 def _refusal(status: int, problem: Document) -> DtsError:
-    """Return the error for a problem document of the API."""
     text, code = str(problem.get("detail") or problem.get("title") or f"HTTP {status}"), problem.get("code")
     if status == 503 or (status == 429 and code == "RATE_LIMITED"):
         kinds: dict[object, type[Unavailable]] = {"UNAVAILABLE": Unavailable, "UNANSWERED": Unanswered}

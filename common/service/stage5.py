@@ -5,7 +5,7 @@ A learner can skip this module, and each call like `stage5.operations(…)`. Sta
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import Any, Protocol, cast
 
 from redis import Redis
 
@@ -17,24 +17,12 @@ from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 
-if TYPE_CHECKING:
-    from dts_client.run_names import RunId
-
 
 class Stage5Operations(Protocol):
     """The operations of stage 5's plug-ins that earlier stages and commands call on a service."""
 
     def job(self, job_id: str) -> Mapping[str, Any] | None:
         """Return the document of a job, or None if it does not exist."""
-
-    def job_run(self, job_id: str, number: int) -> "RunId | None":
-        """Return the run of a job with this number, or None if there is none."""
-
-    def job_runs(self, job_id: str, limit: int) -> Mapping[str, Any] | None:
-        """Return the newest `runs` of a job, or None if there is no such job."""
-
-    def retry_on_machine(self, workflow_id: str, machine: str, by: str) -> dict[str, Any] | None:
-        """Add a machine to a run that has left it out. Returns None if the run does not exist."""
 
     def projects(self) -> Sequence[Mapping[str, Any]]:
         """Return the caller's projects."""
@@ -53,8 +41,6 @@ PROJECT_OVERVIEW = Hook[Callable[..., Overview]]("stage5_ops.system.problems.pro
 HAS_AGENT = Hook[Callable[[TaskStore, Task], bool]]("stage5_ops.system.problems.finding.holders:has_fitting_agent")
 SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("stage5_ops.system.problems.finding.holders:slot_holders")
 """Returns which runs fill the agents that a task waits for, or ''."""
-BUNDLES = Hook[Any]("stage5_ops.history.bundles.operations:Bundles")
-"""The operations on bundles, for commands that work without an API."""
 AUDIT_PAGE = Hook[Callable[[TaskStore, Collection[str], AuditQuery, int, str], tuple[list[Any], str]]](
     "stage5_ops.system.confinement.audit:page_of_projects"
 )

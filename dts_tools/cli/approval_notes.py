@@ -19,8 +19,8 @@ MOST_CHILD_RUNS, READ_EVERY = 5, 5.0
 class ApprovalNotes:
     """Prints one note on stderr for each request. Never raises DtsError, because the run goes on."""
 
-    def __init__(self, place: TaskConnection) -> None:
-        self._place = place
+    def __init__(self, connection: TaskConnection) -> None:
+        self._connection = connection
         self._noted: set[str] = set()
         self._children: dict[str, ApprovalNotes] = {}
         self._read_at = 0.0
@@ -34,14 +34,14 @@ class ApprovalNotes:
             if name not in self._noted:
                 self._noted.add(name)
                 self.of_task(task["taskId"], name)
-        if (now := self._place.clock.monotonic()) >= self._read_at:
+        if (now := self._connection.clock.monotonic()) >= self._read_at:
             self._read_at = now + READ_EVERY
             self.of_child_runs(workflow)
 
     def of_retry(self, workflow_id: str) -> None:
         """Print for which run a retry waits, and which steps need an approval. Most have not asked for it yet."""
         with suppress(DtsError):
-            tasks = (self._place.tasks.workflow(workflow_id) or {}).get("tasks", ())
+            tasks = (self._connection.tasks.workflow(workflow_id) or {}).get("tasks", ())
             for run in {task["behind"] for task in tasks if task.get("behind")}:
                 print_note(
                     f"It waits for {run}, and may then replace that release. To stop it: dts cancel {workflow_id}"
@@ -62,17 +62,17 @@ class ApprovalNotes:
         tasks = listed_tasks(workflow["steps"]) if "steps" in workflow else workflow["tasks"]
         running = [task["child"] for task in tasks if task.get("child") and not task["finishedAt"]]
         self._children = {
-            run: self._children.get(run) or ApprovalNotes(self._place) for run in running[:MOST_CHILD_RUNS]
+            run: self._children.get(run) or ApprovalNotes(self._connection) for run in running[:MOST_CHILD_RUNS]
         }
         for run, notes in self._children.items():
             # A runner may not see the child run.
             with suppress(DtsError, NotFound):
-                notes.of_workflow(read_steps(self._place, run))
+                notes.of_workflow(read_steps(self._connection, run))
 
     def of_task(self, task_id: str, name: str = "The run") -> None:
         """Print the request of a task, if it waits."""
         with suppress(DtsError):
-            task = self._place.tasks.get(task_id)
+            task = self._connection.tasks.get(task_id)
             approval = ((json_of(task).get("job") or {}).get("approval") if task else None) or {}
             if task is None or approval.get("state") != "waiting":
                 return
@@ -81,6 +81,6 @@ class ApprovalNotes:
                     return
                 self._noted.add("")
                 name = "The run"
-            expires = ago(approval["until"], self._place.clock.time())
+            expires = ago(approval["until"], self._connection.clock.time())
             print_note(f"{name} waits for approval (expires {expires}). Another {approval['role']} can run:")
             print_note(f"  dts approve {task_id}")

@@ -3,9 +3,10 @@
 import json
 import os
 import socket
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
 
 import click
@@ -14,6 +15,7 @@ from click.core import ParameterSource
 from common.clock import Clock, SystemClock
 from common.domain.errors import BadSetting, Unready
 from common.process.environment import home_directory
+from common.process.plugins import Hook
 from dts_client.environment import advice_in_task, in_task
 from dts_client.errors import NotConnected
 from dts_client.login import Login, attempt_login, uses_attempt_token, with_saved_login
@@ -40,6 +42,7 @@ __all__ = [
 STATE_FILE = ENV_FILE.with_name("state.json")
 """It is written by dts_tools/lab/home.py, which the commands of stage 5 must not import."""
 PLACES = ("zookeeper", "kafka", "registry", "bus", "api_url", "api_token", "rpc_secret")
+IN_PROCESS_HTTP = Hook[Callable[["TaskService", Clock], "Http"]]("stage4_api.api.in_process:InProcessHttp")
 
 
 @dataclass(frozen=True)
@@ -55,12 +58,19 @@ class Backend:
 
 @dataclass(frozen=True)
 class TaskConnection:
-    """The operations on tasks, schedules and workflows, and the clock that commands use."""
+    """What a command works with. `tasks` and `http` have the same methods with a server and with --redis-url."""
 
     tasks: "Tasks | TaskClient"
+    """The operations on tasks, schedules, workflows and agents."""
     clock: Clock
     api: "Http | None" = None
-    """The API behind `tasks`, for the requests of plug-ins; None if `tasks` works on the store."""
+    """The server's API; None if `tasks` works on the store. Only for commands that must know whether there is one."""
+
+    @cached_property
+    def http(self) -> "Http":
+        """The routes of the REST API, also those of plug-ins. Without a server, their handlers run in this process."""
+        server = self.api or getattr(self.tasks, "http", None)
+        return server or IN_PROCESS_HTTP.target(self.service, self.clock)
 
     @property
     def service(self) -> "TaskService":
@@ -91,8 +101,8 @@ def open_connection(ctx: click.Context, redis_url: str | None) -> Iterator[Conne
         with Client(login.url, login.token, ca=login.ca, project=project) as client, _naming_the_login(login.url):
             yield Connection(client, SystemClock(), client.http)
     else:
-        with _store_connection(ctx, redis_url) as place:
-            yield place
+        with _store_connection(ctx, redis_url) as connection:
+            yield connection
 
 
 @contextmanager
@@ -108,17 +118,17 @@ def open_tasks(ctx: click.Context, redis_url: str | None) -> Iterator[TaskConnec
         with closing(Http(login.url, login.token, clock, login.ca, project)) as http, _naming_the_login(login.url):
             yield _api_tasks(http, clock)
     else:
-        with _store_connection(ctx, redis_url) as place:
-            yield place
+        with _store_connection(ctx, redis_url) as connection:
+            yield connection
 
 
-def local_stage(place: TaskConnection, redis_url: str | None) -> int:
+def local_stage(connection: TaskConnection, redis_url: str | None) -> int:
     """Internal. Return the number of the stage if this connection leads to the cluster of `dts up`, otherwise 0."""
     home = home_directory(os.environ)
     addresses = local_cluster_env(home)
     if not addresses:
         return 0
-    address = place.api.urls if place.api else settings_for(redis_url).redis_url
+    address = connection.api.urls if connection.api else settings_for(redis_url).redis_url
     if address in addresses.values():
         with suppress(OSError, ValueError, TypeError, KeyError):
             return int(json.loads((home / STATE_FILE).read_text())["stage"])

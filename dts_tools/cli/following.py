@@ -46,11 +46,11 @@ class _TaskFollower:
     """Prints whole lines of one task, so that they don't mix with those of the others."""
 
     def __init__(
-        self, place: TaskConnection, task: StepDocument, read_model: Callable[[], AnyTask], shown: Shown
+        self, connection: TaskConnection, task: StepDocument, read_model: Callable[[], AnyTask], shown: Shown
     ) -> None:
         """`read_model` returns any task of its step: they all have the same encoding of output."""
         self._read_model, self._shown = read_model, shown
-        self._watcher = TaskWatcher(place.tasks, place.clock, task["taskId"], follows=shown.follows)
+        self._watcher = TaskWatcher(connection.tasks, connection.clock, task["taskId"], follows=shown.follows)
         skipped = max(task["attempt"] - 1, 0) if shown.skipped is None else shown.skipped.get(task["taskId"], 0)
         self._prefix, self._child = b"", ""
         self._attempt = skipped + 1
@@ -112,9 +112,9 @@ class _TaskFollower:
 class _StepsFollower:
     """Prints the output of the tasks that the steps list, and the counts of fan-outs."""
 
-    def __init__(self, place: TaskConnection, shown: Shown, outer: str = "") -> None:
+    def __init__(self, connection: TaskConnection, shown: Shown, outer: str = "") -> None:
         """For a child run, `outer` is the beginning of all names, like "deploy / "."""
-        self._place, self._shown, self._outer = place, shown, outer
+        self._connection, self._shown, self._outer = connection, shown, outer
         self._children: dict[str, _StepsFollower] = {}
         self.tasks: dict[str, _TaskFollower] = {}
         self.succeeded = 0
@@ -151,23 +151,25 @@ class _StepsFollower:
         return max([*codes, *(task.exit_code for task in self.tasks.values())])
 
     def _advance_child(self, task: StepDocument) -> bool:
-        place, run = self._place, task.get("child") if self._shown.children else None
-        found = run and self._watcher(run).request(partial(place.tasks.workflow, run))
+        connection, run = self._connection, task.get("child") if self._shown.children else None
+        found = run and self._watcher(run).request(partial(connection.tasks.workflow, run))
         if not (run and found):
             return False
-        child = self._children.setdefault(run, _StepsFollower(place, self._shown, f"{self._outer}{_name(task)} / "))
+        child = self._children.setdefault(
+            run, _StepsFollower(connection, self._shown, f"{self._outer}{_name(task)} / ")
+        )
         return child.advance(steps_of(found["tasks"]))
 
     def _watcher(self, run_id: str) -> TaskWatcher:
-        return TaskWatcher(self._place.tasks, self._place.clock, run_id, follows=self._shown.follows)
+        return TaskWatcher(self._connection.tasks, self._connection.clock, run_id, follows=self._shown.follows)
 
     def _follower(self, step: str, task: StepDocument) -> _TaskFollower:
         if step not in self._models:
             self._models[step] = cache(self._watcher(task["taskId"]).task)
-        return _TaskFollower(self._place, task, self._models[step], self._shown)
+        return _TaskFollower(self._connection, task, self._models[step], self._shown)
 
     def _print_counts(self, step: StepDocument, *, meanwhile: bool) -> None:
-        name, now, text = step["name"], self._place.clock.monotonic(), counts_text(step)
+        name, now, text = step["name"], self._connection.clock.monotonic(), counts_text(step)
         printed_at, printed = self._counted.setdefault(name, (now, text))
         if Status(step["status"]).final:
             self._ended.add(name)
@@ -178,7 +180,7 @@ class _StepsFollower:
 
 
 def follow_run(
-    place: TaskConnection,
+    connection: TaskConnection,
     run: FoundRun,
     *,
     as_json: bool = False,
@@ -188,44 +190,46 @@ def follow_run(
     """Do what --wait asks for: print the run's output, or at its end its JSON. Returns the exit code."""
     if run.is_workflow:
         return (
-            watch_workflow(place, run.id, as_json=True) if as_json else follow_workflow(place, run.id, Shown(skipped))
+            watch_workflow(connection, run.id, as_json=True)
+            if as_json
+            else follow_workflow(connection, run.id, Shown(skipped))
         )
-    encoding = TaskWatcher(place.tasks, place.clock, run.id).task().spec.output_encoding
+    encoding = TaskWatcher(connection.tasks, connection.clock, run.id).task().spec.output_encoding
     submitted, attempt = Submitted(run.id, Answer.SAME if existed else Answer.OK), skipped.get(run.id, 0) + 1
-    return watch_task(place, submitted, encoding=encoding, follow=not as_json, as_json=as_json, attempt=attempt)
+    return watch_task(connection, submitted, encoding=encoding, follow=not as_json, as_json=as_json, attempt=attempt)
 
 
-def once_created(place: TaskConnection, name: str) -> FoundRun:
+def once_created(connection: TaskConnection, name: str) -> FoundRun:
     """Like `run_to_read`, but wait for a run that its schedule has not created yet."""
     note = cache(print_note)
-    watcher = TaskWatcher(place.tasks, place.clock, name, follows=True)
-    find = partial(run_to_read, place, name)
+    watcher = TaskWatcher(connection.tasks, connection.clock, name, follows=True)
+    find = partial(run_to_read, connection, name)
     ask: Callable[[], FoundRun] = find
     while True:
         try:
             return ask()
         except NotCreated as error:
             note(f"{error.message}.")
-        place.clock.wait(threading.Event(), 1)
+        connection.clock.wait(threading.Event(), 1)
         ask = partial(watcher.request, find)
 
 
-def attempts_so_far(place: TaskConnection, runs: Sequence[FoundRun]) -> dict[str, int]:
+def attempts_so_far(connection: TaskConnection, runs: Sequence[FoundRun]) -> dict[str, int]:
     """Return how many attempts each task of these runs has had."""
     attempts: dict[str, int] = {}
     for run in runs:
         if not run.is_task:
-            tasks = tasks_of(place, run)
+            tasks = tasks_of(connection, run)
             attempts |= {task["taskId"]: task["attempt"] for task in tasks if Status(task["status"]).final}
-        elif task := place.tasks.get(run.id):
+        elif task := connection.tasks.get(run.id):
             attempts[run.id] = task.attempt
     return attempts
 
 
-def print_workflow_output(place: TaskConnection, workflow_id: str, shown: Shown) -> int:
+def print_workflow_output(connection: TaskConnection, workflow_id: str, shown: Shown) -> int:
     """Print the output that the latest attempts of all tasks have so far, and return the exit code."""
-    workflow = require_workflow(place, workflow_id)
-    follower = _StepsFollower(place, shown)
+    workflow = require_workflow(connection, workflow_id)
+    follower = _StepsFollower(connection, shown)
     follower.advance(steps_of(workflow["tasks"]))
     code = follower.end()
     if not Status(workflow["status"]).final:
@@ -233,16 +237,16 @@ def print_workflow_output(place: TaskConnection, workflow_id: str, shown: Shown)
     return code
 
 
-def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> int:
+def follow_workflow(connection: TaskConnection, workflow_id: str, shown: Shown) -> int:
     """Print the output of all tasks until the workflow has ended, and return the exit code."""
-    watcher = TaskWatcher(place.tasks, place.clock, workflow_id, follows=True)
-    follower, approvals = _StepsFollower(place, shown._replace(follows=True)), ApprovalNotes(place)
+    watcher = TaskWatcher(connection.tasks, connection.clock, workflow_id, follows=True)
+    follower, approvals = _StepsFollower(connection, shown._replace(follows=True)), ApprovalNotes(connection)
     since = last_end = EVER
     awaited = set[str]()
     print_note(f"workflow {workflow_id}")
     with noting_workflow_continues(workflow_id):
         while True:
-            workflow = watcher.request(partial(read_steps, place, workflow_id, since=since))
+            workflow = watcher.request(partial(read_steps, connection, workflow_id, since=since))
             steps, tasks = workflow["steps"], listed_tasks(workflow["steps"])
             if Status(workflow["status"]).final:
                 break
@@ -255,7 +259,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
             for cause in (runs | rates) - awaited:
                 awaited.add(cause)
                 print_note(f"waits for {cause}")
-            rest_if_large(place, workflow)
+            rest_if_large(connection, workflow)
             active = [
                 task for task in tasks if not (Status(task["status"]).final or task["waitsFor"] or task.get("held"))
             ]
@@ -269,7 +273,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str, shown: Shown) -> in
             len(follower.tasks) < sum(workflow["counts"].values()) <= LARGE
         ):
             # Polls miss the tasks that never started, and others if the server's clock was set back.
-            follower.advance(steps_of(watcher.request(partial(require_workflow, place, workflow_id))["tasks"]))
+            follower.advance(steps_of(watcher.request(partial(require_workflow, connection, workflow_id))["tasks"]))
     _print_end(workflow_id, cast(StepDocument, workflow))  # It has the status and times of a step.
     # --wait does not print the output of child runs.
     print_log_command(workflow_id, [task for task in tasks if task.get("child")])

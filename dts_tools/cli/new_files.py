@@ -15,7 +15,7 @@ from dts_client.http import Refused
 from dts_client.project_checks import check_project
 from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.task_actions import BY, first_names
+from dts_tools.cli.task_actions import first_names
 from dts_tools.cli.uploads import upload
 from dts_tools.output.console import print_note
 
@@ -25,19 +25,19 @@ _WHERE = "Run this in the application's folder, with --include for each path of 
 class NewFiles:
     """The files of one command. Raises InvalidBundle if they can't be read."""
 
-    def __init__(self, place: TaskConnection, include: Sequence[str]) -> None:
-        self._place, self._files = place, select(include, Path())
+    def __init__(self, connection: TaskConnection, include: Sequence[str]) -> None:
+        self._connection, self._files = connection, select(include, Path())
         self._paths = {entry.path for entry in self._files.entries}
         self._excluded = [PurePath(name[1:]).as_posix().replace("**/", "*") for name in include if name[0] == "!"]
         self._replaced = set[str]()
-        self._note, self._upload = cache(print_note), cache(lambda: upload(place, self._files))
+        self._note, self._upload = cache(print_note), cache(lambda: upload(connection, self._files))
         self._check = cache(self._check_paths)
         self.reasons: dict[str, str] = {}
         """What has happened to each task that needs no retry, or must not get one."""
 
     def give_to(self, task_id: str) -> Answer | None:
         """Replace a task's files. Returns its answer, or None if it must be retried now. Raises Unavailable."""
-        if not (task := self._place.tasks.get(task_id)):
+        if not (task := self._connection.tasks.get(task_id)):
             return Answer.NOT_FOUND
         try:
             if task_id not in self._replaced:
@@ -46,7 +46,7 @@ class NewFiles:
             self.reasons[task_id] = f"refused: {error}"
             return Answer.CONFLICT
         # It may have failed with the old files just now.
-        status = (task if task.status.final else self._place.tasks.get(task_id) or task).status
+        status = (task if task.status.final else self._connection.tasks.get(task_id) or task).status
         if status in (Status.FAILED, Status.CANCELLED):
             return None
         self.reasons[task_id] = f"has the new files, and is {status}"
@@ -70,16 +70,12 @@ class NewFiles:
                 f"The tasks that {task.task_id} has submitted keep their files, even if it submits them again with the "
                 f"same request id. Name the waiting and failed ones too; `dts get {task.task_id}` lists the first 20."
             )
-        if task.trusted and not (self._place.tasks.get(task.task_id) or task).trusted:
+        if task.trusted and not (self._connection.tasks.get(task.task_id) or task).trusted:
             self._note("You are not an admin, so the tasks with your files are no longer trusted.")
 
     def _send(self, task_id: str) -> Mapping[str, Any]:
-        if not self._place.api:
-            if result := self._operations().replace_files(task_id, self._files.bundle_id, BY):
-                return dict(result)
-            raise InvalidTask("it no longer exists")
         try:
-            return self._place.api.ask("PUT", f"{path_of(task_id)}/files", {"bundleId": self._files.bundle_id})
+            return self._connection.http.ask("PUT", f"{path_of(task_id)}/files", {"bundleId": self._files.bundle_id})
         except Refused as refused:
             if refused.status == 404:
                 raise InvalidTask(f"--include needs a server of version 0.13.0 or later ({refused})") from None
@@ -87,7 +83,7 @@ class NewFiles:
 
     def _check_paths(self, old_id: str, function: str) -> None:
         """Raise InvalidTask unless the files look like a later version of the old bundle."""
-        bundle = Bundles(self._place.api).get(old_id) if self._place.api else self._operations().bundle(old_id)
+        bundle = Bundles(self._connection.http).get(old_id)
         root, old = self._files.root, [file["path"] for file in bundle["files"]] if bundle else []
         module, _, name = function.partition(":")
         endings = tuple(f"/{module.replace('.', '/')}{end}" for end in (".py", "/__init__.py"))
@@ -100,11 +96,6 @@ class NewFiles:
 
     def _is_excluded(self, path: str) -> bool:
         return any(fnmatchcase(f"{path}/", f"{pattern}/*") for pattern in self._excluded)
-
-    def _operations(self) -> Any:
-        from common.service.stage5 import BUNDLES
-
-        return BUNDLES.target.on(self._place.tasks)
 
 
 def _function_of(task: AnyTask) -> str:

@@ -15,12 +15,12 @@ NO_RECEIVER = _NOBODY + (
 
 
 def with_stuck(
-    place: TaskConnection, what: Literal["jobs", "schedules"], documents: Sequence[Mapping[str, Any]]
+    connection: TaskConnection, what: Literal["jobs", "schedules"], documents: Sequence[Mapping[str, Any]]
 ) -> list[dict[str, Any]]:
     """Return these jobs or schedules. One whose run can't go on gets the field `stuck`, with the reason."""
     key = "jobId" if what == "jobs" else "scheduleId"
     wanted = {item[key] for item in documents if what == "schedules" or _may_be_stuck(item)}
-    found = why_stuck(_read(place).get("problems", ()), what) if wanted else {}
+    found = why_stuck(_read(connection).get("problems", ()), what) if wanted else {}
     fields = {name: {"stuck": found[name]} for name in wanted & found.keys()}
     return [{**item, **fields.get(item[key], {})} for item in documents]
 
@@ -31,9 +31,9 @@ def note_stuck(documents: Iterable[Mapping[str, Any]]) -> None:
         print_note(f"stuck: {reason} `dts status` shows what to do.")
 
 
-def warn_without_receiver(place: TaskConnection) -> None:
+def warn_without_receiver(connection: TaskConnection) -> None:
     """Print a warning on stderr if the server is known to send its problems to nobody."""
-    note_no_receiver(_read(place))
+    note_no_receiver(_read(connection))
 
 
 def note_no_receiver(found: Mapping[str, Any]) -> None:
@@ -50,11 +50,12 @@ def _may_be_stuck(job: Mapping[str, Any]) -> bool:
     return job.get("updatedBy") != "" and any(not run.get("finishedAt") for run in job["runs"][:1])
 
 
-def _read(place: TaskConnection) -> Mapping[str, Any]:
+def _read(connection: TaskConnection) -> Mapping[str, Any]:
     try:
-        if place.api:
-            return place.api.ask("GET", PATH)
-        stored = getattr(place.tasks, "stored_problems", None)
+        if connection.api:
+            return connection.api.ask("GET", PATH)
+        # Without a server, that route would wait some seconds for the next scan.
+        stored = getattr(connection.tasks, "stored_problems", None)
         return dict(stored().document()) if stored else {}
     except Unavailable as error:
         print_note(f"warning: the problems can't be read, so stuck runs are not shown: {error}")

@@ -1,8 +1,9 @@
 """What `dts retry` says about older revisions and releases, and about progress. Internal."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
+from typing import Any
 
 from common.domain.errors import DtsError
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
@@ -13,6 +14,7 @@ from common.features.workflows.steps import with_steps
 from dts_client.jobs import PATH
 from dts_client.json_types import Document
 from dts_client.resources import read_item
+from dts_tools.cli.api_task import json_of
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.steps import find_workflow
 
@@ -20,16 +22,21 @@ CHECKED = 100
 """How many tasks of one command are looked up. Each takes a request."""
 
 
-def revision_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
-    """Return the notes for a retry; none without an API, or if it fails. Ask about a workflow before its retry."""
-    if not place.api:
-        return []
-    read_task, read_workflow = partial(read_item, place.api, "/api/v1/tasks"), cache(partial(find_workflow, place))
+def revision_notes(connection: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
+    """Return the notes for a retry; none if a request fails. Ask about a workflow before its retry."""
+    read_workflow = cache(partial(find_workflow, connection))
+
+    def read_task(task_id: str) -> Mapping[str, Any] | None:
+        task = connection.tasks.get(task_id)
+        return json_of(task) if task else None
+
+    def read_job(job_id: str) -> Document | None:
+        return read_item(connection.http, PATH, job_id)
 
     def read_steps(run_id: str) -> WorkflowDocument | None:
         return with_steps(found) if (found := read_workflow(run_id)) else None
 
-    def runs() -> Iterator[Document | WorkflowDocument | None]:
+    def runs() -> Iterator[Mapping[str, Any] | None]:
         yield read_steps(workflow_id) if workflow_id else None
         for task in filter(None, map(read_task, task_ids[:CHECKED])):
             yield task
@@ -39,46 +46,46 @@ def revision_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workf
 
     with suppress(DtsError):
         parts = (part for run in runs() if run for part in retried_runs(run, read_task, read_steps))
-        return older_revision_notes(parts, partial(read_item, place.api, PATH))
+        return older_revision_notes(parts, read_job)
     return []
 
 
-def retry_warnings(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> Iterator[str]:
+def retry_warnings(connection: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> Iterator[str]:
     """Yield the warnings that retries have given to this workflow, or to these tasks and their workflows."""
     with suppress(DtsError):
-        tasks = [task for task in map(place.tasks.get, task_ids[:CHECKED]) if task]
+        tasks = [task for task in map(connection.tasks.get, task_ids[:CHECKED]) if task]
         for task in tasks:
             yield from (f"Warning: {own.message}." for own in task.warnings if own.kind in AT_START)
         run_ids = {workflow_id, *(task.workflow for task in tasks)}
         for run_id in sorted(filter(None, run_ids)):
-            for warning in (place.tasks.workflow(run_id) or {}).get("warnings", ()):
+            for warning in (connection.tasks.workflow(run_id) or {}).get("warnings", ()):
                 if warning["kind"] in (NEWER_RUN, ROLLED_BACK, *AT_START):
                     yield f"Warning: {warning['message']}."
 
 
-def old_code_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
+def old_code_notes(connection: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
     """Return a note if a retry runs stored files that could be replaced. Ask about a workflow before its retry."""
     with suppress(DtsError):
-        if workflow_id and (run := find_workflow(place, workflow_id)):
+        if workflow_id and (run := find_workflow(connection, workflow_id)):
             task_ids = [step["taskId"] for step in run["tasks"] if step["status"] == "FAILED"]
-        for task in map(place.tasks.get, task_ids[:CHECKED]):
+        for task in map(connection.tasks.get, task_ids[:CHECKED]):
             if task and task.spec.files and not task.job:
                 advice = f"To use the code on your disk: `dts retry {task.task_id} --include PATH`"
                 return [f"This retry keeps the old code, which is stored with the task. {advice}."]
     return []
 
 
-def progress_notes(place: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
+def progress_notes(connection: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:
     """Return a note if a retry drops progress. Ask before the retry."""
 
     @cache
     def tasks_of(run_id: str) -> list[StepDocument]:
-        return run["tasks"] if run_id and (run := find_workflow(place, run_id)) else []
+        return run["tasks"] if run_id and (run := find_workflow(connection, run_id)) else []
 
     with suppress(DtsError):
         steps = list(tasks_of(workflow_id))
         for task_id in task_ids[:CHECKED]:
-            if not (task := place.tasks.get(task_id)):
+            if not (task := connection.tasks.get(task_id)):
                 continue
             if task.progress:
                 return [AFRESH]

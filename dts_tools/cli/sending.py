@@ -28,20 +28,24 @@ def open_for(fields: Fields, ctx: click.Context, redis_url: str | None) -> Itera
     """Like `open_tasks`. If there is no server and the task is invalid, too, raises InvalidTask."""
     with ExitStack() as opened:
         try:
-            place = opened.enter_context(open_tasks(ctx, redis_url))
+            connection = opened.enter_context(open_tasks(ctx, redis_url))
         except Unavailable:
             validated(fields)
             raise
-        yield place
+        yield connection
 
 
-def send(place: TaskConnection, fields: Fields, own_id: str) -> tuple[Submitted, Fields]:
+def send(connection: TaskConnection, fields: Fields, own_id: str) -> tuple[Submitted, Fields]:
     """Submit, and repeat if no answer comes. Returns the answer, and `warning` and `warnings` as in the API.
 
     `own_id` was made by this command. Raises InvalidTask, and the errors of `submit_with_retries`.
     """
     ids = {"--task-id": fields.get("task_id"), "--request-id": fields.get("request_id")}
-    submitted, notes = _to_api(place.api, fields, ids) if place.api else _to_store(place, fields, ids)
+    if connection.api:
+        submitted, notes = _to_api(connection.api, fields, ids)
+    else:
+        # `connection.http` would load all plug-ins first, which doubles the time of the command.
+        submitted, notes = _to_store(connection, fields, ids)
     if submitted.answer is Answer.SAME and submitted.task_id == own_id:
         # An earlier try of this command has taken the id.
         submitted = replace(submitted, answer=Answer.OK)
@@ -64,17 +68,17 @@ def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
     return submit_with_retries(lambda: client.submit(normalized), ids)
 
 
-def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
+def _to_store(connection: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, Fields]:
     from common.features.admission.checks import as_warnings, mistakes_of_task
     from common.features.queries.documents import PlacementCheck
     from common.features.stage5.teams.projects import DEFAULT_PROJECT
 
-    store, submission = place.service, validated(fields)
+    store, submission = connection.service, validated(fields)
     (submitted,) = submit_with_retries(lambda: store.submit_all([submission], BY), ids)
     warning = ""
     if submitted.answer.done:
         project = submission.project or DEFAULT_PROJECT
         # The task is stored, so this advice must not fail the command.
         with suppress(DtsError):
-            warning = PlacementCheck(store.agents, place.clock).warning(submission, project)
+            warning = PlacementCheck(store.agents, connection.clock).warning(submission, project)
     return submitted, {"warning": warning, "warnings": as_warnings(mistakes_of_task(submission))}

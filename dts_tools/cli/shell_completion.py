@@ -23,8 +23,8 @@ def task_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
         from common.domain.query import Query
         from dts_tools.cli.connection import open_tasks
 
-        with open_tasks(ctx, ctx.params.get("redis_url")) as place:
-            for task in place.tasks.find(Query(), OFFERED).tasks:
+        with open_tasks(ctx, ctx.params.get("redis_url")) as connection:
+            for task in connection.tasks.find(Query(), OFFERED).tasks:
                 yield task.task_id, f"{task.status} {task.spec.name}"
 
     return offered_in_time(ctx, incomplete, offers)
@@ -37,8 +37,9 @@ def project_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
         from dts_client.team_projects import PATH
         from dts_tools.cli.connection import open_tasks
 
-        with open_tasks(ctx, None) as place:
-            found = place.api.ask("GET", PATH, query=[("project", "")])["projects"] if place.api else []
+        with open_tasks(ctx, None) as connection:
+            # --project is refused without a server.
+            found = connection.api.ask("GET", PATH, query=[("project", "")])["projects"] if connection.api else []
         return [(project["projectId"], "") for project in found]
 
     return offered_in_time(ctx, incomplete, offers)

@@ -49,7 +49,7 @@ def outcomes_of(
 
 
 def change_runs(
-    place: "TaskConnection",
+    connection: "TaskConnection",
     names: Sequence[str],
     change_tasks: Callable[[Sequence[str]], list[Outcome]],
     change_workflow: Callable[[str], Outcome],
@@ -62,19 +62,19 @@ def change_runs(
         tasks_of,
     )
 
-    runs = _first_guess(place, names)
+    runs = _first_guess(connection, names)
     others = [run for run in runs if not run.is_task]
     task_ids, missing = [run.id for run in runs if run.is_task], 0
     for outcome in change_tasks(task_ids) if task_ids else ():
         run = None
         if outcome.answer is Answer.NOT_FOUND:
             try:
-                run = run_to_change(place, outcome.id) if missing < NAMED else exact_run(place, outcome.id)
+                run = run_to_change(connection, outcome.id) if missing < NAMED else exact_run(connection, outcome.id)
             except NotFound as error:
                 missing += 1
                 error.show()
         elif len(names) == 1:
-            note_same_id(place, names[0])
+            note_same_id(connection, names[0])
         if run and not run.is_task:
             others.append(run)
         else:
@@ -83,19 +83,21 @@ def change_runs(
         if run.is_workflow:
             yield _unless_refused(change_workflow, run.id)
         else:
-            tasks = change_tasks([task["taskId"] for task in tasks_of(place, run)])
+            tasks = change_tasks([task["taskId"] for task in tasks_of(connection, run)])
             yield from [outcome for outcome in tasks if not outcome.code] or tasks
 
 
-def _first_guess(place: "TaskConnection", names: Sequence[str]) -> list["FoundRun"]:
+def _first_guess(connection: "TaskConnection", names: Sequence[str]) -> list["FoundRun"]:
     from dts_tools.cli.run_names import FoundRun, exact_run, is_id, only_workflows, run_to_change
 
     # Ids are sent as tasks first, because one request takes hundreds of them.
-    runs = [FoundRun(name) if is_id(name) and not only_workflows() else run_to_change(place, name) for name in names]
+    runs = [
+        FoundRun(name) if is_id(name) and not only_workflows() else run_to_change(connection, name) for name in names
+    ]
     if len(runs) == 1 and runs[0].is_task:
         # That request fails for the id of a workflow while the archive is away.
         with suppress(NotFound, CorruptTask):
-            runs = [exact_run(place, runs[0].id) or runs[0]]
+            runs = [exact_run(connection, runs[0].id) or runs[0]]
     return runs
 
 

@@ -32,10 +32,10 @@ class Uploads:
         """Return the definition with bundle ids in place of paths, and print warnings. Raises InvalidTask."""
         return with_bundle_ids(definition, lambda files, project: self._bundle_id(to_plain(files), folder, project))
 
-    def send(self, place: "TaskConnection") -> None:
+    def send(self, connection: "TaskConnection") -> None:
         """Upload the bundles that the server lacks."""
         for selected in self._selected.values():
-            upload(place, selected)
+            upload(connection, selected)
 
     def _bundle_id(self, selection: object, folder: Path, project: bool) -> str:
         from dts_client.bundle_files import select
@@ -54,18 +54,13 @@ class Uploads:
         return self._selected[key].bundle_id
 
 
-def upload(place: "TaskConnection", selected: "Selected") -> None:
+def upload(connection: "TaskConnection", selected: "Selected") -> None:
     """Upload a bundle to the API or the archive, with progress on a terminal. Raises Rejected and Unavailable."""
-    from dts_client.bundles import Bundles, send_pieces
+    from dts_client.bundles import Bundles
 
     with waiting("Packing the files") as update:
 
         def progress(done: int, total: int) -> None:
             update(f"Uploading the files: {done / 2**20:.1f} of {total / 2**20:.1f} MiB")
 
-        if place.api:
-            Bundles(place.api).upload(selected, progress)
-        else:
-            from common.service.stage5 import BUNDLES
-
-            send_pieces(selected, BUNDLES.target.on(place.tasks).put_bundle_piece, progress)
+        Bundles(connection.http).upload(selected, progress)

@@ -30,36 +30,40 @@ def require_workflow(place: TaskConnection, workflow_id: str) -> WorkflowDocumen
 
 
 def read_to_show(
-    place: TaskConnection, workflow_id: str, step: str = "", page: int | None = None, *, as_json: bool
+    connection: TaskConnection, workflow_id: str, step: str = "", page: int | None = None, *, as_json: bool
 ) -> WorkflowDocument:
     """Return the workflow with `steps` for people. Programs get `tasks`: all, those of a step, or those of a page."""
     for_people = on_terminal() and not as_json
     if not step:
-        return read_steps(place, workflow_id, values=True) if for_people else require_workflow(place, workflow_id)
-    found = read_steps(place, workflow_id, step, page or 1, values=for_people)
+        return (
+            read_steps(connection, workflow_id, values=True)
+            if for_people
+            else require_workflow(connection, workflow_id)
+        )
+    found = read_steps(connection, workflow_id, step, page or 1, values=for_people)
     steps = found.pop("steps")
     if not (for_people or page):
-        steps = steps_of(require_workflow(place, workflow_id)["tasks"])
+        steps = steps_of(require_workflow(connection, workflow_id)["tasks"])
     chosen = next(known for known in steps if known["name"] == step)
     if page and page > (last := chosen.get("pages", 1)):
         raise NotFound(f"{step} has no page {page}; its last page is {last}")
     return found | ({"steps": [chosen]} if for_people else {"tasks": listed_tasks([chosen])})
 
 
-def print_workflow(place: TaskConnection, found: WorkflowDocument, step: str = "", *, as_json: bool) -> None:
+def print_workflow(connection: TaskConnection, found: WorkflowDocument, step: str = "", *, as_json: bool) -> None:
     """Print what `read_to_show` has returned. Internal."""
     if as_json:
         print_json(found)
     else:
-        show_workflow(found, place.clock.time(), step)
-        _print_cause(place, found)
+        show_workflow(found, connection.clock.time(), step)
+        _print_cause(connection, found)
 
 
-def _print_cause(place: TaskConnection, workflow: WorkflowDocument) -> None:
+def _print_cause(connection: TaskConnection, workflow: WorkflowDocument) -> None:
     """Print the line that names the error of the first failure, if its task can be read."""
     if failed := first_failure(workflow.get("steps") or workflow.get("tasks", ())):
         with suppress(DtsError):
-            task = place.tasks.get(failed["taskId"])
+            task = connection.tasks.get(failed["taskId"])
             if task and (cause := failure_cause(task)):
                 print_note(f"{failed['name']} failed: {cause}")
 

@@ -29,9 +29,9 @@ def error_for(refused: http.Refused, prefix: str = "") -> CommandError:
 def open_api(ctx: click.Context, why: str) -> Iterator[tuple[TaskConnection, http.Http]]:
     """Yield the command's connection and its API. Raises a CommandError if that refuses; with `why` if none is set."""
     try:
-        with open_tasks(ctx, None) as place:
-            if place.api is None:
+        with open_tasks(ctx, None) as connection:
+            if connection.api is None:
                 raise WrongInput(f"{why}, but only a Redis is set. {HOW_TO_GET_ONE}")
-            yield place, place.api
+            yield connection, connection.api
     except http.Refused as refused:
         raise error_for(refused) from refused

@@ -10,9 +10,11 @@ from common.features.schedules import stage5 as schedules
 from common.features.workflows import stage5 as workflows
 from common.process.plugins import Hook
 from common.service import stage5
+from dts_tools.cli.connection import IN_PROCESS_HTTP
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
 from stage4_api.api import access
+from stage4_api.api.in_process import InProcessHttp
 from stage5_ops.access.login.access import create_logins
 from stage5_ops.access.tokens.access import TokenCache
 from stage5_ops.agents.sandbox.tools import ToolSandbox
@@ -26,7 +28,6 @@ from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.automation.notifications.operations import StoreReceivers
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
-from stage5_ops.history.bundles.operations import Bundles
 from stage5_ops.system.confinement.access import Rules
 from stage5_ops.system.confinement.audit import page_of_projects, with_projects
 from stage5_ops.system.problems.finding.holders import has_fitting_agent, slot_holders
@@ -56,7 +57,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(schedules.STUCK_IDS, stuck_ids),
-        _loaded(stage5.BUNDLES, Bundles),
+        _loaded(IN_PROCESS_HTTP, InProcessHttp),
         _loaded(stage5.COMMAND_STORE, command_store),
         _loaded(access._STORED_TOKENS, TokenCache),
         _loaded(audit._WITH_PROJECTS, with_projects),

@@ -4,13 +4,15 @@
 # mypy: disable-error-code="override"
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.status import Answer, Status
+from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.call_arguments import check_calls
+from common.features.workflows.steps import with_steps
 from dts_client.http import Document, Refused
-from dts_client.resources import read_page
+from dts_client.resources import item_path, read_page
 from dts_client.status import Submitted
 from dts_client.workflows import PATH, Workflows
 
@@ -47,6 +49,22 @@ class ApiWorkflows(Workflows):
     def workflows(self, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
         """Return a page of workflows, newest first, and the next cursor ('' after the last)."""
         return read_page(self._http, PATH, limit, cursor)
+
+    def workflow_steps(
+        self, workflow_id: str, step: str = "", page: int = 1, since: str = "", values: bool = False
+    ) -> WorkflowDocument | None:
+        """Return a workflow with its steps, or None if it does not exist."""
+        query = [("step", step), ("page", str(page)), ("since", since), ("values", str(values).lower())]
+        try:
+            return cast(WorkflowDocument, self._http.ask("GET", f"{item_path(PATH, workflow_id)}/steps", query=query))
+        except Refused as refused:
+            if refused.status != 404:
+                raise
+        # APIs before 0.7.0 lack the route.
+        workflow = self.workflow(workflow_id)
+        if workflow is None:
+            return None
+        return with_steps(cast(WorkflowDocument, workflow), step, page, since)
 
     def cancel_workflow(self, workflow_id: str, by: str = "", spared: str = "always") -> Answer:
         """Cancel all but the tasks with `when: always`; if `spared` is '', those too. OK, REQUESTED or NOT_FOUND."""

@@ -74,8 +74,8 @@ def list_agents(ctx: click.Context, as_json: bool, redis_url: str | None) -> Non
     """
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
-        found: Sequence[Mapping[str, Any]] = place.tasks.agents()
+    with open_tasks(ctx, redis_url) as connection:
+        found: Sequence[Mapping[str, Any]] = connection.tasks.agents()
     if as_json:
         print_json({"agents": found})
     elif found or not on_terminal():
@@ -112,7 +112,7 @@ def drain(ctx: click.Context, agents: Sequence[str], redis_url: str | None) -> N
     \b
     Exit codes: 0 drained · 3 no such agent was ever here · 5 no server
     """
-    _each(ctx, redis_url, agents, lambda place, one: place.tasks.drain(one, BY), "drained")
+    _each(ctx, redis_url, agents, lambda connection, one: connection.tasks.drain(one, BY), "drained")
 
 
 @agent.command(short_help="Give new tasks to drained agents again.")
@@ -129,7 +129,7 @@ def resume(ctx: click.Context, agents: Sequence[str], redis_url: str | None) -> 
     \b
     Exit codes: 0 resumed · 3 no such agent was ever here · 5 no server
     """
-    _each(ctx, redis_url, agents, lambda place, one: place.tasks.resume(one, BY), "resumed")
+    _each(ctx, redis_url, agents, lambda connection, one: connection.tasks.resume(one, BY), "resumed")
 
 
 def _each(
@@ -141,8 +141,8 @@ def _each(
 ) -> None:
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
-        answers = [ask(place, one) for one in agents]
+    with open_tasks(ctx, redis_url) as connection:
+        answers = [ask(connection, one) for one in agents]
     words = {"OK": done, "SAME": f"{done} before", "NOT_FOUND": "not found"}
     print_table(("agent", "answer"), zip(agents, (words[answer] for answer in answers), strict=True))
     ctx.exit(ExitCode.NOT_FOUND if "NOT_FOUND" in answers else ExitCode.OK)

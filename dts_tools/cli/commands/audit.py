@@ -89,13 +89,13 @@ def audit(
 
     if follow and until:
         raise click.UsageError("--follow and --until can't be combined.")
-    with open_tasks(ctx, redis_url) as place:
-        query = AuditQuery(since or "", until or "", user, verb, id_of(place, about))
-        found = list(_entries(place, query, limit or (None if since else 50)))
+    with open_tasks(ctx, redis_url) as connection:
+        query = AuditQuery(since or "", until or "", user, verb, id_of(connection, about))
+        found = list(_entries(connection, query, limit or (None if since else 50)))
         if follow:
             for entry in reversed(found):
                 print_entry(entry, as_json=as_json)
-            _follow(place, query, found[0]["entryId"] if found else "", as_json=as_json)
+            _follow(connection, query, found[0]["entryId"] if found else "", as_json=as_json)
     if as_json:
         print_json({"entries": found})
     elif found or not on_terminal():
@@ -105,12 +105,12 @@ def audit(
 
 
 def _entries(
-    place: "TaskConnection", query: "AuditQuery", limit: int | None, after: str = ""
+    connection: "TaskConnection", query: "AuditQuery", limit: int | None, after: str = ""
 ) -> Iterator["AuditDocument"]:
     """Yield entries, newest first, up to `limit` or down to the entry `after`."""
     cursor, left = "", limit
     while left is None or left > 0:
-        page, cursor = place.tasks.audit_page(query, min(PAGE, left or PAGE), cursor)
+        page, cursor = connection.tasks.audit_page(query, min(PAGE, left or PAGE), cursor)
         for entry in page:
             if after and _sort_key(entry["entryId"]) <= _sort_key(after):
                 return
@@ -120,16 +120,16 @@ def _entries(
             return
 
 
-def _follow(place: "TaskConnection", query: "AuditQuery", last: str, *, as_json: bool) -> None:
+def _follow(connection: "TaskConnection", query: "AuditQuery", last: str, *, as_json: bool) -> None:
     """Print new entries, oldest first, until the command is interrupted."""
     from dts_tools.cli.views.audit import print_entry
 
     while True:
-        place.clock.wait(threading.Event(), LOOK_EVERY)
+        connection.clock.wait(threading.Event(), LOOK_EVERY)
         if last:
             seconds = _sort_key(last)[0] / 1000
             query = replace(query, since=datetime.fromtimestamp(seconds, UTC).isoformat(timespec="milliseconds"))
-        news = list(_entries(place, query, None, after=last))
+        news = list(_entries(connection, query, None, after=last))
         for entry in reversed(news):
             print_entry(entry, as_json=as_json)
             last = entry["entryId"]

@@ -49,33 +49,33 @@ def cancel(ctx: click.Context, task_ids: Sequence[str], always: bool, as_json: b
     """
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as connection:
         tasks, workflow = (
-            partial(_cancel_tasks, place, as_json=as_json),
-            partial(_cancel_workflow, place, always=always),
+            partial(_cancel_tasks, connection, as_json=as_json),
+            partial(_cancel_workflow, connection, always=always),
         )
-        ctx.exit(print_outcomes(list(change_runs(place, task_ids, tasks, workflow)), as_json=as_json))
+        ctx.exit(print_outcomes(list(change_runs(connection, task_ids, tasks, workflow)), as_json=as_json))
 
 
-def _cancel_tasks(place: "TaskConnection", task_ids: Sequence[str], *, as_json: bool) -> list[Outcome]:
-    answers, reasons = place.tasks.cancel(task_ids, BY), {}
+def _cancel_tasks(connection: "TaskConnection", task_ids: Sequence[str], *, as_json: bool) -> list[Outcome]:
+    answers, reasons = connection.tasks.cancel(task_ids, BY), {}
     with suppress(DtsError):  # These reads only improve the texts.
         for task_id, answer in zip(task_ids, answers, strict=True):
-            task = place.tasks.get(task_id) if answer == "REQUESTED" and not as_json else None
+            task = connection.tasks.get(task_id) if answer == "REQUESTED" and not as_json else None
             if task and task.status in ("SUCCESS", "FAILED") and not task.cancel_requested:
                 reasons[task_id] = "requested: it has ended, and its descendants are being cancelled"
     return outcomes_of(task_ids, answers, _CANCELLED, reasons)
 
 
-def _cancel_workflow(place: "TaskConnection", workflow_id: str, *, always: bool) -> Outcome:
+def _cancel_workflow(connection: "TaskConnection", workflow_id: str, *, always: bool) -> Outcome:
     from dts_tools.cli.steps import read_steps
 
-    found = read_steps(place, workflow_id)
+    found = read_steps(connection, workflow_id)
     if not Status(found["status"]).final:
-        answer = place.tasks.cancel_workflow(workflow_id, BY, "" if always or found["cancelled"] else "always")
+        answer = connection.tasks.cancel_workflow(workflow_id, BY, "" if always or found["cancelled"] else "always")
         text = "is cancelled." + (" Running tasks are stopped by their agents." if answer is Answer.REQUESTED else "")
     elif found.get("inFamily"):
-        place.tasks.cancel_workflow(workflow_id, BY, "")
+        connection.tasks.cancel_workflow(workflow_id, BY, "")
         answer, text = Answer.REQUESTED, "has ended. Any unfinished descendants of its tasks are being cancelled."
     else:
         answer, text = Answer.TERMINAL, f"has ended already: {found['status']}"

@@ -47,8 +47,8 @@ def list_letters(ctx: click.Context, limit: int, as_json: bool, redis_url: str |
     """
     from dts_tools.cli.views.times import ago
 
-    with _opened(ctx, redis_url) as (place, stored):
-        letters, now = stored.newest()[:limit], place.clock.time()
+    with _opened(ctx, redis_url) as (connection, stored):
+        letters, now = stored.newest()[:limit], connection.clock.time()
     if as_json:
         print_json({"deadLetters": [_fields(letter) for letter in letters]})
     elif letters or not on_terminal():
@@ -128,10 +128,10 @@ def _opened(ctx: click.Context, redis_url: str | None) -> "Iterator[tuple[Backen
     from common.messaging.dead_letters import AllDeadLetters, open_dead_letters
     from dts_tools.cli.connection import backend
 
-    with backend(ctx, redis_url) as place:
-        keepers = open_dead_letters(place.redis, place.store.keys, place.kafka, place.kafka_access)
+    with backend(ctx, redis_url) as connection:
+        keepers = open_dead_letters(connection.redis, connection.store.keys, connection.kafka, connection.kafka_access)
         with closing(AllDeadLetters(keepers)) as stored:
-            yield place, stored
+            yield connection, stored
 
 
 def _chosen(letters: "list[DeadLetter]", numbers: Sequence[int]) -> "list[DeadLetter]":
@@ -145,12 +145,12 @@ def _each(ctx: click.Context, redis_url: str | None, numbers: Sequence[int], all
 
     def handle(letters: "Sequence[DeadLetter]") -> int:
         handled = stored.replay(letters) if what == "replay" else stored.drop(letters)
-        record_audit(place, f"letter.{what}", sorted({letter.queue for letter in letters}))
+        record_audit(connection, f"letter.{what}", sorted({letter.queue for letter in letters}))
         return handled
 
     if bool(numbers) == all_of_them:
         raise click.UsageError("give the numbers of dead letters, or --all.")
-    with _opened(ctx, redis_url) as (place, stored):
+    with _opened(ctx, redis_url) as (connection, stored):
         letters = _chosen(stored.newest(), numbers)
         if what == "replay":
             whole = [letter for letter in letters if letter.whole or numbers]

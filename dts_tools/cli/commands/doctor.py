@@ -154,9 +154,9 @@ def _build_report(
         settings = Settings.load(redis_url=redis_url)
         java = check_java((settings.jars or default_folder()).absolute())
         report.machine = [*machine_checks(settings, free_ports), java]
-        with backend(ctx, redis_url) as place:
+        with backend(ctx, redis_url) as connection:
             options = StoreCheckOptions(settings.retention, repair=repair, everything=everything)
-            _check_store(report, place, settings if ctx.obj else settings_for(redis_url), options, progress)
+            _check_store(report, connection, settings if ctx.obj else settings_for(redis_url), options, progress)
     except BadSetting as error:
         report.machine = [
             bad("settings", str(error), "correct it; the checks that need it were skipped"),
@@ -173,11 +173,11 @@ def _build_report(
 
 
 @contextmanager
-def _registry(place: "Backend", settings: "Settings") -> "Iterator[Registry]":
+def _registry(connection: "Backend", settings: "Settings") -> "Iterator[Registry]":
     """Yield the registry of live members and leaders: ZooKeeper, or the Redis that is being checked."""
     from common.registries.factory import create_registry
 
-    registry = create_registry(settings, lambda **_: place.redis, place.clock)
+    registry = create_registry(settings, lambda **_: connection.redis, connection.clock)
     try:
         yield registry
     finally:
@@ -187,7 +187,7 @@ def _registry(place: "Backend", settings: "Settings") -> "Iterator[Registry]":
 
 def _check_store(
     report: "Report",
-    place: "Backend",
+    connection: "Backend",
     settings: "Settings",
     options: "StoreCheckOptions",
     progress: Callable[[str], None],
@@ -203,22 +203,22 @@ def _check_store(
     from dts_tools.doctor.verdicts import unknown
 
     progress("checking Redis …")
-    report.server = list(server_checks(place.redis, settings, place.clock))
+    report.server = list(server_checks(connection.redis, settings, connection.clock))
     report.roles = list(transport_checks(settings))
     if not any(check.name == "registry" and check.advice for check in report.roles):
-        with _registry(place, settings) as registry:
-            report.roles += role_checks(place.store, registry, settings.api_url)
-            report.roles += broker_checks(settings, place.store, registry)
+        with _registry(connection, settings) as registry:
+            report.roles += role_checks(connection.store, registry, settings.api_url)
+            report.roles += broker_checks(settings, connection.store, registry)
     # Other checks report a store that can't be read.
     with suppress(DtsError, ResponseError):
-        if mismatch := _server_plugin().brokers_mismatch(settings, place.store):
+        if mismatch := _server_plugin().brokers_mismatch(settings, connection.store):
             report.roles = list(with_other_brokers(report.roles, mismatch))
-    report.examination = StoreCheck(place.store, place.redis, place.clock, options, progress)
+    report.examination = StoreCheck(connection.store, connection.redis, connection.clock, options, progress)
     try:
         report.examination.run()
         for module in (module for module in plugin_modules("doctor") if hasattr(module, "checks")):
             progress(f"checking the {module.SECTION} …")
-            if found := list(module.checks(place.store, settings)):
+            if found := list(module.checks(connection.store, settings)):
                 report.more[module.SECTION] = found
         for module in (module for module in plugin_modules("doctor") if hasattr(module, "same_checks")):
             report.drop_repeats(module.SECTION, partial(module.same_checks, settings))
@@ -226,4 +226,4 @@ def _check_store(
         report.why = str(error)
         if report.examination.finished:
             report.more["plug-ins"] = [unknown("plug-ins", str(error))]
-    record_audit(place, "store.repair", [finding.subject for finding in report.findings if finding.done])
+    record_audit(connection, "store.repair", [finding.subject for finding in report.findings if finding.done])

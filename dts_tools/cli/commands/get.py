@@ -49,12 +49,12 @@ def get(ctx: click.Context, /, task_id: str, **options: Any) -> None:
 
     if options["page"] and not options["step"]:
         raise click.UsageError("--page turns the pages of one step; name it with --step.")
-    with open_tasks(ctx, options["redis_url"]) as place:
-        run = run_to_read(place, task_id)
+    with open_tasks(ctx, options["redis_url"]) as connection:
+        run = run_to_read(connection, task_id)
         if run.is_task:
-            _show_task(place, TaskWatcher(place.tasks, place.clock, run.id).task(), options)
+            _show_task(connection, TaskWatcher(connection.tasks, connection.clock, run.id).task(), options)
         else:
-            _show_steps(place, run.workflow_id, run.step or options["step"], options)
+            _show_steps(connection, run.workflow_id, run.step or options["step"], options)
 
 
 @click.command(short_help="Wait for the end of a run, then show it.")
@@ -79,67 +79,67 @@ def wait(ctx: click.Context, names: Sequence[str], as_json: bool, redis_url: str
 
     if as_json and len(names) > 1:
         raise click.UsageError("--json prints one run; name only one.")
-    with open_tasks(ctx, redis_url) as place:
-        runs = [once_created(place, name) for name in names]
-        ctx.exit(max(_wait(place, run, as_json=as_json) for run in runs))
+    with open_tasks(ctx, redis_url) as connection:
+        runs = [once_created(connection, name) for name in names]
+        ctx.exit(max(_wait(connection, run, as_json=as_json) for run in runs))
 
 
-def _wait(place: "TaskConnection", run: "FoundRun", *, as_json: bool) -> int:
+def _wait(connection: "TaskConnection", run: "FoundRun", *, as_json: bool) -> int:
     from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.waiting import noting_task_continues, print_outcome, wait_for_end
     from dts_tools.cli.watcher import TaskWatcher
     from dts_tools.cli.workflows import watch_workflow
 
     if not run.is_task:
-        return watch_workflow(place, run.workflow_id, as_json=as_json, step=run.step)
-    watcher = TaskWatcher(place.tasks, place.clock, run.id)
-    ApprovalNotes(place).of_task(run.id)
+        return watch_workflow(connection, run.workflow_id, as_json=as_json, step=run.step)
+    watcher = TaskWatcher(connection.tasks, connection.clock, run.id)
+    ApprovalNotes(connection).of_task(run.id)
     if why := watcher.task().waiting:
         print_note(f"{run.id} waits: {why}")
     with noting_task_continues(run.id):
-        task = watcher.with_output(wait_for_end(watcher, place.clock))
-    _show_task(place, task, {"as_json": as_json})
+        task = watcher.with_output(wait_for_end(watcher, connection.clock))
+    _show_task(connection, task, {"as_json": as_json})
     return print_outcome(task, after_output=False)
 
 
-def _show_task(place: "TaskConnection", task: "AnyTask", options: Mapping[str, Any]) -> None:
+def _show_task(connection: "TaskConnection", task: "AnyTask", options: Mapping[str, Any]) -> None:
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.views.task import task_details
 
-    reasons = _reasons(place, task.task_id, options)
+    reasons = _reasons(connection, task.task_id, options)
     if options["as_json"]:
         print_json({**json_of(task), **reasons})
     else:
-        print_details(task_details(task, place.clock.time()))
+        print_details(task_details(task, connection.clock.time()))
         _print_reasons(reasons)
 
 
-def _show_steps(place: "TaskConnection", workflow_id: str, step: str, options: Mapping[str, Any]) -> None:
+def _show_steps(connection: "TaskConnection", workflow_id: str, step: str, options: Mapping[str, Any]) -> None:
     from common.features.workflows.steps import PAGE, listed_tasks
     from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.workflows import print_workflow, read_to_show
 
     as_json = options["as_json"]
-    found = read_to_show(place, workflow_id, step, options["page"], as_json=as_json)
+    found = read_to_show(connection, workflow_id, step, options["page"], as_json=as_json)
     tasks = listed_tasks(found.get("steps") or found["tasks"]) if options["history"] or options["explain"] else []
     for task in tasks[:PAGE]:
-        cast(dict[str, Any], task).update(_reasons(place, task["taskId"], options))
-    print_workflow(place, found, step, as_json=as_json)
+        cast(dict[str, Any], task).update(_reasons(connection, task["taskId"], options))
+    print_workflow(connection, found, step, as_json=as_json)
     if not as_json:
         for task in tasks[:PAGE]:
             print_line("")
             print_line(f"{task['name']}:")
             _print_reasons(task)
-        ApprovalNotes(place).of_child_runs(found)
+        ApprovalNotes(connection).of_child_runs(found)
     if len(tasks) > PAGE:
         print_note(f"Only the first {PAGE} tasks are explained. Choose others with --step and --page.")
 
 
-def _reasons(place: "TaskConnection", task_id: str, options: Mapping[str, Any]) -> dict[str, Any]:
+def _reasons(connection: "TaskConnection", task_id: str, options: Mapping[str, Any]) -> dict[str, Any]:
     """Return what --history and --explain ask for."""
     return {
-        **({"history": place.tasks.history(task_id)} if options.get("history") else {}),
-        **({"decision": place.tasks.explain(task_id) or {}} if options.get("explain") else {}),
+        **({"history": connection.tasks.history(task_id)} if options.get("history") else {}),
+        **({"decision": connection.tasks.explain(task_id) or {}} if options.get("explain") else {}),
     }
 
 

@@ -3,8 +3,6 @@
 from collections.abc import Callable, Sequence
 from typing import cast
 
-import click
-
 from common.clock import Clock
 from common.domain.query import Query
 from common.features.queries.answers import MatchDocument, SearchPage
@@ -71,14 +69,10 @@ def _search(request: Callable[[int, str], SearchPage], clock: Clock, limit: int,
             return page | {"matches": list(matches.values()), "unreadable": sorted(unreadable - matches.keys())}
 
 
-def _request(place: TaskConnection, text: str, query: Query, limit: int, cursor: str, *, quick: bool) -> SearchPage:
-    if place.api:
-        return cast(SearchPage, search_page(place.api, text, query, limit, cursor, quick=quick))
-    # An operation of a plug-in, whose types this package can't import.
-    search = getattr(place.tasks, "search_excerpts" if quick else "search_output", None)
-    if search is None:
-        raise click.UsageError("--grep needs the plug-in log_search; install dts again.")
-    return cast(SearchPage, search(text, query, limit, cursor).document())
+def _request(
+    connection: TaskConnection, text: str, query: Query, limit: int, cursor: str, *, quick: bool
+) -> SearchPage:
+    return cast(SearchPage, search_page(connection.http, text, query, limit, cursor, quick=quick))
 
 
 def _draw(matches: Sequence[MatchDocument]) -> None:

@@ -47,13 +47,13 @@ def _check_all(
     from common.process.settings import Settings
     from dts_tools.cli.connection import backend, settings_for
 
-    with backend(ctx, redis_url) as place, _world(ctx, redis_url) as there:
+    with backend(ctx, redis_url) as connection, _world(ctx, redis_url) as there:
         settings = settings_for(redis_url) if there else Settings.load()
         terms = _check_settings(there.stage if there else None, settings)
-        store = place.redis, place.store.keys
+        store = connection.redis, connection.store.keys
         with archive_records(*store, settings) as archive:
             return check_all_histories(
-                store, terms, records, lambda: _leftovers(place, there, settings), progress, archive=archive
+                store, terms, records, lambda: _leftovers(connection, there, settings), progress, archive=archive
             )
 
 
@@ -81,7 +81,9 @@ def _check_settings(stage: int | None, settings: "Settings") -> "CheckSettings":
     )
 
 
-def _leftovers(place: "Backend", there: "AttachedSystem | None", settings: "Settings") -> "Leftovers | None":
+def _leftovers(connection: "Backend", there: "AttachedSystem | None", settings: "Settings") -> "Leftovers | None":
     from dts_tools.demo.engine.leftovers import leftovers_at_rest
 
-    return leftovers_at_rest(place.redis, place.store, there.world if there else None, place.clock, settings.retention)
+    return leftovers_at_rest(
+        connection.redis, connection.store, there.world if there else None, connection.clock, settings.retention
+    )

@@ -62,23 +62,23 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     if options["follow"] and options["as_json"]:
         raise click.UsageError("--follow and --json can't be combined: --follow prints output as it comes.")
     encoding = _encoding(options["encoding"]) if options["encoding"] else ""
-    with open_tasks(ctx, options["redis_url"]) as place:
-        run = once_created(place, task_id) if options["follow"] else run_to_read(place, task_id)
+    with open_tasks(ctx, options["redis_url"]) as connection:
+        run = once_created(connection, task_id) if options["follow"] else run_to_read(connection, task_id)
         shown = Shown(children=True, raw=options["raw"], encoding=encoding)
         if run.is_workflow and options["follow"] and not options["attempt"]:
-            ctx.exit(follow_workflow(place, run.id, shown))
-        if not (task := task_with_output(place, run)):
-            ctx.exit(_all_steps(place, run.id, shown, options))
+            ctx.exit(follow_workflow(connection, run.id, shown))
+        if not (task := task_with_output(connection, run)):
+            ctx.exit(_all_steps(connection, run.id, shown, options))
         task_id = task.task_id
         attempt = _attempt(task, options["attempt"])
-        watcher = TaskWatcher(place.tasks, place.clock, task_id, follows=options["follow"])
+        watcher = TaskWatcher(connection.tasks, connection.clock, task_id, follows=options["follow"])
         output = TaskOutput(raw=options["raw"], encoding=encoding, usual=task.spec.output_encoding)
         if options["follow"]:
             with noting_task_continues(task_id):
                 task, reached = follow_output(watcher, max(attempt, 1), output)
                 ctx.exit(print_outcome(task) or exit_for(reached))
         if options["as_json"]:
-            document, code = _log_document(place, task, attempt, encoding)
+            document, code = _log_document(connection, task, attempt, encoding)
             print_json(document)
             ctx.exit(code)
         _note_not_started(task)
@@ -93,27 +93,27 @@ def _note_not_started(task: "AnyTask") -> None:
         print_note(f"The task has not started yet; it is {task.status}.")
 
 
-def _all_steps(place: "TaskConnection", workflow_id: str, shown: "Shown", options: Mapping[str, Any]) -> int:
+def _all_steps(connection: "TaskConnection", workflow_id: str, shown: "Shown", options: Mapping[str, Any]) -> int:
     from dts_tools.cli.following import print_workflow_output
     from dts_tools.cli.workflows import require_workflow
 
     if options["attempt"]:
         raise click.UsageError(f"--attempt is for one step, like {workflow_id}.STEP.")
     if not options["as_json"]:
-        return print_workflow_output(place, workflow_id, shown)
-    tasks = (place.tasks.get(task["taskId"]) for task in require_workflow(place, workflow_id)["tasks"])
-    read = [_log_document(place, task, task.attempt, shown.encoding) for task in tasks if task]
+        return print_workflow_output(connection, workflow_id, shown)
+    tasks = (connection.tasks.get(task["taskId"]) for task in require_workflow(connection, workflow_id)["tasks"])
+    read = [_log_document(connection, task, task.attempt, shown.encoding) for task in tasks if task]
     print_json({"workflowId": workflow_id, "tasks": [document for document, _ in read]})
     return max((code for _, code in read), default=0)
 
 
-def _log_document(place: "TaskConnection", task: "AnyTask", attempt: int, encoding: str) -> tuple[object, int]:
+def _log_document(connection: "TaskConnection", task: "AnyTask", attempt: int, encoding: str) -> tuple[object, int]:
     """Return the JSON of an attempt's output, and the exit code."""
     from common.domain.output import decoded_part
     from dts_tools.cli.waiting import exit_for
     from dts_tools.cli.watcher import LogPosition, TaskWatcher
 
-    data, watcher = bytearray(), TaskWatcher(place.tasks, place.clock, task.task_id)
+    data, watcher = bytearray(), TaskWatcher(connection.tasks, connection.clock, task.task_id)
     over = task.status.final or task.attempt > attempt
     reached = watcher.read(attempt, LogPosition(0), data.extend, over=over) if attempt else LogPosition(0)
     text, _ = decoded_part(bytes(data), encoding or task.spec.output_encoding, last=True)

@@ -87,14 +87,16 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
         )
     if wait and as_json and len(task_ids) > 1:
         raise click.UsageError("--wait with --json prints one run; name only one.")
-    with open_tasks(ctx, options["redis_url"]) as place:
-        before = attempts_so_far(place, [run_to_change(place, name) for name in task_ids if wait])
-        request = _Retry(place, options)
-        outcomes = list(change_runs(place, task_ids, request.tasks, request.workflow))
+    with open_tasks(ctx, options["redis_url"]) as connection:
+        before = attempts_so_far(connection, [run_to_change(connection, name) for name in task_ids if wait])
+        request = _Retry(connection, options)
+        outcomes = list(change_runs(connection, task_ids, request.tasks, request.workflow))
         code: int = print_outcomes(outcomes, as_json=as_json, waits=wait)
         for run in (run for run in outcomes if not run.code):
             if wait:
-                code = max(code, follow_run(place, FoundRun(run.id, run.is_workflow), as_json=as_json, skipped=before))
+                code = max(
+                    code, follow_run(connection, FoundRun(run.id, run.is_workflow), as_json=as_json, skipped=before)
+                )
             elif options["everything"] and not as_json:
                 print_line(run.id)
         ctx.exit(code)
@@ -103,40 +105,44 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
 class _Retry:
     """The requests of one command."""
 
-    def __init__(self, place: "TaskConnection", options: Mapping[str, Any]) -> None:
-        self._place, self._options, self._include = place, options, options["include"]
+    def __init__(self, connection: "TaskConnection", options: Mapping[str, Any]) -> None:
+        self._connection, self._options, self._include = connection, options, options["include"]
         self.reasons, self.meanings = dict[str, str](), dict(_RETRIED)
 
     def tasks(self, task_ids: Sequence[str]) -> list[Outcome]:
-        answers = self._retry_with_files(task_ids) if self._include else self._retry(self._place, task_ids)
+        answers = self._retry_with_files(task_ids) if self._include else self._retry(self._connection, task_ids)
         return outcomes_of(task_ids, answers, self.meanings, self.reasons)
 
     def workflow(self, workflow_id: str) -> Outcome:
         from dts_tools.cli.workflow_retry import repeat, retry_failed, retry_on_machine, retry_with_files
 
         if self._include:
-            return retry_with_files(self._place, workflow_id, self._include)
+            return retry_with_files(self._connection, workflow_id, self._include)
         if machine := self._options["machine"]:
-            return retry_on_machine(self._place, workflow_id, machine)
-        return (repeat if self._options["everything"] else retry_failed)(self._place, workflow_id)
+            return retry_on_machine(self._connection, workflow_id, machine)
+        return (repeat if self._options["everything"] else retry_failed)(self._connection, workflow_id)
 
-    def _retry(self, place: "TaskConnection", task_ids: Sequence[str]) -> Sequence["Answer"]:
+    def _retry(self, connection: "TaskConnection", task_ids: Sequence[str]) -> Sequence["Answer"]:
         from dts_tools.cli.revision_notes import old_code_notes, progress_notes, retry_warnings, revision_notes
 
-        afresh = progress_notes(place, task_ids=task_ids)
-        answers = place.tasks.retry(task_ids, BY)
+        afresh = progress_notes(connection, task_ids=task_ids)
+        answers = connection.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
-        self.reasons.update(_held_back(place, early, alone=len(task_ids) == 1))
+        self.reasons.update(_held_back(connection, early, alone=len(task_ids) == 1))
         retried = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer.done]
-        _note_rest(place, retried)
-        old_code = [] if self._include else old_code_notes(place, task_ids=retried)
-        for note in (*revision_notes(place, task_ids=retried), *retry_warnings(place, task_ids=retried), *old_code):
+        _note_rest(connection, retried)
+        old_code = [] if self._include else old_code_notes(connection, task_ids=retried)
+        for note in (
+            *revision_notes(connection, task_ids=retried),
+            *retry_warnings(connection, task_ids=retried),
+            *old_code,
+        ):
             print_note(note)
         if retried and afresh:
             print_note(*afresh)
         if len(task_ids) > 1 and "FULL" not in answers:
             refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if not answer.done]
-            if harmless := _retried_otherwise(place, refused, set(task_ids)):
+            if harmless := _retried_otherwise(connection, refused, set(task_ids)):
                 self.reasons.update(harmless)
                 self.meanings.update(STALE_STATE=_RETRIED["SAME"], TERMINAL=_RETRIED["SAME"])
         return answers
@@ -144,10 +150,10 @@ class _Retry:
     def _retry_with_files(self, task_ids: Sequence[str]) -> Sequence["Answer"]:
         from dts_tools.cli.new_files import NewFiles
 
-        files = NewFiles(self._place, self._include)
+        files = NewFiles(self._connection, self._include)
         answers = {task_id: files.give_to(task_id) for task_id in dict.fromkeys(task_ids)}
         ended = [task_id for task_id, answer in answers.items() if not answer]
-        retried = dict(zip(ended, self._retry(self._place, ended), strict=True)) if ended else {}
+        retried = dict(zip(ended, self._retry(self._connection, ended), strict=True)) if ended else {}
         self.reasons.update(files.reasons)
         self.meanings["OK"] = ExitCode.OK, "waits to run again, with the new files"
         for task_id in (task_id for task_id in answers if self._options["as_json"] and answers[task_id] == "CONFLICT"):
@@ -155,15 +161,15 @@ class _Retry:
         return [answers[task_id] or retried[task_id] for task_id in task_ids]
 
 
-def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
+def _held_back(connection: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
     """Return the reason for those of these refused tasks that have ended themselves."""
     from common.features.stage5.jobs.approval_reports import why_retry_waits
 
     advice = ". Retry after its end" if alone else ", or it can't run again at all; retry it alone to see which"
-    reasons, workflow = {}, cache(place.tasks.workflow)
+    reasons, workflow = {}, cache(connection.tasks.workflow)
     with suppress(DtsError):
         for task_id in task_ids:
-            task = place.tasks.get(task_id)
+            task = connection.tasks.get(task_id)
             if task and task.status.final:
                 show = f": `dts get {task.workflow}`" if task.workflow else ""
                 why = task.workflow and why_retry_waits(workflow(task.workflow))
@@ -172,18 +178,18 @@ def _held_back(place: "TaskConnection", task_ids: Sequence[str], *, alone: bool)
     return reasons
 
 
-def _retried_otherwise(place: "TaskConnection", refused: Sequence[str], named: set[str]) -> dict[str, str]:
+def _retried_otherwise(connection: "TaskConnection", refused: Sequence[str], named: set[str]) -> dict[str, str]:
     """Return a text for each refused task if none of them needs a retry of its own, and otherwise nothing."""
-    texts, workflow = {}, cache(place.tasks.workflow)
+    texts, workflow = {}, cache(connection.tasks.workflow)
     with suppress(DtsError):
         for task_id in refused:
-            task = place.tasks.get(task_id)
+            task = connection.tasks.get(task_id)
             if task is None:
                 return {}
             if task.workflow and (workflow(task.workflow) or {}).get("parent") in named:
                 texts[task_id] = "retried with its outer run"
             elif task.status not in ("FAILED", "CANCELLED") and any(
-                entry["verb"] == "retry" for entry in place.tasks.history(task_id)
+                entry["verb"] == "retry" for entry in connection.tasks.history(task_id)
             ):
                 texts[task_id] = "retried before"
             else:
@@ -192,7 +198,7 @@ def _retried_otherwise(place: "TaskConnection", refused: Sequence[str], named: s
     return {}
 
 
-def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
+def _note_rest(connection: "TaskConnection", task_ids: Sequence[str]) -> None:
     """Name the workflows of these retried tasks that can't succeed without more retries, or an approval."""
     from dts_tools.cli.approval_notes import ApprovalNotes
 
@@ -202,8 +208,8 @@ def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
         for task_id in task_ids:
             if "." not in task_id or task_id in seen:
                 continue
-            task = place.tasks.get(task_id)
-            found = place.tasks.workflow(task.workflow) if task and task.workflow else None
+            task = connection.tasks.get(task_id)
+            found = connection.tasks.workflow(task.workflow) if task and task.workflow else None
             members = found["tasks"] if found else []
             seen.update(one["taskId"] for one in members)
             left = _unsuccessful_tasks(members)
@@ -213,7 +219,7 @@ def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
                     f"`dts retry {found['workflowId']}` runs the rest of the workflow."
                 )
             if found and any(member.get("approval") or member.get("behind") for member in members):
-                ApprovalNotes(place).of_retry(found["workflowId"])
+                ApprovalNotes(connection).of_retry(found["workflowId"])
 
 
 def _unsuccessful_tasks(members: Sequence[Mapping[str, Any]]) -> list[str]:

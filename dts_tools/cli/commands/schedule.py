@@ -10,7 +10,7 @@ from common.domain.status import Answer
 from dts_tools.cli.commands.schedule_add import add
 from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
-from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, note_unfinished
+from dts_tools.cli.commands.schedule_storing import all_schedules, calendar_options, note_unfinished
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.groups import Group
 from dts_tools.cli.options import json_option, tasks_option, wait_option
@@ -105,15 +105,13 @@ def list_schedules(ctx: click.Context, as_json: bool, redis_url: str | None) -> 
     \b
     Exit codes: 0 listed, even if there is none · 5 no server
     """
-    from dts_client.resources import read_all
-    from dts_client.schedules import PATH
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.problem_notes import note_stuck, with_stuck
     from dts_tools.cli.views.schedule import print_schedules
 
-    with open_tasks(ctx, redis_url) as place:
-        stored = list(read_all(place.api, PATH, PAGE)) if place.api else all_schedules(place.service)
-        found = with_stuck(place, "schedules", stored)
+    with open_tasks(ctx, redis_url) as connection:
+        stored = all_schedules(connection.tasks)
+        found = with_stuck(connection, "schedules", stored)
     if as_json:
         print_json({"schedules": found})
     elif found or not on_terminal():
@@ -142,9 +140,9 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
     from dts_tools.cli.problem_notes import with_stuck
     from dts_tools.cli.views.schedule import print_warnings, run_of, schedule_details
 
-    with open_tasks(ctx, redis_url) as place:
-        found = _require_schedule(place.tasks.schedule(schedule_id), schedule_id)
-        (found,) = with_stuck(place, "schedules", [found])
+    with open_tasks(ctx, redis_url) as connection:
+        found = _require_schedule(connection.tasks.schedule(schedule_id), schedule_id)
+        (found,) = with_stuck(connection, "schedules", [found])
     if as_json:
         print_json(found)
         return
@@ -175,9 +173,9 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
     from common.features.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
-        before = place.tasks.schedule(schedule_id)
-        changed = place.tasks.pause_schedule(schedule_id, BY, until and to_utc(until))
+    with open_tasks(ctx, redis_url) as connection:
+        before = connection.tasks.schedule(schedule_id)
+        changed = connection.tasks.pause_schedule(schedule_id, BY, until and to_utc(until))
     _note_state(changed, schedule_id, "paused")
     note_unfinished(before, changed.document)
 
@@ -198,8 +196,8 @@ def resume(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
     """
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
-        _note_state(place.tasks.resume_schedule(schedule_id, BY), schedule_id, "resumed")
+    with open_tasks(ctx, redis_url) as connection:
+        _note_state(connection.tasks.resume_schedule(schedule_id, BY), schedule_id, "resumed")
 
 
 @schedule.command(short_help="Start a run now.")
@@ -220,9 +218,11 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None, wait: bool 
     """
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
-        changed = place.tasks.run_schedule(schedule_id, BY, place.clock.time())
-        trouble = (changed.document or {}).get("waits") and (place.tasks.schedule(schedule_id) or {}).get("trouble")
+    with open_tasks(ctx, redis_url) as connection:
+        changed = connection.tasks.run_schedule(schedule_id, BY, connection.clock.time())
+        trouble = (changed.document or {}).get("waits") and (connection.tasks.schedule(schedule_id) or {}).get(
+            "trouble"
+        )
     if changed.answer is Answer.CONFLICT:
         raise Refused(f"nothing was started: the previous run has not ended, and {schedule_id} has `overlap: skip`")
     started = _require_schedule(changed.document, schedule_id)
@@ -258,8 +258,8 @@ def backfill(
     from common.features.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
-        changed = place.tasks.backfill_schedule(schedule_id, to_utc(first), to_utc(last), BY)
+    with open_tasks(ctx, redis_url) as connection:
+        changed = connection.tasks.backfill_schedule(schedule_id, to_utc(first), to_utc(last), BY)
     found = _require_schedule(changed.document, schedule_id)
     filled = found.get("taskIds") or found.get("workflowIds") or []
     if not filled:
@@ -283,11 +283,11 @@ def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | Non
     """
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as connection:
         answers = []
         for schedule_id in schedule_ids:
-            before = place.tasks.schedule(schedule_id)
-            answers.append(place.tasks.delete_schedule(schedule_id, BY))
+            before = connection.tasks.schedule(schedule_id)
+            answers.append(connection.tasks.delete_schedule(schedule_id, BY))
             note_unfinished(before)
     words = {"OK": "deleted", "NOT_FOUND": "not found"}
     print_table(("schedule", "answer"), zip(schedule_ids, (words[answer] for answer in answers), strict=True))
@@ -299,8 +299,8 @@ def _print_or_follow(ctx: click.Context, run_ids: Sequence[str], *, wait: bool) 
         from dts_tools.cli.connection import open_tasks
         from dts_tools.cli.following import follow_run, once_created
 
-        with open_tasks(ctx, ctx.params["redis_url"]) as place:
-            ctx.exit(max((follow_run(place, once_created(place, run_id)) for run_id in run_ids), default=0))
+        with open_tasks(ctx, ctx.params["redis_url"]) as connection:
+            ctx.exit(max((follow_run(connection, once_created(connection, run_id)) for run_id in run_ids), default=0))
     for run_id in run_ids:
         print_line(run_id)
 

@@ -70,19 +70,19 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     check_id(schedule_id)
     uploads = Uploads()
     schedule = Schedule.of(uploads.with_ids(_fields(**given)))
-    with open_connection(ctx, redis_url) as place:
+    with open_connection(ctx, redis_url) as connection:
         if schedule.job and schedule.params:
-            schedule = schedule.model_copy(update={"params": _typed(place.tasks, schedule.job, given["params"])})
-        before = place.tasks.schedule(schedule_id)
+            schedule = schedule.model_copy(update={"params": _typed(connection.tasks, schedule.job, given["params"])})
+        before = connection.tasks.schedule(schedule_id)
         if before is not None and not replace and (fields := changed_fields(schedule, before)):
             raise Refused(
                 f"the schedule {schedule_id!r} exists with other fields ({', '.join(fields)}); nothing was changed. "
                 f"`dts schedule get {schedule_id}` shows it; --replace changes it"
             )
         check_mistakes({schedule_id: schedule})
-        warn_of_machines(place.tasks, schedule)
-        uploads.send(place)
-        done = put(place.tasks, schedule_id, schedule)
+        warn_of_machines(connection.tasks, schedule)
+        uploads.send(connection)
+        done = put(connection.tasks, schedule_id, schedule)
     if before:
         print_difference(schedule, before)
     show([done], as_json=False)

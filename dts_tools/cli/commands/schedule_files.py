@@ -67,13 +67,13 @@ def apply(ctx: click.Context, files: Sequence[BinaryIO], dry_run: bool, as_json:
         _preview(wanted, stored, as_json=as_json)
         _note_assumptions(wanted, quiet=as_json)
         return
-    with open_connection(ctx, redis_url) as place:
-        stored = all_schedules(place.tasks)
+    with open_connection(ctx, redis_url) as connection:
+        stored = all_schedules(connection.tasks)
         check_mistakes(wanted)
         _refuse_managed(wanted, stored)
-        uploads.send(place)
+        uploads.send(connection)
         with reporting(list(wanted), as_json=as_json) as report:
-            put_all(place.tasks, list(wanted.items()), report)
+            put_all(connection.tasks, list(wanted.items()), report)
 
 
 def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]]) -> None:

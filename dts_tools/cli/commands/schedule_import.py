@@ -116,23 +116,23 @@ def import_crontab(
     zone = given["timezone"] or next(iter(machine_zones()), "UTC")
     entries = _entries(crontab, zone, system=given["system"])
     stored = stored_or_none(ctx, redis_url) if dry_run else []
-    with nullcontext() if stored is None else open_connection(ctx, redis_url) as place:
+    with nullcontext() if stored is None else open_connection(ctx, redis_url) as connection:
         stored, projects = stored or [], [ctx.meta.get(PROJECT) or DEFAULT_PROJECT]
-        if place:
-            stored = stored if dry_run else all_schedules(place.tasks)
-            options = for_agents(options, place.tasks.agents(), storing=not dry_run)
-            projects = writable_projects(place, stored)
+        if connection:
+            stored = stored if dry_run else all_schedules(connection.tasks)
+            options = for_agents(options, connection.tasks.agents(), storing=not dry_run)
+            projects = writable_projects(connection, stored)
         lines = ProjectLines(entries, options.prefix, projects).named()
         passwords = Passwords(entries, lines.secret_prefix(options.source), given["secrets"])
         entries = with_secrets(lines.entries, passwords, given["secrets"])
         plan = plan_import(entries, lines.own(stored), replace(options, prefix=lines.prefix))
         _note_lines(entries, plan)
-        if place and not dry_run:
-            _apply(place.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
-            warn_without_receiver(place)
+        if connection and not dry_run:
+            _apply(connection.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
+            warn_without_receiver(connection)
         else:
             shown = printable(plan, passwords, given["secrets"])
-            _preview(shown, as_json=as_json, as_jobs=given["jobs"], compared=place is not None)
+            _preview(shown, as_json=as_json, as_jobs=given["jobs"], compared=connection is not None)
     _note_leftovers(plan, options)
     _note_limit(plan, options)
     note_users(entries, plan)

@@ -7,7 +7,7 @@ import click
 
 from common.domain.errors import InvalidSchedule
 from common.features.admission.checks import as_warnings
-from common.features.schedules.documents import preview_document, preview_of
+from common.features.schedules.documents import preview_document
 from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Timetable
 from common.features.schedules.timing import format_time
@@ -39,11 +39,11 @@ def _asked(ctx: click.Context, timetable: Timetable, after: int, count: int) -> 
 
     if count > MOST_BY_API:
         raise click.UsageError(f"with --calendar, --count can be at most {MOST_BY_API}; continue with --after")
-    with open_connection(ctx, None) as place:
-        if place.api is None:
-            return preview_of(place.tasks, timetable, after, count)
+    with open_connection(ctx, None) as connection:
         fields = timetable.model_dump(mode="json", by_alias=True, exclude_defaults=True)
         try:
-            return place.api.ask("POST", f"{PATH}:preview", fields | {"after": format_time(after), "count": count})
+            return connection.http.ask(
+                "POST", f"{PATH}:preview", fields | {"after": format_time(after), "count": count}
+            )
         except Refused as refused:
             raise InvalidSchedule(str(refused)) from refused

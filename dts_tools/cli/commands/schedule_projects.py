@@ -10,17 +10,15 @@ if TYPE_CHECKING:
     from dts_tools.cli.connection import Connection
 
 
-def writable_projects(place: "Connection", stored: Sequence[dict[str, Any]]) -> list[str]:
+def writable_projects(connection: "Connection", stored: Sequence[dict[str, Any]]) -> list[str]:
     """Return the chosen project, or else those in which the caller can store schedules."""
-    if place.api is None:
-        return getattr(place.tasks, "project_ids", list)() or [DEFAULT_PROJECT]
     try:
-        seen = [project["projectId"] for project in place.api.ask("GET", "/api/v1/projects")["projects"]]
+        seen = [project["projectId"] for project in connection.http.ask("GET", "/api/v1/projects")["projects"]]
     except DtsError as error:
         # These are the answers if the task-api or a task-manager is too old for projects.
         if error.api_code not in ("NOT_FOUND", "INTERNAL") or any("project" in schedule for schedule in stored):
             raise
         return [DEFAULT_PROJECT]
-    roles = place.api.ask("GET", "/api/v1/me").get("roles", ()) if len(seen) > 1 else ()
+    roles = connection.http.ask("GET", "/api/v1/me").get("roles", ()) if len(seen) > 1 else ()
     places = {held["project"] for held in roles if held["role"] in ("operator", "admin")}
     return [project for project in seen if places & {project, None}] or seen

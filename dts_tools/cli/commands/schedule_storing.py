@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from common.features.schedules.schedule import Schedule
     from common.service.tasks import Tasks
     from dts_client.apply_types import ChangedObject, Effective
+    from dts_tools.cli.task_client import TaskClient
 
 BY = "cli"
 PAGE = 1000
@@ -81,7 +82,7 @@ def _compared(schedule: "Schedule", stored: dict[str, Any]) -> tuple[dict[str, A
     return old, new
 
 
-def all_schedules(schedules: "Tasks") -> list[dict[str, Any]]:
+def all_schedules(schedules: "Tasks | TaskClient") -> list[dict[str, Any]]:
     """Return all schedules, sorted by id."""
     found, cursor = cast(tuple[list[dict[str, Any]], str], schedules.schedules(PAGE))
     while cursor:
@@ -95,8 +96,8 @@ def stored_or_none(ctx: click.Context, redis_url: str | None) -> list[dict[str, 
     from dts_tools.cli.connection import open_connection
 
     try:
-        with open_connection(ctx, redis_url) as place:
-            return all_schedules(place.tasks)
+        with open_connection(ctx, redis_url) as connection:
+            return all_schedules(connection.tasks)
     except (Unavailable, NotAllowed) as error:
         print_note(f"warning: not compared with the stored schedules: {error}")
         return None

@@ -207,8 +207,8 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
         from dts_tools.cli.connection import open_tasks
         from dts_tools.cli.run_names import id_of
 
-        with open_tasks(ctx, options["redis_url"]) as place:
-            options["needs"] = tuple(TASK_ID(id_of(place, text)) for text in options["needs"])
+        with open_tasks(ctx, options["redis_url"]) as connection:
+            options["needs"] = tuple(TASK_ID(id_of(connection, text)) for text in options["needs"])
     own_id = IdGenerator(SystemClock()).new()
     fields = fields_of(options, own_id)
     if options["include"]:
@@ -216,33 +216,33 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
 
         uploads = Uploads()
         fields = uploads.with_ids(fields | {"files": options["include"]})
-    with open_for(fields, ctx, options["redis_url"]) as place:
+    with open_for(fields, ctx, options["redis_url"]) as connection:
         if options["include"]:
-            uploads.send(place)
-        submitted, notes = send(place, fields, own_id)
+            uploads.send(connection)
+        submitted, notes = send(connection, fields, own_id)
         _refuse(submitted, as_json=options["as_json"])
         with reporting_stored(f"Task {submitted.task_id}", f"dts get {submitted.task_id}"):
             waits, follow, as_json = options["wait"] or options["follow"], options["follow"], options["as_json"]
             if submitted.answer is Answer.OK:
-                _warn(place, submitted.task_id, notes)
-            elif submitted.answer is Answer.SAME and (known := place.tasks.get(submitted.task_id)):
+                _warn(connection, submitted.task_id, notes)
+            elif submitted.answer is Answer.SAME and (known := connection.tasks.get(submitted.task_id)):
                 option = "--request-id" if options["request_id"] else "--task-id"
-                note_repeat(known, place.clock.time(), option=option, waits=waits)
+                note_repeat(known, connection.clock.time(), option=option, waits=waits)
             if waits:
                 from dts_tools.cli.waiting import watch_task
 
                 encoding = options["output_encoding"] or ""
-                ctx.exit(watch_task(place, submitted, encoding=encoding, follow=follow, as_json=as_json))
-            _print_id(place, submitted, as_json=as_json)
+                ctx.exit(watch_task(connection, submitted, encoding=encoding, follow=follow, as_json=as_json))
+            _print_id(connection, submitted, as_json=as_json)
 
 
-def _warn(place: "TaskConnection", task_id: str, notes: Mapping[str, Any]) -> None:
+def _warn(connection: "TaskConnection", task_id: str, notes: Mapping[str, Any]) -> None:
     """Print the likely mistakes of the stored task, and why it is on hold or can't be placed."""
     warning, mistakes = notes.get("warning"), notes.get("warnings") or ()
     for mistake in mistakes:
         print_note(f"warning: {mistake}")
     with suppress(DtsError):
-        decision = place.tasks.explain(task_id) or {}
+        decision = connection.tasks.explain(task_id) or {}
         if "hold" in decision:
             print_note(f"Warning: this task waits: {decision['because']}.")
         elif warning and not any(warning in mistake for mistake in mistakes):
@@ -264,10 +264,10 @@ def _refuse(submitted: "Submitted", *, as_json: bool) -> None:
     raise Refused(submitted.reason or "the task queue is full; nothing was submitted. Try again later")
 
 
-def _print_id(place: "TaskConnection", submitted: "Submitted", *, as_json: bool) -> None:
+def _print_id(connection: "TaskConnection", submitted: "Submitted", *, as_json: bool) -> None:
     task_id, status = submitted.task_id, Status.PENDING
     if submitted.answer is Answer.SAME:
-        task = place.tasks.get(task_id)
+        task = connection.tasks.get(task_id)
         status = task.status if task else status
     if as_json:
         print_json({"taskId": task_id, "answer": submitted.answer, "status": status})

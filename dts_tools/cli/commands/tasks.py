@@ -70,17 +70,17 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
     if options["quick"] and options["grep"] is None:
         raise click.UsageError("--quick needs --grep TEXT.")
-    with open_tasks(ctx, options["redis_url"]) as place:
+    with open_tasks(ctx, options["redis_url"]) as connection:
         if options["grep"] is not None:
             from dts_tools.cli.commands.grep import list_matches
 
-            if not list_matches(place, options["grep"], _query(options), options):
+            if not list_matches(connection, options["grep"], _query(options), options):
                 ctx.exit(ExitCode.INCOMPLETE)
             return
         tasks, cursor, error = _list_page(
-            place, _query(options), options["statuses"], options["limit"], options["cursor"]
+            connection, _query(options), options["statuses"], options["limit"], options["cursor"]
         )
-        now = place.clock.time()
+        now = connection.clock.time()
         if options["as_json"]:
             print_json({"tasks": [json_of(task) for task in tasks], "nextCursor": cursor or None})
         elif tasks or not on_terminal():
@@ -117,7 +117,7 @@ def _query(options: Mapping[str, Any]) -> "Query":
 
 
 def _list_page(
-    place: "TaskConnection", query: "Query", statuses: Sequence[ShownStatus], limit: int, cursor: str
+    connection: "TaskConnection", query: "Query", statuses: Sequence[ShownStatus], limit: int, cursor: str
 ) -> "tuple[list[AnyTask], str, Unavailable | None]":
     """Return a full page and the next cursor, even if many tasks have to be read. Only the last page may be shorter.
 
@@ -130,7 +130,7 @@ def _list_page(
     size = _FILTERED_PAGE if filtered else limit
     while True:
         try:
-            page = place.tasks.find(query, size, cursor)
+            page = connection.tasks.find(query, size, cursor)
         except Unavailable as error:
             if not tasks:
                 raise

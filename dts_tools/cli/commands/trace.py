@@ -82,14 +82,14 @@ def _histories(ctx: click.Context, redis_url: str | None, name: str) -> tuple[st
     from dts_tools.cli.steps import read_steps
     from dts_tools.cli.task_trace import history_events
 
-    with open_tasks(ctx, redis_url) as place:
-        run = run_to_read(place, name)
+    with open_tasks(ctx, redis_url) as connection:
+        run = run_to_read(connection, name)
         ids = [run.id]
         if not run.is_task:
-            steps = read_steps(place, run.workflow_id)["steps"]
+            steps = read_steps(connection, run.workflow_id)["steps"]
             ids = [task["taskId"] for task in listed_tasks(steps) if task["taskId"].startswith(f"{run.id}.")]
         return run.id, {
-            task_id: _of_step(run.id, task_id, history_events(place.tasks.history(task_id))) for task_id in ids
+            task_id: _of_step(run.id, task_id, history_events(connection.tasks.history(task_id))) for task_id in ids
         }
 
 

@@ -28,15 +28,17 @@ def whoami(ctx: click.Context, as_json: bool) -> None:
     from dts_client.http import Misdirected, Refused
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, None) as place:
-        if place.api is None:
+    with open_tasks(ctx, None) as connection:
+        if connection.api is None:
             raise NotFound("commands use a Redis directly, where nobody has a role. To use an API: dts login URL")
         try:
-            me = {"url": place.api.urls, **place.api.ask("GET", "/api/v1/me")}
+            me = {"url": connection.api.urls, **connection.api.ask("GET", "/api/v1/me")}
         except Refused as error:
             if error.status != 404 or isinstance(error, Misdirected):
                 raise
-            raise NotFound(f"{place.api.urls} can't tell who you are; that needs dts 0.5.0 on the server") from error
+            raise NotFound(
+                f"{connection.api.urls} can't tell who you are; that needs dts 0.5.0 on the server"
+            ) from error
     if as_json:
         print_json(me)
         return

@@ -91,10 +91,10 @@ def submit(
         _warn_of_mistakes(wanted)
         _preview(given_id, wanted, as_json=as_json)
         return
-    with open_tasks(ctx, redis_url) as place:
-        uploads.send(place)
-        own_id = given_id or IdGenerator(place.clock).new()
-        submitted = submit_with_retries(lambda: place.tasks.submit_workflow(own_id, wanted, BY), {"--id": own_id})
+    with open_tasks(ctx, redis_url) as connection:
+        uploads.send(connection)
+        own_id = given_id or IdGenerator(connection.clock).new()
+        submitted = submit_with_retries(lambda: connection.tasks.submit_workflow(own_id, wanted, BY), {"--id": own_id})
         _warn_of_mistakes(wanted)
         if submitted.answer is Answer.CONFLICT:
             raise Refused(
@@ -108,9 +108,9 @@ def submit(
             print_note(f"{own_id} was submitted before; `dts retry --all {own_id}` submits it again under a new id.")
         with reporting_stored(f"Workflow {own_id}", f"dts get {own_id}"):
             if any(task.on_each for task in wanted.tasks.values()):
-                print_agents(require_workflow(place, own_id)["each"])
+                print_agents(require_workflow(connection, own_id)["each"])
             if wait:
-                ctx.exit(watch_workflow(place, own_id, as_json=as_json))
+                ctx.exit(watch_workflow(connection, own_id, as_json=as_json))
         if as_json:
             print_json({"workflowId": own_id, "answer": answer})
         else:
@@ -140,14 +140,14 @@ def list_workflows(
 
     found: list[WorkflowDocument] = []
     cursor = ""
-    with open_tasks(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as connection:
         while len(found) < limit:
-            page, cursor = place.tasks.workflows(MOST if statuses else min(MOST, limit - len(found)), cursor)
+            page, cursor = connection.tasks.workflows(MOST if statuses else min(MOST, limit - len(found)), cursor)
             runs = cast("list[WorkflowDocument]", page)
             found += [run for run in runs if has_status(run, statuses)][: limit - len(found)]
             if not cursor:
                 break
-        now = place.clock.time()
+        now = connection.clock.time()
     if as_json:
         print_json({"workflows": found})
     elif found or not on_terminal():

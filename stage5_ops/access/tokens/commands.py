@@ -120,16 +120,18 @@ def new(
         jobs = jobs_of_role(role, jobs)
     except ValueError as error:
         raise click.UsageError(f"--job: {error}") from None
-    with _open(**where) as place:
-        created = place.create(name, role, days, jobs, projects)
+    with _open(**where) as token_store:
+        created = token_store.create(name, role, days, jobs, projects)
         # Printed before anything else can fail, because this is the only copy.
         if as_json:
             print_json(created)
             return
         click.echo(created["token"])
-        if warning := place.warning():
+        if warning := token_store.warning():
             print_note(warning)
-        everywhere = " on the whole server" if isinstance(place, ApiTokens) and sees_projects(place.api) else ""
+        everywhere = (
+            " on the whole server" if isinstance(token_store, ApiTokens) and sees_projects(token_store.api) else ""
+        )
     until = f" until {created['until']}" if created["until"] else ""
     # The patterns are shown, because the shell may have replaced a * by names of files.
     who = f"a runner of {', '.join(jobs)}" if jobs else f"{'a' if role == 'viewer' else 'an'} {role}"
@@ -165,9 +167,9 @@ def link(name: str, url: str, as_json: bool, **where: Any) -> None:
     """
     if url and not re.fullmatch(r"https?://[^\s/?#@]+/?", url):
         raise click.UsageError("--url: write an address without a path, like https://dts.example.com")
-    with _open(**where) as place:
-        if not (created := place.link(name, url.rstrip("/"))):
-            raise NotFound(f"{place.title} has no valid token named {name!r}; create one with `dts token add`")
+    with _open(**where) as token_store:
+        if not (created := token_store.link(name, url.rstrip("/"))):
+            raise NotFound(f"{token_store.title} has no valid token named {name!r}; create one with `dts token add`")
     if as_json:
         print_json(created)
         return
@@ -194,18 +196,18 @@ def list_tokens(as_json: bool, links: bool, **where: Any) -> None:
     \b
     Exit codes: 0 listed · 2 the file or one of its lines can't be read · 4 not allowed · 5 no server
     """
-    with _open(**where) as place:
-        tokens, complaints = place.read()
+    with _open(**where) as token_store:
+        tokens, complaints = token_store.read()
     if as_json:
         print_json({"tokens": tokens})
     elif links:
         print_table(("token", "kind", "by", "used", "expires"), (row for one in tokens for row in _link_rows(one)))
     else:
         lists = [field for field in ("jobs", "projects") if any(one.get(field) for one in tokens)]
-        columns = {**place.columns, **{field: field for field in lists}}
+        columns = {**token_store.columns, **{field: field for field in lists}}
         rows = [{**one, **{field: ",".join(one.get(field) or ()) for field in lists}} for one in tokens]
         cells = ([one[field] or "" for field in columns] for one in rows)
-        print_table(tuple(columns.values()), cells, optional=list(place.columns.values())[2:])
+        print_table(tuple(columns.values()), cells, optional=list(token_store.columns.values())[2:])
     for complaint in complaints:
         print_note(complaint)
     click.get_current_context().exit(ExitCode.USAGE if complaints else ExitCode.OK)
@@ -233,11 +235,11 @@ def revoke(name: str, as_json: bool, **where: Any) -> None:
     \b
     Exit codes: 0 revoked · 2 the file can't be written · 3 there is no such token · 4 not allowed · 5 no server
     """
-    with _open(**where) as place:
+    with _open(**where) as token_store:
         # Before the revocation, because the caller may revoke its own token.
-        created = _created_with(name, place)
-        if not place.revoke(name):
-            raise NotFound(f"{place.title} has no token named {name!r}")
+        created = _created_with(name, token_store)
+        if not token_store.revoke(name):
+            raise NotFound(f"{token_store.title} has no token named {name!r}")
     if created:
         print_note(f"Tokens that {name} created stay valid until you revoke them too: {', '.join(created)}")
     if as_json:
@@ -246,10 +248,10 @@ def revoke(name: str, as_json: bool, **where: Any) -> None:
         click.echo(f"{name}\t{'removed' if click.get_current_context().command is remove else 'revoked'}")
 
 
-def _created_with(name: str, place: "Place") -> list[str]:
+def _created_with(name: str, token_store: "Place") -> list[str]:
     """Return the valid tokens that the token `name` has created; none if the list can't be read."""
     try:
-        tokens = [row for row in place.read()[0] if row["name"] != name and not row.get("expired")]
+        tokens = [row for row in token_store.read()[0] if row["name"] != name and not row.get("expired")]
     except DtsError:
         return []
     # A creator is API/TOKEN, or cli/USER for a command that opened the store itself.
@@ -281,8 +283,8 @@ def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterat
         yield FileTokens(file)
         return
     try:
-        with _open_store(ctx, redis_url, data) as place:
-            yield place
+        with _open_store(ctx, redis_url, data) as token_store:
+            yield token_store
     except Unanswered as error:
         raise Unreachable(f"{error}. `dts token list` shows what is stored now") from error
     except NotAllowed as error:

@@ -20,7 +20,7 @@ from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.target_option import sees_projects
 
 if TYPE_CHECKING:
-    from stage5_ops.agents.enrollment.places import ApiPlace, StorePlace
+    from stage5_ops.agents.enrollment.terminal import EnrollmentApi
 
 _ACCESS = "Log in with an admin token: `dts login URL`. Or run this on the server, with --data DIR"
 _WARNINGS = {
@@ -32,8 +32,8 @@ _WARNINGS = {
 }
 
 
-def place_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add --json, and the options for `open_place`."""
+def enrollment_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add --json, and the options for `open_enrollment`."""
     return json_option(tasks_option(data_option(command)))
 
 
@@ -53,7 +53,7 @@ def _url(ctx: click.Context, param: click.Parameter, value: str | None) -> str |
 @click.option("--no-labels", is_flag=True, help="With --reuse: don't take the labels of the revoked agent.")
 @click.option("--url", callback=_url, help="The server's address for the machine.  [default: that of your login]")
 @click.option("--no-fingerprint", is_flag=True, help="Leave out the server's CA, because a proxy has another one.")
-@place_options
+@enrollment_options
 def token(
     labels: Sequence[tuple[str, str]], url: str | None, no_fingerprint: bool, as_json: bool, **options: Any
 ) -> None:
@@ -79,14 +79,12 @@ def token(
     no_labels = options.pop("no_labels")
     if no_labels and (labels or not terms["reuse"]):
         raise click.UsageError("--no-labels needs --reuse, and can't be combined with --label.")
-    with open_place(**options) as place:
-        created = place.create_join_token(dict(labels) if labels or no_labels else None, **terms)
-        owner = (
-            f" Joined machines will belong to the project {created.get('project')}."
-            if place.api and not as_json and sees_projects(place.api)
-            else ""
-        )
-    url = url or choose_url(place.url, created["url"] or "")
+    with open_enrollment(**options) as api:
+        created = api.create_join_token(dict(labels) if labels or no_labels else None, **terms)
+        owner = ""
+        if not as_json and sees_projects(api.http):
+            owner = f" Joined machines will belong to the project {created.get('project')}."
+    url = url or choose_url(api.http.urls, created["url"] or "")
     text = JoinToken.parse(created["token"]).secret if no_fingerprint else created["token"]
     command = join_command(url or "URL", text, created["reuse"])
     if as_json:
@@ -121,7 +119,7 @@ def _check(labels: Mapping[str, str], expires: float, uses: int, reuse: str) -> 
 
 
 @click.command(short_help="List the join tokens.")
-@place_options
+@enrollment_options
 def tokens(as_json: bool, **where: Any) -> None:
     """List the join tokens, without their secrets, until a day after they have expired. In a pipe the columns are: id,
     state, used, expires, labels, reuses, created by. Those of `dts server token` have "(server)" in place of labels.
@@ -133,8 +131,8 @@ def tokens(as_json: bool, **where: Any) -> None:
     \b
     Exit codes: 0 listed · 4 not allowed · 5 no server
     """
-    with open_place(**where) as place:
-        found = place.join_tokens()
+    with open_enrollment(**where) as api:
+        found = api.join_tokens()
     if as_json:
         print_json({"joinTokens": found})
     else:
@@ -157,7 +155,7 @@ def _row(one: Mapping[str, Any]) -> Sequence[str]:
 
 @click.command("revoke-token", short_help="Revoke a join token.")
 @click.argument("token_id", metavar="ID")
-@place_options
+@enrollment_options
 def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
     """Revoke the join token with this ID from `dts agent tokens`. Agents that have joined with it stay.
 
@@ -173,8 +171,8 @@ def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
     if token_id.startswith((FOR_AGENT, FOR_SERVER)):
         # The secret itself must not become part of a URL.
         token_id = JoinToken.parse(token_id, server=token_id.startswith(FOR_SERVER)).digest[:ID_LENGTH]
-    with open_place(**where) as place:
-        if not (token_id.isalnum() and place.revoke_join_token(token_id)):
+    with open_enrollment(**where) as api:
+        if not (token_id.isalnum() and api.revoke_join_token(token_id)):
             raise NotFound("there is no join token with this id; `dts agent tokens` lists them")
     if as_json:
         print_json({"tokenId": token_id})
@@ -184,7 +182,7 @@ def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
 
 @click.command(short_help="End the access of a joined agent.")
 @click.argument("agent", metavar="ID")
-@place_options
+@enrollment_options
 def revoke(agent: str, as_json: bool, **where: Any) -> None:
     """Revoke a joined agent. The server refuses its requests at once, and gives it no more tasks. Its running tasks
     start elsewhere after its lease has ended. This can't be undone; to stop an agent for a while, drain it.
@@ -200,8 +198,8 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
     """
     from stage5_ops.agents.enrollment.models import AGENT_ID
 
-    with open_place(**where) as place:
-        if not (re.fullmatch(AGENT_ID, agent) and place.revoke_agent(agent)):
+    with open_enrollment(**where) as api:
+        if not (re.fullmatch(AGENT_ID, agent) and api.revoke_agent(agent)):
             raise NotFound(
                 f"no agent has joined as {agent!r}; `dts agent list` shows the names. A direct agent can't be revoked: "
                 "stop it, and change the password of Redis"
@@ -217,7 +215,7 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
 @click.argument("agent", metavar="ID")
 @click.argument("labels", metavar="[NAME=VALUE]...", type=PairType(), nargs=-1)
 @click.option("--remove", metavar="NAME", multiple=True, help="A label to remove. Can be repeated.")
-@place_options
+@enrollment_options
 def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], as_json: bool, **where: Any) -> None:
     """Set and remove labels of a joined agent, and print all that it has then. The agent needs no restart, and keeps
     the tasks that it has already. Labels also decide which secrets it gets. If it is lent, its guests must accept it
@@ -243,9 +241,9 @@ def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], 
         first = error.errors()[0]
         given = f"{first['input'][:64]!r}: " if isinstance(first["input"], str) else ""
         raise click.UsageError(f"{given}{error_message(first)}.") from None
-    with open_place(**where) as place:
-        found = place.label_agent(agent, change.labels, remove=change.remove) if re.fullmatch(AGENT_ID, agent) else None
-        offers = [loan for loan in place.loans() if not loan["accepted"]] if found and labels else []
+    with open_enrollment(**where) as api:
+        found = api.label_agent(agent, change.labels, remove=change.remove) if re.fullmatch(AGENT_ID, agent) else None
+        offers = [loan for loan in api.loans() if not loan["accepted"]] if found and labels else []
     if found is None:
         raise NotFound(
             f"no agent has joined as {agent!r}; `dts agent list` shows the names. A direct agent has DTS_LABELS instead"
@@ -262,11 +260,12 @@ SUBCOMMANDS = {"agent": [token, tokens, revoke_token, label, revoke]}
 
 
 @contextmanager
-def open_place(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | StorePlace"]:
+def open_enrollment(redis_url: str | None, data: Path | None) -> Iterator["EnrollmentApi"]:
     """Yield the server of the options, the settings or the login; else that of the default data directory."""
+    from common.clock import SystemClock
     from common.domain.tracing import called_by
-    from dts_tools.cli.connection import current_caller, open_tasks
-    from stage5_ops.agents.enrollment.places import ApiPlace, StorePlace
+    from dts_tools.cli.connection import Connection, current_caller, open_tasks
+    from stage5_ops.agents.enrollment.terminal import EnrollmentApi
 
     ctx = click.get_current_context()
     if data and (ctx.meta.get(API_URL) or ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE):
@@ -280,11 +279,11 @@ def open_place(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace |
             found = None
         try:
             if found:
-                yield ApiPlace(found.api) if found.api else StorePlace(found.service)
+                yield EnrollmentApi(found.http)
             else:
                 from stage5_ops.access.tokens.direct import service_of_directory
 
                 with service_of_directory(data or default_path()) as service, called_by(current_caller()):
-                    yield StorePlace(service)
+                    yield EnrollmentApi(Connection(service, SystemClock()).http)
         except NotAllowed as error:
             raise Refused(f"{error}. {_ACCESS}") from error

@@ -111,13 +111,8 @@ def loans(ctx: click.Context, as_json: bool, redis_url: str | None) -> None:
     """
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(ctx, redis_url) as place:
-        if place.api:
-            found = place.api.ask("GET", "/api/v1/loans")["loans"]
-        else:
-            from stage5_ops.agents.ownership.operations import MachineOwners
-
-            found = MachineOwners.on(place.service).list_loans()
+    with open_tasks(ctx, redis_url) as connection:
+        found = connection.http.ask("GET", "/api/v1/loans")["loans"]
     if as_json:
         print_json({"loans": found})
         return
@@ -135,27 +130,19 @@ def _row(loan: Mapping[str, Any]) -> Sequence[str]:
 
 
 def _change(verb: str, agent: str, project: str, redis_url: str | None, *, as_json: bool) -> None:
-    from common.domain.errors import Rejected
-    from common.domain.status import Answer
     from dts_client.agents import change_owners
     from dts_client.http import Refused
     from dts_tools.cli.connection import open_tasks
 
-    with open_tasks(click.get_current_context(), redis_url) as place:
-        if place.api:
-            try:
-                changed = change_owners(place.api, verb, agent, project)
-                project, warnings = changed["project"], changed["warnings"]
-            except Refused as error:
-                if error.status != 404:
-                    raise
-                raise NotFound(str(error)) from None
-        else:
-            from stage5_ops.agents.ownership.operations import change_machine
-
-            answer, project, refusal, warnings = change_machine(place.service, verb, agent, project, "cli")
-            if refusal:
-                raise NotFound(refusal) if answer is Answer.NOT_FOUND else Rejected(refusal)
+    with open_tasks(click.get_current_context(), redis_url) as connection:
+        try:
+            changed = change_owners(connection.http, verb, agent, project)
+        except Refused as error:
+            if error.status != 404:
+                raise
+            raise NotFound(str(error)) from None
+    project = changed["project"]
+    warnings = changed["warnings"]
     if as_json:
         print_json({"agent": agent, "project": project, "warnings": warnings})
     else:

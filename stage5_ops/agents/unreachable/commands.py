@@ -45,8 +45,8 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
     from dts_tools.cli.connection import open_tasks
     from stage5_ops.agents.unreachable.documents import task_count
 
-    with open_tasks(ctx, redis_url) as place:
-        found = _ask(place, agent, declare=False)
+    with open_tasks(ctx, redis_url) as connection:
+        found = _ask(connection, agent, declare=False)
         if not as_json:
             _print_tasks(found)
         if task_count(found):
@@ -55,25 +55,18 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
             if not given["yes"]:
                 advice = f"If the machine of {agent} is certainly off, add --yes."
                 confirm(f"Is the machine of {agent} certainly off?", "nothing was released.", advice)
-            found = _ask(place, agent, declare=True)
+            found = _ask(connection, agent, declare=True)
             print_note(f"{agent} is declared lost. Released tasks: {task_count(found)}.")
     if as_json:
         print_json(found)
 
 
-def _ask(place: "TaskConnection", agent: str, *, declare: bool) -> Mapping[str, Any]:
+def _ask(connection: "TaskConnection", agent: str, *, declare: bool) -> Mapping[str, Any]:
     """Preview or declare it. Raises NotFound, and Refused if the agent is connected."""
     from dts_client.agents import lost_agent
     from stage5_ops.agents.unreachable.texts import still_connected
 
-    found: Mapping[str, Any] | None
-    if place.api:
-        found = lost_agent(place.api, agent, declare=declare)
-    else:
-        from stage5_ops.agents.unreachable.operations import LostAgents
-
-        service = LostAgents.on(place.service)
-        found = service.declare_agent_lost(agent, "cli") if declare else service.preview_agent_lost(agent)
+    found = lost_agent(connection.http, agent, declare=declare)
     if found is None:
         raise NotFound(f"there has never been an agent {agent!r}; `dts agent list` shows the names")
     if found["connected"]:

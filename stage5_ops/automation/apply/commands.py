@@ -103,7 +103,7 @@ def _apply(jobs: "JobApi", body: "ApplyBody", *, dry_run: bool, quiet: bool) -> 
         print_changes(result["changes"])
     # Also without changes, which replaces a bundle that the server has lost.
     for selected in () if dry_run else prepared.bundles.values():
-        upload(jobs.place, selected)
+        upload(jobs.connection, selected)
     if result["changes"] and not dry_run:
         try:
             applied = send_with_commits(prepared, partial(_send, jobs.http), planId=result["planId"])

@@ -81,8 +81,8 @@ def _decide(api: "ApprovalApi", verb: str, run_id: str, options: dict[str, Any])
     from stage5_ops.automation.approvals.terminal import print_request
 
     dry_run = options.get("dry_run")
-    run = (run_to_read if dry_run else run_to_change)(api.place, run_id)
-    tasks = tasks_of(api.place, run) if run.step else []
+    run = (run_to_read if dry_run else run_to_change)(api.connection, run_id)
+    tasks = tasks_of(api.connection, run) if run.step else []
     chosen = min(tasks, key=lambda task: task.get("approval") != "waiting", default=None)
     request = api.request(chosen["taskId"] if chosen else run.id)
     refusal = request["refusal"]

@@ -31,8 +31,8 @@ _SETTINGS = ("dependencies", "args", "kwargs", "env", "cwd", "user", "labels", "
 class ApprovalApi(Approvals):
     """The client's requests for approvals, on the connection of a command."""
 
-    def __init__(self, place: TaskConnection, api: Http) -> None:
-        self.place, self._http = place, api
+    def __init__(self, connection: TaskConnection, api: Http) -> None:
+        self.connection, self._http = connection, api
 
     def waiting(self) -> list[RequestDocument]:
         """Return the requests that wait."""
@@ -63,8 +63,8 @@ class ApprovalApi(Approvals):
 @contextmanager
 def open_approvals(ctx: click.Context) -> Iterator[ApprovalApi]:
     """Yield the approvals of the API that this command uses. Raises a CommandError without an API, or if it refuses."""
-    with open_api(ctx, "only an API can tell who approves") as (place, api):
-        yield ApprovalApi(place, api)
+    with open_api(ctx, "only an API can tell who approves") as (connection, api):
+        yield ApprovalApi(connection, api)
 
 
 def print_waiting(requests: Sequence[RequestDocument], now: float, *, as_json: bool) -> None:

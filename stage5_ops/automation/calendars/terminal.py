@@ -55,8 +55,8 @@ class CalendarApi(Calendars):
 @contextmanager
 def open_calendars(ctx: click.Context) -> Iterator[CalendarApi]:
     """Yield the calendars of the API that this command uses. Raises a CommandError if there is no API."""
-    with open_api(ctx, "calendars need the API of a server") as (place, api):
-        yield CalendarApi(api, date.fromtimestamp(place.clock.time()))  # noqa: DTZ012  the user's own day
+    with open_api(ctx, "calendars need the API of a server") as (connection, api):
+        yield CalendarApi(api, date.fromtimestamp(connection.clock.time()))  # noqa: DTZ012  the user's own day
 
 
 def print_calendars(calendars: Sequence[Mapping[str, Any]]) -> None:

@@ -47,8 +47,8 @@ def late(ctx: click.Context, /, as_json: bool, redis_url: str | None, **asked: A
         checked_patterns([asked["job"]] if asked["job"] else [])
     except ValueError as error:
         raise click.UsageError(f"--job: {error}.") from None
-    with open_tasks(ctx, redis_url) as place:
-        found, now = _read(place, asked), place.clock.time()
+    with open_tasks(ctx, redis_url) as connection:
+        found, now = _read(connection, asked), connection.clock.time()
     if as_json:
         print_json(found)
     elif found["runs"] or not on_terminal():
@@ -59,16 +59,12 @@ def late(ctx: click.Context, /, as_json: bool, redis_url: str | None, **asked: A
         print_note("No run was late." if asked["ended"] else "No run is late. --all shows those that have ended.")
 
 
-def _read(place: "TaskConnection", asked: Mapping[str, Any]) -> Mapping[str, Any]:
+def _read(connection: "TaskConnection", asked: Mapping[str, Any]) -> Mapping[str, Any]:
     from dts_client.http import Refused
     from dts_client.late_runs import read_late_runs
 
-    if not place.api:
-        from stage5_ops.automation.late_runs.operations import StoreLateRuns
-
-        return StoreLateRuns.on(place.service).late_runs(**asked).document()
     try:
-        return read_late_runs(place.api, **asked)
+        return read_late_runs(connection.http, **asked)
     except Refused as refused:
         if refused.code != "NOT_FOUND":
             raise

@@ -61,14 +61,14 @@ def test(ctx: click.Context, url: str, lines: Sequence[str], as_json: bool, redi
         headers = receiver_for_test(url, header_lines(lines)).get("headers")
     except ValueError as error:
         raise click.UsageError(f"{error}.") from None
-    with open_connection(ctx, redis_url) as place:
-        service, test_id = StoreNotifications.on(place.service), IdGenerator(place.clock).new()
+    with open_connection(ctx, redis_url) as connection:
+        service, test_id = StoreNotifications.on(connection.service), IdGenerator(connection.clock).new()
         found = (
             service.test_receiver(test_id, url, headers, BY) if headers else service.test_notification(test_id, url, BY)
         )
-        end = place.clock.monotonic() + PATIENCE
-        while found["state"] == "waiting" and place.clock.monotonic() < end:
-            place.clock.wait(threading.Event(), 0.1)
+        end = connection.clock.monotonic() + PATIENCE
+        while found["state"] == "waiting" and connection.clock.monotonic() < end:
+            connection.clock.wait(threading.Event(), 0.1)
             found = service.notification(found["notificationId"]) or found
     if as_json:
         print_json(found)
@@ -110,13 +110,13 @@ def list_notifications(ctx: click.Context, limit: int, failed: bool, as_json: bo
 
     found: list[dict[str, Any]] = []
     cursor = ""
-    with open_connection(ctx, redis_url) as place:
+    with open_connection(ctx, redis_url) as connection:
         while len(found) < limit:
-            page, cursor = StoreNotifications.on(place.service).notifications(MOST, cursor)
+            page, cursor = StoreNotifications.on(connection.service).notifications(MOST, cursor)
             found += [one for one in page if one["error"] or not failed]
             if not cursor:
                 break
-        now = place.clock.time()
+        now = connection.clock.time()
     del found[limit:]
     if as_json:
         print_json({"notifications": found})

@@ -52,7 +52,7 @@ def deliveries(ctx: click.Context, job_id: str, as_json: bool) -> None:
 
     with open_jobs(ctx) as jobs, jobs.suggesting(job_id):
         api = HookApi(jobs.http)
-        found, now = api.deliveries(job_id), jobs.place.clock.time()
+        found, now = api.deliveries(job_id), jobs.connection.clock.time()
     if as_json:
         print_json(found)
     else:
@@ -122,7 +122,7 @@ def send(
             from dts_tools.cli.run_names import FoundRun
 
             print_note(answer["outcome"])
-            ctx.exit(follow_run(jobs.place, FoundRun.of(answer), as_json=as_json))
+            ctx.exit(follow_run(jobs.connection, FoundRun.of(answer), as_json=as_json))
     if as_json:
         print_json(answer)
     else:

@@ -44,8 +44,8 @@ def artifacts(ctx: click.Context, /, as_json: bool, redis_url: str | None, **giv
     from dts_tools.cli.connection import open_tasks
     from stage5_ops.history.artifacts.terminal import Wanted, show_or_download
 
-    with open_tasks(ctx, redis_url) as place:
-        ctx.exit(show_or_download(place, Wanted(**given), as_json=as_json))  # type: ignore[arg-type]
+    with open_tasks(ctx, redis_url) as connection:
+        ctx.exit(show_or_download(connection, Wanted(**given), as_json=as_json))  # type: ignore[arg-type]
 
 
 COMMANDS = [artifacts]

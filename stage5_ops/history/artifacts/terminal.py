@@ -5,13 +5,13 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Literal, cast
+from typing import Literal
 
 import click
 
 from common.text.formatting import format_size
 from dts_client import http
-from dts_client.artifacts import ArtifactApi, ArtifactSource, FileList, save_lists
+from dts_client.artifacts import ArtifactApi, FileList, save_lists
 from dts_client.http import Document
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound, Refused
@@ -38,15 +38,15 @@ class Wanted:
     overwrite: bool
 
 
-def show_or_download(place: TaskConnection, wanted: Wanted, *, as_json: bool) -> int:
+def show_or_download(connection: TaskConnection, wanted: Wanted, *, as_json: bool) -> int:
     """Return the exit code."""
     if wanted.overwrite and not wanted.directory:
         raise click.UsageError("--overwrite needs -o DIR")
-    source = ArtifactApi(place.api) if place.api else _Store(place)
-    run = run_to_read(place, wanted.task_id)
-    lists = _lists(place, source, run, wanted.attempt or 0)
+    source = ArtifactApi(connection.http)
+    run = run_to_read(connection, wanted.task_id)
+    lists = _lists(connection, source, run, wanted.attempt or 0)
     if wanted.directory:
-        lists = {prefix: _uploaded(place, source, listed) for prefix, listed in lists.items()}
+        lists = {prefix: _uploaded(connection, source, listed) for prefix, listed in lists.items()}
     lists = _chosen(lists, wanted)
     saved = _save(source, lists, wanted.directory, overwrite=wanted.overwrite) if wanted.directory else None
     if as_json:
@@ -58,10 +58,10 @@ def show_or_download(place: TaskConnection, wanted: Wanted, *, as_json: bool) ->
     return int(saved is not None and any(listed["state"] == "lost" for listed in lists.values()))
 
 
-def _lists(place: TaskConnection, source: ArtifactSource, run: FoundRun, attempt: int) -> Lists:
+def _lists(connection: TaskConnection, source: ArtifactApi, run: FoundRun, attempt: int) -> Lists:
     if run.is_task:
         return {"": _list(source, run.id, attempt)}
-    tasks = tasks_of(place, run)
+    tasks = tasks_of(connection, run)
     if attempt:
         raise click.UsageError(f"--attempt is for one task of the workflow, like {tasks[0]['taskId']}")
     # A task that was skipped after a retry still has the files of its earlier run.
@@ -69,16 +69,16 @@ def _lists(place: TaskConnection, source: ArtifactSource, run: FoundRun, attempt
     return {f"{task['name']}/": _list(source, task["taskId"], 0) for task in started}
 
 
-def _uploaded(place: TaskConnection, source: ArtifactSource, listed: FileList) -> FileList:
+def _uploaded(connection: TaskConnection, source: ArtifactApi, listed: FileList) -> FileList:
     if listed["state"] == "uploading":
         with waiting("The agent is still uploading the files"):
             while listed["state"] == "uploading":
-                place.clock.wait(threading.Event(), 0.3)
+                connection.clock.wait(threading.Event(), 0.3)
                 listed = _list(source, listed["taskId"], listed["attempt"])
     return listed
 
 
-def _list(source: ArtifactSource, task_id: str, attempt: int) -> FileList:
+def _list(source: ArtifactApi, task_id: str, attempt: int) -> FileList:
     try:
         listed = source.files(task_id, attempt)
     except http.Refused as refused:
@@ -125,7 +125,7 @@ def _chosen(lists: Lists, wanted: Wanted) -> Lists:
     }
 
 
-def _save(source: ArtifactSource, lists: Lists, directory: Path, *, overwrite: bool) -> list[Path]:
+def _save(source: ArtifactApi, lists: Lists, directory: Path, *, overwrite: bool) -> list[Path]:
     with waiting("Downloading") as show:
 
         def progress(path: str, done: int, total: int) -> None:
@@ -163,26 +163,3 @@ def _notes(listed: FileList) -> Iterator[str]:
         yield NOTES[listed["state"]]
     if others := [str(attempt) for attempt in listed["attempts"] if attempt != listed["attempt"]]:
         yield f"Other attempts have files: {', '.join(others)}. Choose one with --attempt."
-
-
-class _Store:
-    """The ArtifactSource of a command that works directly on the store."""
-
-    def __init__(self, place: TaskConnection) -> None:
-        # Imported here, because a command that uses the API does not need them.
-        from stage5_ops.history.artifacts.download import file_pieces
-        from stage5_ops.history.artifacts.operations import StoreArtifacts
-
-        self._service, self._pieces = StoreArtifacts.on(place.service), file_pieces
-
-    def files(self, task_id: str, attempt: int) -> FileList:
-        listed = self._service.artifacts(task_id, attempt)
-        if listed is None:
-            raise NotFound(f"there is no task {task_id!r}{f' with an attempt {attempt}' if attempt else ''}")
-        return cast(FileList, listed)
-
-    def read(self, task_id: str, path: str, attempt: int) -> Iterator[bytes]:
-        file = self._service.artifact(task_id, path, attempt)
-        if file is None:
-            raise NotFound(f"task {task_id} was deleted meanwhile")
-        return self._pieces(self._service, task_id, file)

@@ -63,12 +63,12 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     from dts_tools.cli.connection import local_stage
     from dts_tools.cli.problem_notes import note_no_receiver
 
-    with _open(ctx, redis_url, data) as place:
-        is_local = not data and local_stage(place, redis_url)
+    with _open(ctx, redis_url, data) as connection:
+        is_local = not data and local_stage(connection, redis_url)
         advice = LOCAL_ADVICE if is_local else NO_ANSWER
-        found = _ask(place.api, advice) if place.api else _operations(place).problems().document()
-        failing = _read_failing(place)
-        now = place.clock.time()
+        found = _ask(connection.http, advice)
+        failing = _read_failing(connection)
+        now = connection.clock.time()
     problems = found["problems"]
     if as_json:
         print_json({**found, "failing": failing})
@@ -114,7 +114,6 @@ def silence(
     \b
     Exit codes: 0 done · 2 wrong usage · 3 the id is unknown · 4 not allowed · 5 no server
     """
-    from common.domain.status import Answer
     from dts_client.problems import request_silence
     from stage5_ops.base.problems import LONGEST_SILENCE, why_not_silenced
 
@@ -123,11 +122,8 @@ def silence(
     if length is not None and not 1 <= length <= LONGEST_SILENCE:
         raise click.UsageError("--for takes from 1s to 365d.")
     seconds = length or 0
-    with _open(ctx, **where) as place:
-        if place.api:
-            exists = request_silence(place.api, problem_id, seconds)
-        else:
-            exists = _operations(place).silence_problem(problem_id, seconds, "cli") is not Answer.NOT_FOUND
+    with _open(ctx, **where) as connection:
+        exists = request_silence(connection.http, problem_id, seconds)
     if not exists:
         raise NotFound(why_not_silenced(problem_id))
     if as_json:
@@ -155,16 +151,14 @@ def _ask(api: "Http", advice: str) -> Any:
         note.cancel()
 
 
-def _read_failing(place: "TaskConnection") -> list[Mapping[str, str]] | None:
+def _read_failing(connection: "TaskConnection") -> list[Mapping[str, str]] | None:
     """Return None if they can't be read. That must not hide the problems, which may be the reason."""
     from dts_client.errors import DtsError
     from dts_client.http import Refused
     from dts_client.problems import PATH
 
     try:
-        if place.api:
-            return list(place.api.ask("GET", f"{PATH}/failing-jobs")["failing"])
-        return list(_operations(place).failing_jobs())
+        return list(connection.http.ask("GET", f"{PATH}/failing-jobs")["failing"])
     except DtsError as error:
         if isinstance(error, Refused) and error.code == "NOT_FOUND":
             # The server is older than this command.
@@ -207,12 +201,6 @@ def _details(problem: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell
     yield "more", f"dts docs troubleshooting#{problem['kind']}"
 
 
-def _operations(place: Any) -> Any:
-    from stage5_ops.system.problems.operations import StoreProblems
-
-    return StoreProblems.on(place.service)
-
-
 @contextmanager
 def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["TaskConnection"]:
     """Open --data, or the server that other commands use, or else the default data directory."""
@@ -227,11 +215,11 @@ def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Itera
         if not (data / "server.json").exists():
             raise Unreachable("no server is set. Run `dts login URL`, or on the server's machine add --data DIR")
     try:
-        with _open_directory(data) if data else open_tasks(ctx, redis_url) as place:
-            if not data and (stage := local_stage(place, redis_url)) in range(1, 5):
+        with _open_directory(data) if data else open_tasks(ctx, redis_url) as connection:
+            if not data and (stage := local_stage(connection, redis_url)) in range(1, 5):
                 advice = "`dts ps` shows its processes, and `dts doctor` checks it"
                 raise WrongInput(f"stage {stage} runs here, and only stage 5 lists problems. {advice}")
-            yield place
+            yield connection
     except Refused as refused:
         if refused.code != "NOT_FOUND" or isinstance(refused, Misdirected):
             raise

@@ -4,6 +4,8 @@ import click
 
 from dts_tools.cli.options import json_option, tasks_option
 
+PATH = "/api/v1/bookmarks"
+
 
 @click.command(short_help="Store a bookmark.")
 @click.argument("name")
@@ -21,16 +23,12 @@ def bookmark(ctx: click.Context, name: str, url: str, as_json: bool, redis_url: 
     \b
     Exit codes: 0 stored · 5 no server
     """
-    from dts_bookmarks.operations import PATH, Bookmarks
     from dts_client.resources import item_path
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.output.console import print_json
 
-    with open_connection(ctx, redis_url) as place:
-        if place.api:
-            answer = place.api.ask("PUT", item_path(PATH, name), {"url": url})["answer"]
-        else:
-            answer = Bookmarks.on(place.service).put_bookmark(name, url, "cli")
+    with open_tasks(ctx, redis_url) as connection:
+        answer = connection.http.ask("PUT", item_path(PATH, name), {"url": url})["answer"]
     if as_json:
         print_json({"answer": answer})
     else:

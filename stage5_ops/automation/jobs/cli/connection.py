@@ -30,8 +30,8 @@ COMPARED = 2000
 class JobApi(Jobs):
     """The client's requests for jobs, on the connection of a command."""
 
-    def __init__(self, place: TaskConnection, api: Http, command: str = "") -> None:
-        self.place, self._command = place, command
+    def __init__(self, connection: TaskConnection, api: Http, command: str = "") -> None:
+        self.connection, self._command = connection, command
         self.http = self._http = api
 
     def jobs(self, search: str = "") -> Iterator[Document]:
@@ -87,7 +87,7 @@ class JobApi(Jobs):
     def _not_found(self, job_id: str) -> NotFound:
         known = {one["jobId"].lower(): one["jobId"] for one in islice(self.jobs(), COMPARED)}
         # The console lists schedules, like imported cron lines, among the jobs.
-        if read_schedule(self.place, job_id):
+        if read_schedule(self.connection, job_id):
             verb = self._command if self._command in ("run", "remove") else "get"
             return NotFound(f"{job_id!r} is a schedule, not a job. Use `dts schedule {verb} {job_id}`")
         typed = job_id.lower()
@@ -111,9 +111,9 @@ def open_jobs(ctx: click.Context) -> Iterator[JobApi]:
     """Yield the jobs of the API that this command uses. Raises a CommandError if there is no API with jobs."""
     connected = False
     try:
-        with open_api(ctx, "jobs need the API of a server") as (place, api):
+        with open_api(ctx, "jobs need the API of a server") as (connection, api):
             connected = True
-            yield JobApi(place, api, ctx.command.name or "")
+            yield JobApi(connection, api, ctx.command.name or "")
     except errors.Unavailable as error:
         if connected:
             raise

@@ -74,7 +74,7 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
     from stage5_ops.automation.jobs.documents import BriefJobDocument
 
     with open_jobs(ctx) as api:
-        found, now = with_stuck(api.place, "jobs", list(api.jobs(search))), api.place.clock.time()
+        found, now = with_stuck(api.connection, "jobs", list(api.jobs(search))), api.connection.clock.time()
     if as_json:
         print_json({"jobs": found})
     elif found or not on_terminal():
@@ -114,8 +114,8 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     if as_yaml and as_json:
         raise click.UsageError("--yaml and --json can't be combined.")
     with open_jobs(ctx) as api:
-        found, now = api.require(job_id, revision), api.place.clock.time()
-        if not (as_json or as_yaml) and (stuck := with_stuck(api.place, "jobs", [found])[0].get("stuck")):
+        found, now = api.require(job_id, revision), api.connection.clock.time()
+        if not (as_json or as_yaml) and (stuck := with_stuck(api.connection, "jobs", [found])[0].get("stuck")):
             found["stuck"] = stuck
         commit = "" if as_json or as_yaml else api.commit_of(found)
     if as_json:
@@ -205,7 +205,7 @@ def history(
     if revisions and statuses:
         raise click.UsageError("--status and --revisions can't be combined: only runs have a status.")
     with open_jobs(ctx) as api, api.suggesting(job_id):
-        now = api.place.clock.time()
+        now = api.connection.clock.time()
         runs = (run for run in api.runs(job_id) if has_status(run.document(), statuses))
         found: list[Any] = list(islice(api.job_revisions(job_id) if revisions else runs, limit + 1))
     shown = found[:limit]
@@ -241,7 +241,7 @@ def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
 
     with open_jobs(ctx) as api:
         found = api.require(job_id)
-        schedule = api.place.tasks.schedule(job_id) if found.get("schedule") else None
+        schedule = api.connection.tasks.schedule(job_id) if found.get("schedule") else None
         api.remove(job_id, found["revision"])
     if as_json:
         print_json({"jobId": job_id})

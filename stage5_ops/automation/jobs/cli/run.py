@@ -107,13 +107,13 @@ def run(ctx: click.Context, /, **options: Any) -> None:
         with reporting_stored(f"Run {started.run_id}", _as_run(started).ref.show_command):
             _note_dates(job, values, started)
             _note_warnings(started)
-            _note(api.place, started, waits=options["wait"])
+            _note(api.connection, started, waits=options["wait"])
             if options["wait"]:
                 from dts_tools.cli.following import follow_run
                 from dts_tools.cli.run_names import FoundRun
 
                 found = FoundRun(started.run_id, started.is_workflow)
-                ctx.exit(follow_run(api.place, found, as_json=options["as_json"], existed=started.existed))
+                ctx.exit(follow_run(api.connection, found, as_json=options["as_json"], existed=started.existed))
             _print_id(started, as_json=options["as_json"])
 
 
@@ -186,7 +186,7 @@ def _note_warnings(started: "Started") -> None:
             print_note(f"Warning: {warning.message}.")
 
 
-def _note(place: "TaskConnection", started: "Started", *, waits: bool) -> None:
+def _note(connection: "TaskConnection", started: "Started", *, waits: bool) -> None:
     """Print on stderr if nothing new was started, where the run goes, and what it waits for."""
     from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.steps import read_steps
@@ -196,15 +196,15 @@ def _note(place: "TaskConnection", started: "Started", *, waits: bool) -> None:
         print_note(f"Nothing new was started: run {started.run_id} has this request id, and is {started.status}.")
     with suppress(DtsError):
         if started.is_workflow:
-            workflow = read_steps(place, started.run_id)
+            workflow = read_steps(connection, started.run_id)
             if not started.existed:
                 print_agents(workflow.get("each", {}))
             if not waits:
-                ApprovalNotes(place).of_workflow(workflow)
+                ApprovalNotes(connection).of_workflow(workflow)
             return
-        decision = place.tasks.explain(started.run_id) or {}
+        decision = connection.tasks.explain(started.run_id) or {}
         if "approver" in decision:
-            ApprovalNotes(place).of_task(started.run_id)
+            ApprovalNotes(connection).of_task(started.run_id)
         if "hold" in decision and not started.existed:
             print_note(f"Warning: this run waits: {decision['because']}.")
         elif started.warning:

@@ -13,7 +13,7 @@ from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable, Un
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.options import SECONDS, json_option
 from dts_tools.output.console import print_json, print_note
-from stage5_ops.agents.enrollment.commands import open_place, place_options
+from stage5_ops.agents.enrollment.commands import enrollment_options, open_enrollment
 from stage5_ops.base.data_option import data_option, own_directory
 from stage5_ops.base.files import config_directory
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 @click.command(short_help="Print the command that adds a server.")
 @click.option("--expires", type=SECONDS, default="1h", show_default=True, help="How long the token is valid.")
 @click.option("--url", help="The address at which the new server joins.  [default: that of a server that answers]")
-@place_options
+@enrollment_options
 def token(expires: float, url: str | None, as_json: bool, **where: Any) -> None:
     """Create a token for one further server, and print the command to run there. Its holder gets every key.
 
@@ -46,15 +46,15 @@ def token(expires: float, url: str | None, as_json: bool, **where: Any) -> None:
 
     if not 60 <= expires <= MAX_SERVER_SECONDS:
         raise click.BadParameter("it must be between 1m and 1d.", param_hint="--expires")
-    with open_place(**where) as place:
-        if "plain" in map(url_problem, place.url.split(",")):
+    with open_enrollment(**where) as api:
+        if "plain" in map(url_problem, api.http.urls.split(",")):
             raise Refused("this token must not travel over plain HTTP. Log in with https://, or use --data on a server")
-        created = place.create_server_token(ceil(expires))
+        created = api.create_server_token(ceil(expires))
         try:
-            known = [*place.url.split(","), *_own_urls(where["data"]), created["url"] or ""]
+            known = [*api.http.urls.split(","), *_own_urls(where["data"]), created["url"] or ""]
             answered, offer = _first_offer([url] if url else known, created["token"])
         except (DtsError, Refused):
-            place.revoke_join_token(created["tokenId"])
+            api.revoke_join_token(created["tokenId"])
             raise
     # A name that all servers share may lead to one that is down, or to a proxy.
     url = url or offer.url or answered

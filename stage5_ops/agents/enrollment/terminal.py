@@ -1,0 +1,24 @@
+"""The requests of the commands on join tokens and joined agents. Internal."""
+
+from typing import cast
+
+from dts_client.agents import TOKENS, Agents
+from dts_client.http import Document, Http, Refused
+from stage5_ops.agents.enrollment.documents import IssuedJoinToken
+
+
+class EnrollmentApi(Agents):
+    """The client's requests for agents, on the connection of a command."""
+
+    def __init__(self, http: Http) -> None:
+        self.http = self._http = http
+
+    def create_server_token(self, seconds: int) -> IssuedJoinToken:
+        return cast(IssuedJoinToken, self._http.ask("POST", TOKENS, {"server": True, "seconds": seconds}, again=False))
+
+    def loans(self) -> list[Document]:
+        try:
+            return super().loans()
+        except Refused:
+            # Servers before 0.12.0 lack the route.
+            return []
