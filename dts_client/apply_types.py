@@ -1,6 +1,8 @@
 """The JSON of an `apply`, with the fields that the client adds. Internal."""
 
-from typing import Any, NotRequired, TypedDict
+from typing import Annotated, Any, NotRequired, TypedDict
+
+from dts_client.json_types import ApiField
 
 
 class SourceFile(TypedDict, total=False):
@@ -72,10 +74,12 @@ class ChangedObject(FileLine):
 class Effective(TypedDict):
     """The time zone, time limits and next time of a job or schedule, including defaults."""
 
-    timezone: str | None
-    timeouts: dict[str, float]
-    next: str | None
-    missingTimezone: str | None
+    timezone: Annotated[str | None, ApiField(description="null for a job without a schedule and without dates")]
+    timeouts: Annotated[
+        dict[str, float], ApiField(description="seconds for `task`, or for each step that names no job")
+    ]
+    next: Annotated[str | None, ApiField(description="the next time, in that time zone")]
+    missingTimezone: Annotated[str | None, ApiField(description="the field to set if the caller does not mean UTC")]
 
 
 class ApplyReport(TypedDict):

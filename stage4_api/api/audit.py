@@ -5,8 +5,9 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.parsing.field_types import Instant
-from common.features.audit.entry import AuditQuery
+from common.features.audit.entry import AuditDocument, AuditQuery
 from common.service.store_service import StoreService
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.requests import IN_DIGITS, LARGEST_PAGE
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
@@ -32,29 +33,9 @@ class AuditListing(BaseModel):
         return AuditQuery(self.since or "", self.until or "", self.user, self.verb, self.id)
 
 
+@fields_from(AuditDocument)
 class AuditEntry(ApiModel):
     """A change, or a refused request."""
-
-    entry_id: str
-    at: str
-    verb: str
-    """What was done, like task.cancel; `refused` if the token or its rate did not allow the request."""
-    ids: list[str]
-    """The tasks, workflow, schedule or agent that were changed."""
-    user: str | None
-    """The name of the token or, for commands that write to the store, the user of the operating system."""
-    via: str
-    """The id of the task-api, or `cli` for such a command."""
-    address: str | None
-    request_id: str | None
-    problem: str | None
-    """The code of the problem with which a request was refused."""
-    tried: str | None
-    """The method and path of a refused request."""
-    count: int
-    """How many equal refusals the entry stands for."""
-    project: str | None = None
-    """The project of what was changed; null for the project default and for the server."""
 
 
 class AuditPage(ApiModel):

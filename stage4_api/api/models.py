@@ -1,6 +1,6 @@
 """The bodies of responses, for the OpenAPI document."""
 
-from typing import Any, Literal
+from typing import Literal
 
 from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
@@ -8,6 +8,10 @@ from common.domain.parsing.names import TaskId
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task import TaskSpec
+from common.features.queries import answers
+from common.features.queries.answers import BulkResult
+from common.features.stage5.jobs.answers import ApprovalDocument, JobRunDocument
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.routes import ApiModel
 
 
@@ -88,6 +92,7 @@ class Logs(ApiModel):
 ApprovalState = Literal["later", "waiting", "approved", "rejected", "expired", "withdrawn"]
 
 
+@fields_from(ApprovalDocument)
 class TaskApproval(ApiModel):
     """The approval that a task of a job needs. Its `state` is `later` while the task waits for other tasks, and
     `withdrawn` if the task has ended without a decision. One decision applies to all tasks in its `scope`. `within` is
@@ -96,16 +101,7 @@ class TaskApproval(ApiModel):
 
     state: ApprovalState
     role: Literal["operator", "admin"]
-    within: float
     scope: Literal["task", "shards", "workflow"]
-    asked_at: str | None
-    until: str | None
-    decided_by: str | None
-    decided_at: str | None
-    comment: str | None
-    retried_by: str | None
-    scheduled_by: list[str]
-    written_by: list[str] = Field(default_factory=list)
 
 
 class RunDecision(ApiModel):
@@ -121,19 +117,10 @@ class RunDecision(ApiModel):
     step: str
 
 
+@fields_from(JobRunDocument)
 class JobRun(ApiModel):
     """The job that a task or workflow is a run of. Only the server sets it."""
 
-    job_id: str
-    number: int | None = None
-    """Counts the runs of the job from 1. Null for runs from before 0.7.0."""
-    revision: int
-    commit: str | None = None
-    """The git commit of the revision, with -dirty if the applied files differed from it."""
-    retried: bool = False
-    """Whether somebody has retried it. Automatic retries don't count."""
-    params: dict[str, Any]
-    started_by: str
     approval: TaskApproval | None = None
 
 
@@ -145,6 +132,7 @@ class Raised(ApiModel):
     traceback: str
 
 
+@fields_from(answers.TaskDocument, without=["logs"])
 class TaskDocument(TaskSpec):
     """A task. Times are ISO 8601 in UTC; fields without a value are null.
 
@@ -155,50 +143,19 @@ class TaskDocument(TaskSpec):
 
     task_id: TaskId
     status: Status
-    attempt: int
-    agent: str | None
-    boot: str | None
-    failures: int
-    lost: int
-    cancel_requested: bool
-    request_id: str | None
-    workflow: str | None = None
-    traceparent: str | None = None
-    """The W3C trace context of the request that submitted the task."""
-    result: str | None
-    exit_code: int | None
     reason: Reason | None
-    error: str | None
-    output_bytes: int | None
-    background_ended: int | None
     returned: JsonValue = None
     exception: Raised | None = None
-    truncated: list[str]
-    created_at: str
-    updated_at: str
-    due_at: str | None
-    expires_at: str | None
-    wait_until: str | None = None
-    unreachable_since: str | None = None
-    late_at: str | None = None
-    """With `lateAfter`: the time from which the task is late, unless it has ended."""
-    late: bool = False
     progress: TaskProgress | None = None
     warnings: list[RunWarning] = Field(default_factory=list)
     is_trusted: bool = Field(False, alias="trusted")
     """Whether an admin submitted the task, or wrote what it runs. Only the server decides that."""
-    project: str = "default"
-    """The project that the task belongs to."""
     submitted_by: str | None = None
     """The id of the task that has submitted this one, or its workflow."""
     first_ancestor: str | None = None
     """With `submittedBy`: the id of the task or workflow that began its family. Cancel that to stop them all."""
     submitted: Children | None = None
     job: JobRun | None = None
-    started_at: str | None
-    finished_at: str | None
-    waiting: str | None = None
-    """Why the task waits, according to the leading scheduler."""
 
 
 class Task(TaskDocument):
@@ -310,16 +267,13 @@ class Described(BaseModel):
     openapi: str
 
 
+@fields_from(BulkResult)
 class Item(BaseModel):
     """The result for one task: the HTTP status of a single request, and the task or a problem."""
 
     model_config = ConfigDict(extra="forbid")
 
-    status: int
-    taskId: str | None = None  # noqa: N815  the name in JSON
     problem: Problem | None = None
-    warning: str | None = None
-    warnings: list[str] | None = None
     task: Task | None = None
 
 

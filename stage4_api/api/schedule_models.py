@@ -9,6 +9,8 @@ from common.domain.parsing.names import TaskId
 from common.domain.status import Status
 from common.features.schedules.schedule import Schedule, ScheduleId, Timetable
 from common.features.workflows.workflow import WorkflowId
+from dts_client.apply_types import Effective
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.models import RunWarning
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
@@ -81,13 +83,9 @@ class NextTime(ApiModel):
     local: str
 
 
+@fields_from(Effective)
 class EffectiveValues(ApiModel):
     """What applies to a job or schedule, including defaults. A PUT returns it with `Prefer: effective`."""
-
-    timezone: str | None = Field(description="null for a job without a schedule and without dates")
-    timeouts: dict[str, float] = Field(description="seconds for `task`, or for each step that names no job")
-    next: str | None = Field(description="the next time, in that time zone")
-    missing_timezone: str | None = Field(description="the field to set if the caller does not mean UTC")
 
 
 class SkippedDays(ApiModel):

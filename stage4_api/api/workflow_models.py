@@ -6,7 +6,10 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.parsing.names import TaskId
 from common.domain.status import Status
+from common.features.stage5 import manual_waits
+from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.workflow import WorkflowId
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.models import ApprovalState, JobRun, RunDecision, RunWarning, TaskProgress
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
@@ -78,92 +81,42 @@ class WorkflowSubmitted(ApiModel):
     """Likely mistakes, such as a reference that is passed as plain data."""
 
 
+@fields_from(StepDocument, without=["counts", "tasks", "page", "pages"])
 class WorkflowTask(ApiModel):
     """The state of a task of a workflow."""
 
-    name: str
     task_id: TaskId
     status: Status
-    needs: list[str]
     when: Literal["success", "failure", "always"]
-    attempt: int
-    agent: str | None
-    started_at: str | None
-    finished_at: str | None
-    error: str | None
-    skipped: bool
-    waits_for: str | None
-    """The name of a task that this task needs, and that has not ended."""
     approval: ApprovalState | None = None
     warnings: list[RunWarning] = Field(default_factory=list)
-    title: str | None = None
-    """The task's machine, or the beginning of its item."""
     progress: TaskProgress | None = None
-    silent: bool = False
-    """Whether a task with a title succeeded without output, so that there is no log to read."""
-    failure_allowed: bool = False
-    """Whether the task has failed, and its `allowFailure` has made that a warning of the workflow."""
-    held: bool = False
-    """Whether the task waits only because of `atOnce`."""
-    behind: str | None = None
-    """With `oneAtATime`: the run that the task waits for, like release#41."""
-    waits_for_rate: str | None = None
-    """The rate that the task waits for, like "bank (10/m)". The task's own `waiting` says about how long."""
-    child: str | None = None
-    """The id of the workflow that the task started."""
-    value: str | None = None
-    """With `values`: the beginning of the value that the task returned, as JSON text."""
 
 
+@fields_from(StepDocument)
 class WorkflowStep(WorkflowTask):
     """A task, or all tasks of a fan-out. For a fan-out, `taskId` names a task that needs approval, is still awaited, or
     has failed.
     """
 
-    counts: dict[str, int] | None = None
-    """The tasks of a fan-out by state: failed, running, cancelled, succeeded, waiting, skipped."""
     tasks: list[WorkflowTask] | None = None
-    """One page of the fan-out's tasks, ordered by state as in `counts`."""
-    page: int | None = None
-    pages: int | None = None
 
 
+@fields_from(manual_waits.ManualWait)
 class ManualWait(ApiModel):
     """A time in which a workflow ran nothing, and waited for a retry or an approval. Its duration leaves that out."""
 
-    since: str
-    until: str
 
-
+@fields_from(WorkflowDocument, without=["each", "decisions", "tasks", "steps", "failedTask", "agents"])
 class WorkflowSummary(ApiModel):
     """A workflow. Its status is FAILED if a task without `allowFailure` failed, even if another one handled that."""
 
     workflow_id: WorkflowId
-    name: str | None = None
-    """The Python functions that it calls, for display. Only if its id was generated, and it is not a job's run."""
     status: Status
-    cancelled: bool
-    project: str = "default"
-    created_at: str
-    created_by: str
     job: JobRun | None = None
-    started_at: str | None
-    finished_at: str | None
     manual_waits: list[ManualWait] = Field(default_factory=list)
-    late_at: str | None = None
-    """With `lateAfter`: the time from which the workflow is late, unless it has ended."""
-    late: bool = False
     warnings: list[RunWarning] = Field(default_factory=list)
-    waits_for_approval: bool = False
     counts: dict[Status, int]
-    parent: str | None = None
-    """The id of the task that started this workflow as a step of another workflow."""
-    submitted_by: str | None = None
-    """The id of the task that has submitted this workflow."""
-    in_family: bool = False
-    """Whether a task has submitted it, or its tasks submit others. Those can be cancelled even after its end."""
-    machine: str | None = None
-    """The machine for which a step with `onEach` started this child run."""
 
 
 class WorkflowShown(WorkflowSummary):

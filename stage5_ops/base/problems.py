@@ -6,9 +6,10 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import NotRequired, Self, TypedDict
+from typing import Annotated, NotRequired, Self, TypedDict
 
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, PROJECT_ID
+from dts_client.json_types import ApiField
 from dts_client.run_names import RunId
 from stage5_ops.base.runs import RunRef
 
@@ -76,17 +77,17 @@ class ProblemDocument(TypedDict):
     """A Problem in REST, RPC and notifications."""
 
     problemId: str
-    kind: str
-    subject: str
+    kind: Annotated[str, ApiField(description="a section of `dts docs troubleshooting`; later versions may add kinds")]
+    subject: Annotated[str, ApiField(description="like an agent or a schedule; empty for the whole system")]
     summary: str
     advice: str
     since: str | None
-    page: str | None
+    page: Annotated[str | None, ApiField(description="a path in the console")]
     runs: list[RunId]
     schedules: list[str]
     jobs: list[str]
     silencedUntil: str | None
-    project: NotRequired[str | None]
+    project: NotRequired[Annotated[str | None, ApiField(description="null for a problem of the server")]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,9 +176,13 @@ class ProblemListDocument(TypedDict):
 
     problems: list[ProblemDocument]
     checkedAt: str | None
-    hasReceiver: bool
+    hasReceiver: Annotated[bool, ApiField(description="whether the server or the project has a receiver for problems")]
     silences: NotRequired[list[SilenceDocument]]
-    withoutReceiver: NotRequired[list[str]]
+    withoutReceiver: NotRequired[
+        Annotated[
+            list[str], ApiField(default=[], description="the caller's projects whose problems are sent to nobody")
+        ]
+    ]
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ Quick commands import this, so it loads neither pydantic nor redis. stage5_ops.h
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Self, TypedDict
 
 from common.domain.status import Status
 from common.features.stage5.jobs.approval_reports import waits_for_approval
@@ -13,6 +13,7 @@ from common.features.stage5.jobs.parameter_values import Value
 from common.features.stage5.manual_waits import ManualWait, seconds_worked
 from common.features.stage5.run_warnings import Warnings
 from common.features.workflows.dependencies import WorkflowTaskState
+from dts_client.json_types import ApiField
 from dts_client.run_names import RunId
 from dts_client.status import warning_documents, warnings_of
 from stage5_ops.base.scheduled_ids import without_times
@@ -27,17 +28,17 @@ KINDS: tuple[Kind, ...] = ("task", "workflow")
 class BriefRunDocument(RunId, TypedDict):
     """A run in the list of jobs."""
 
-    jobId: str | None
-    number: int | None
+    jobId: Annotated[str | None, ApiField(default=None)]
+    number: Annotated[int | None, ApiField(default=None)]
     status: Status
-    waitsForApproval: bool
+    waitsForApproval: Annotated[bool, ApiField(default=False)]
     createdAt: str | None
     startedAt: str | None
     finishedAt: str | None
     manualWaits: list[ManualWait]
-    retried: bool
+    retried: Annotated[bool, ApiField(default=False)]
     deleted: bool
-    late: bool
+    late: Annotated[bool, ApiField(default=False)]
     warnings: list[dict[str, str]]
 
 

@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypedDict
+from typing import Annotated, TypedDict
 
+from dts_client.json_types import ApiField
 from dts_client.query import AuditQuery
 
 __all__ = ["REFUSED", "AuditEntry", "AuditQuery"]
@@ -41,12 +42,20 @@ class AuditDocument(TypedDict):
     entryId: str
     at: str
     verb: str
+    """What was done, like task.cancel; `refused` if the token or its rate did not allow the request."""
     ids: list[str]
+    """The tasks, workflow, schedule or agent that were changed."""
     user: str | None
+    """The name of the token or, for commands that write to the store, the user of the operating system."""
     via: str
+    """The id of the task-api, or `cli` for such a command."""
     address: str | None
     requestId: str | None
     problem: str | None
+    """The code of the problem with which a request was refused."""
     tried: str | None
+    """The method and path of a refused request."""
     count: int
-    project: str | None
+    """How many equal refusals the entry stands for."""
+    project: Annotated[str | None, ApiField(default=None)]
+    """The project of what was changed; null for the project default and for the server."""

@@ -1,8 +1,9 @@
 """The JSON that the operations on tasks return. Internal."""
 
-from typing import Any, NotRequired, TypedDict, final
+from typing import Annotated, Any, NotRequired, TypedDict, final
 
 from common.features.stage5.jobs.answers import JobRunDocument
+from dts_client.json_types import ApiField
 
 
 class OtherFields(TypedDict):
@@ -20,40 +21,44 @@ class TaskDocument(OtherFields):
 
     taskId: str
     status: str
-    project: str
     attempt: int
-    failures: int
-    lost: int
     agent: str | None
     boot: str | None
+    failures: int
+    lost: int
+    cancelRequested: bool
     requestId: str | None
-    workflow: str | None
-    traceparent: str | None
+    workflow: Annotated[str | None, ApiField(default=None)]
+    traceparent: Annotated[str | None, ApiField(default=None)]
+    """The W3C trace context of the request that submitted the task."""
     result: str | None
-    error: str | None
-    reason: str | None
-    waiting: str | None
     exitCode: int | None
+    reason: str | None
+    error: str | None
     outputBytes: int | None
     backgroundEnded: int | None
     returned: Any
-    progress: dict[str, Any] | None
     exception: dict[str, str] | None
     truncated: list[str]
-    warnings: list[dict[str, str]]
-    job: JobRunDocument | None
-    cancelRequested: bool
-    late: bool
-    trusted: bool
     createdAt: str
     updatedAt: str
     dueAt: str | None
     expiresAt: str | None
+    waitUntil: Annotated[str | None, ApiField(default=None)]
+    unreachableSince: Annotated[str | None, ApiField(default=None)]
+    lateAt: Annotated[str | None, ApiField(default=None)]
+    """With `lateAfter`: the time from which the task is late, unless it has ended."""
+    late: Annotated[bool, ApiField(default=False)]
+    progress: dict[str, Any] | None
+    warnings: list[dict[str, str]]
+    trusted: bool
+    project: Annotated[str, ApiField(default="default")]
+    """The project that the task belongs to."""
+    job: JobRunDocument | None
     startedAt: str | None
     finishedAt: str | None
-    waitUntil: str | None
-    unreachableSince: str | None
-    lateAt: str | None
+    waiting: Annotated[str | None, ApiField(default=None)]
+    """Why the task waits, according to the leading scheduler."""
 
 
 class TaskChange(TypedDict):
@@ -68,7 +73,7 @@ class BulkResult(TypedDict):
     """The result for one task of a bulk request. `status` is an HTTP status."""
 
     status: int
-    taskId: str | None
+    taskId: Annotated[str | None, ApiField(default=None)]
     problem: dict[str, Any] | None
     warning: NotRequired[str]
     warnings: NotRequired[list[str]]

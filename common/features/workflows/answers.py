@@ -1,10 +1,11 @@
 """The JSON that the operations on workflows return. Rare fields are left out while they are empty. Internal."""
 
 from collections.abc import Mapping
-from typing import Any, TypedDict, final
+from typing import Annotated, Any, NotRequired, TypedDict, final
 
 from common.features.stage5.jobs.answers import JobRunDocument
 from common.features.stage5.manual_waits import ManualWait
+from dts_client.json_types import ApiField
 
 
 class StepDocument(TypedDict, total=False):
@@ -13,31 +14,42 @@ class StepDocument(TypedDict, total=False):
     name: str
     taskId: str
     status: str
-    when: str
     needs: list[str]
+    when: str
     attempt: int
     agent: str | None
     startedAt: str | None
     finishedAt: str | None
     error: str | None
-    waitsFor: str | None
     skipped: bool
-    warnings: list[dict[str, str]]
+    waitsFor: str | None
+    """The name of a task that this task needs, and that has not ended."""
     approval: str
-    title: str
-    behind: str
-    waitsForRate: str
-    child: str
-    value: str
-    silent: bool
-    failureAllowed: bool
-    held: bool
+    warnings: list[dict[str, str]]
+    title: NotRequired[str]
+    """The task's machine, or the beginning of its item."""
     progress: Mapping[str, object]
+    silent: Annotated[bool, ApiField(default=False)]
+    """Whether a task with a title succeeded without output, so that there is no log to read."""
+    failureAllowed: Annotated[bool, ApiField(default=False)]
+    """Whether the task has failed, and its `allowFailure` has made that a warning of the workflow."""
+    held: Annotated[bool, ApiField(default=False)]
+    """Whether the task waits only because of `atOnce`."""
+    behind: NotRequired[str]
+    """With `oneAtATime`: the run that the task waits for, like release#41."""
+    waitsForRate: NotRequired[str]
+    """The rate that the task waits for, like "bank (10/m)". The task's own `waiting` says about how long."""
+    child: NotRequired[str]
+    """The id of the workflow that the task started."""
+    value: NotRequired[str]
+    """With `values`: the beginning of the value that the task returned, as JSON text."""
     # Only in a fan-out:
-    counts: Mapping[str, int]
+    counts: NotRequired[Mapping[str, int]]
+    """The tasks of a fan-out by state: failed, running, cancelled, succeeded, waiting, skipped."""
     tasks: list["StepDocument"]
-    page: int
-    pages: int
+    """One page of the fan-out's tasks, ordered by state as in `counts`."""
+    page: NotRequired[int]
+    pages: NotRequired[int]
 
 
 @final
@@ -45,27 +57,33 @@ class WorkflowDocument(TypedDict, total=False):
     """A workflow. It has either `tasks` or `steps`, and in a list neither."""
 
     workflowId: str
-    name: str
+    name: NotRequired[str]
+    """The Python functions that it calls, for display. Only if its id was generated, and it is not a job's run."""
     status: str
-    project: str
+    cancelled: bool
+    project: Annotated[str, ApiField(default="default")]
     createdAt: str
     createdBy: str
+    job: JobRunDocument | None
     startedAt: str | None
     finishedAt: str | None
     manualWaits: list[ManualWait]
-    lateAt: str | None
-    cancelled: bool
-    late: bool
-    waitsForApproval: bool
-    job: JobRunDocument | None
+    lateAt: NotRequired[str | None]
+    """With `lateAfter`: the time from which the workflow is late, unless it has ended."""
+    late: Annotated[bool, ApiField(default=False)]
     warnings: list[dict[str, str]]
+    waitsForApproval: Annotated[bool, ApiField(default=False)]
     counts: Mapping[str, int]
+    parent: NotRequired[str]
+    """The id of the task that started this workflow as a step of another workflow."""
+    submittedBy: NotRequired[str | None]
+    """The id of the task that has submitted this workflow."""
+    inFamily: Annotated[bool, ApiField(default=False)]
+    """Whether a task has submitted it, or its tasks submit others. Those can be cancelled even after its end."""
+    machine: NotRequired[str]
+    """The machine for which a step with `onEach` started this child run."""
     each: dict[str, dict[str, Any]]
     decisions: list[dict[str, Any]]
-    parent: str
-    machine: str
-    inFamily: bool
-    submittedBy: str | None
     tasks: list[StepDocument]
     steps: list[StepDocument]
     # Only in the console's list of runs:

@@ -1,6 +1,8 @@
-"""The JSON objects that the operations on tokens return. Internal; routes.py has the released models for REST."""
+"""The JSON objects that the operations on tokens return. Internal."""
 
-from typing import NotRequired, TypedDict
+from typing import Annotated, NotRequired, TypedDict
+
+from dts_client.json_types import ApiField
 
 
 class TokenRecord(TypedDict):
@@ -30,11 +32,14 @@ class PublicToken(TypedDict):
 
     name: str
     role: str | None
+    jobs: Annotated[list[str] | None, ApiField(default=None)]
+    """The job patterns of a runner; null for other roles."""
+    projects: Annotated[list[str] | None, ApiField(default=None)]
+    """Where it has its role; null for the whole server."""
     until: str | None
+    """Its last day, in UTC; null if it never expires."""
     createdAt: str | None
     createdBy: str | None
-    jobs: list[str] | None
-    projects: list[str] | None
     lastUsedAt: NotRequired[str | None]
     expired: NotRequired[bool]
     links: NotRequired[list[PublicLink]]
@@ -69,8 +74,8 @@ class NewLink(TypedDict):
     """A login link for the token `name`. `path` contains its secret."""
 
     name: str
-    path: str
-    expiresAt: str
+    path: Annotated[str, ApiField(description="append it to the address of the console; the part after # is secret")]
+    expiresAt: Annotated[str, ApiField(description="until when it can be used")]
 
 
 class DeviceLogin(TypedDict):

@@ -8,10 +8,12 @@ from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
 from common.domain.rights import Role
 from common.features.stage5.teams.projects import PROJECT_ID
 from common.process.tokens import NAME, jobs_of_role
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage5_ops.access.tokens.documents import NewLink, PublicLink, PublicToken
 from stage5_ops.access.tokens.operations import StoreTokens, issue, issue_link, revoke
 from stage5_ops.access.tokens.places import STORED_NAME
 from stage5_ops.access.tokens.store import MAX_DAYS
@@ -31,19 +33,9 @@ class NewToken(ApiModel):
     )
 
 
+@fields_from(PublicToken, without=["lastUsedAt", "expired", "links", "token", "warning"])
 class TokenFields(ApiModel):
     """A token, without its secret."""
-
-    name: str
-    role: str | None
-    jobs: list[str] | None = None
-    """The job patterns of a runner; null for other roles."""
-    projects: list[str] | None = None
-    """Where it has its role; null for the whole server."""
-    until: str | None
-    """Its last day, in UTC; null if it never expires."""
-    created_at: str | None
-    created_by: str | None
 
 
 class CreatedToken(TokenFields):
@@ -53,12 +45,9 @@ class CreatedToken(TokenFields):
     warning: str | None = Field(None, description="on which agents an operator can read secrets or become admin")
 
 
+@fields_from(PublicLink)
 class ListedLink(ApiModel):
     """An unused login link. With `usedAt`, it is the session that a link has started."""
-
-    created_by: str | None
-    used_at: str | None
-    expires_at: str
 
 
 class ListedToken(TokenFields):
@@ -81,12 +70,9 @@ class RevokedToken(ApiModel):
     name: str
 
 
+@fields_from(NewLink)
 class LoginLink(ApiModel):
     """A link that logs one browser in with the token `name`. It can't be shown again."""
-
-    name: str
-    path: str = Field(description="append it to the address of the console; the part after # is secret")
-    expires_at: str = Field(description="until when it can be used")
 
 
 def create_token(context: Context, request: Request) -> Reply:

@@ -1,6 +1,9 @@
-"""The JSON objects that the operations of enrollment return. Internal; routes.py has the released models for REST."""
+"""The JSON objects that the operations of enrollment return. Internal."""
 
-from typing import NotRequired, TypedDict
+from typing import Annotated, NotRequired, TypedDict
+
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from dts_client.json_types import ApiField
 
 
 class ListedJoinToken(TypedDict):
@@ -15,8 +18,8 @@ class ListedJoinToken(TypedDict):
     expiresAt: str
     createdAt: str
     createdBy: str
-    server: NotRequired[bool]
-    project: NotRequired[str]
+    server: NotRequired[Annotated[bool, ApiField(default=False)]]
+    project: NotRequired[Annotated[str, ApiField(default=DEFAULT_PROJECT)]]
 
 
 class IssuedJoinToken(ListedJoinToken):
@@ -51,9 +54,9 @@ class EnrolledAgent(TypedDict):
     joinedAt: str
     revokedAt: str | None
     local: bool
+    project: NotRequired[Annotated[str, ApiField(default=DEFAULT_PROJECT)]]
     sharesUser: NotRequired[bool]
     """Whether it is local, and its tasks run as the user of that server."""
-    project: NotRequired[str]
 
 
 class LabelResult(TypedDict):

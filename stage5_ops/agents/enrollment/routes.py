@@ -2,38 +2,28 @@
 
 from typing import Literal
 
-from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, LABELS_REFUSED, NOT_FOUND, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage5_ops.agents.enrollment.documents import EnrolledAgent, IssuedJoinToken, ListedJoinToken
 from stage5_ops.agents.enrollment.join import JOIN
 from stage5_ops.agents.enrollment.models import AGENT_ID, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, relabel
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH
 
 
+@fields_from(ListedJoinToken)
 class JoinTokenFields(ApiModel):
     """A join token, without its secret. `used` says how many agents have joined with it."""
 
-    token_id: str
     state: Literal["valid", "used", "expired", "revoked"]
-    labels: dict[str, str]
-    reuse: str | None
-    uses: int
-    used: int
-    expires_at: str
-    created_at: str
-    created_by: str
-    server: bool = False
-    project: str = DEFAULT_PROJECT
 
 
+@fields_from(IssuedJoinToken)
 class CreatedJoinToken(JoinTokenFields):
     """A new join token. `token` can't be shown again. `url` is the address that `dts server` prints, or null."""
-
-    token: str
-    url: str | None
 
 
 class JoinTokenList(ApiModel):
@@ -48,15 +38,9 @@ class RevokedJoinToken(ApiModel):
     token_id: str
 
 
+@fields_from(EnrolledAgent, without=["sharesUser"])
 class JoinedAgent(ApiModel):
     """An agent that has joined. `local` is true for the agent of a `dts server`."""
-
-    agent: str
-    labels: dict[str, str]
-    joined_at: str
-    revoked_at: str | None
-    local: bool
-    project: str = DEFAULT_PROJECT
 
 
 class JoinedAgentList(ApiModel):

@@ -1,10 +1,11 @@
 """The JSON that the operations on approvals return. Internal."""
 
-from typing import Any, NotRequired, TypedDict
+from typing import Annotated, Any, NotRequired, TypedDict
 
 from typing_extensions import TypedDict as SchemaDict  # for OpenAPI: on Python 3.11, pydantic reads only this one
 
 from common.features.stage5.jobs.answers import ApprovalDocument, RunOrigin
+from dts_client.json_types import ApiField
 
 
 class ApprovalRefusal(SchemaDict):
@@ -30,21 +31,23 @@ class CoveredTask(TypedDict, total=False):
     name: str
     taskId: str
     jobId: str
-    type: str
-    files: str
-    when: str
-    onAgentLost: str
-    content: str | list[str]
     revision: int
-    count: int
-    attempts: int
-    maxLost: int | None
     params: dict[str, Any]
-    step: dict[str, Any]
-    agents: list[str]
-    needs: list[str]
-    labels: dict[str, str]
+    count: int
+    agents: Annotated[list[str], ApiField(default=[], description="the machines that it is for, as with `onEach`")]
+    type: str
+    content: str | list[str]
     env: dict[str, str]
+    labels: dict[str, str]
+    needs: list[str]
+    when: str
+    attempts: int
+    onAgentLost: str
+    maxLost: NotRequired[int | None]
+    files: Annotated[str, ApiField(default="", description="the id of the bundle that it runs with")]
+    step: Annotated[
+        dict[str, Any], ApiField(default={}, description="job, params, onlyIf and forEach of a step that waits")
+    ]
 
 
 class RunContext(TypedDict, total=False):
@@ -52,19 +55,21 @@ class RunContext(TypedDict, total=False):
 
     warnings: list[dict[str, str]]
     decisions: list[dict[str, Any]]
-    outputs: list[NeededOutput]
-    outputsNotShown: int
+    outputs: Annotated[list[NeededOutput], ApiField(default=[], description="failures come first")]
+    outputsNotShown: Annotated[int, ApiField(default=0)]
 
 
 class RequestDocument(ApprovalDocument, RunOrigin, RunContext, total=False):
     """A request for approval. In a list, it lacks `tasks` and the fields of RunContext."""
 
     taskId: str
-    project: str
-    name: str
+    project: Annotated[str, ApiField(default="default")]
     workflowId: str | None
+    name: str
     requestedBy: list[str]
-    approvedBefore: list[str]
+    approvedBefore: Annotated[
+        list[str], ApiField(default=[], description="after a retry, who has approved the same work")
+    ]
     refusal: ApprovalRefusal | None
     tasks: list[CoveredTask]
 

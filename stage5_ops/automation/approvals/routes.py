@@ -11,6 +11,7 @@ from common.domain.status import Answer
 from common.features.operations.declarations import retry_once
 from common.process.tokens import Role
 from stage4_api.api import problems
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.models import RunDecision, RunWarning, TaskApproval
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import Problem
@@ -26,72 +27,43 @@ from stage4_api.api.routes import (
     hides_urls,
     shows_urls_of,
 )
-from stage5_ops.automation.approvals.answers import ApprovalOutcome, ApprovalRefusal, NeededOutput, RequestDocument
+from stage5_ops.automation.approvals.answers import ApprovalOutcome, CoveredTask, RequestDocument
 from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
 
 
+@fields_from(RequestDocument, without=["warnings", "decisions", "outputs", "outputsNotShown", "tasks"])
 class ApprovalSummary(TaskApproval):
     """A request for approval. Those in `requestedBy` can't decide on it, and those in `writtenBy` only as admins.
 
     `refusal` is null if the caller can.
     """
 
-    task_id: str
-    project: str = "default"
-    workflow_id: str | None
-    name: str
-    job_id: str
-    number: int | None = None
-    revision: int
-    commit: str | None = None
-    params: dict[str, Any]
-    started_by: str
-    requested_by: list[str]
-    approved_before: list[str] = Field(default=[], description="after a retry, who has approved the same work")
-    refusal: ApprovalRefusal | None
 
-
+@fields_from(CoveredTask)
 class ApprovedCommand(ApiModel):
     """What a task would run, with up to `attempts` attempts. `count` is the number of its shards or agents.
 
     A task of a child run has a `name` like deploy/install. Until it exists, `taskId` is that of the step around it.
     """
 
-    name: str
-    task_id: str
-    job_id: str
-    revision: int
-    params: dict[str, Any]
-    count: int
-    agents: list[str] = Field(default=[], description="the machines that it is for, as with `onEach`")
-    type: str
-    content: str | list[str]
     args: list[Any]
     kwargs: dict[str, Any]
-    env: dict[str, str]
     cwd: str | None
     user: str
-    labels: dict[str, str]
     secrets: dict[str, str]
     secret_files: dict[str, str]
-    needs: list[str]
     when: Literal["success", "failure", "always"]
-    attempts: int
     on_agent_lost: Literal["requeue", "fail", "wait"]
-    max_lost: int | None = None
-    files: str = Field("", description="the id of the bundle that it runs with")
     dependencies: str | None = None
-    step: dict[str, Any] = Field(default={}, description="job, params, onlyIf and forEach of a step that waits")
 
 
+@fields_from(RequestDocument)
 class ApprovalRequest(ApprovalSummary):
     """A request for approval, with the tasks that a decision is for."""
 
     tasks: list[ApprovedCommand]
     warnings: list[RunWarning] = Field(default=[], description="those of its run, and of the runs around it")
     decisions: list[RunDecision] = Field(default=[], description="all in the outermost run, oldest first")
-    outputs: list[NeededOutput] = Field(default=[], description="failures come first")
-    outputs_not_shown: int = 0
 
 
 class ApprovalPage(ApiModel):

@@ -8,13 +8,16 @@ from common.domain.parsing.names import RequestId, TaskId
 from common.domain.status import Status
 from common.features.schedules.schedule import ID
 from common.features.workflows.workflow import WorkflowId
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.models import RunWarning
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 from stage4_api.api.schedule_models import EffectiveValues
 from stage4_api.api.workflow_models import EachAgent, ManualWait
+from stage5_ops.automation.jobs.documents import BriefJobDocument, JobBase, JobDocument, RevisionDocument
 from stage5_ops.automation.jobs.model import JobId
+from stage5_ops.base.runs import BriefRunDocument, RunDocument
 
 IDS = {"jobId": (f"^{ID}$", "job")}
 LOCATION = {"Location": "its address"}
@@ -92,33 +95,21 @@ class JobRunStarted(ApiModel):
     """True if the requestId has started it before. Then nothing was changed."""
 
 
+@fields_from(BriefRunDocument)
 class JobRunBrief(ApiModel):
     """A run: a task or a workflow. If it was `deleted` after its retention, only its status and end are known."""
 
     task_id: TaskId | None = None
     workflow_id: WorkflowId | None = None
-    job_id: str | None = None
-    number: int | None = None
-    status: Status
-    waits_for_approval: bool = False
-    created_at: str | None
-    started_at: str | None
-    finished_at: str | None
     manual_waits: list[ManualWait] = Field(default_factory=list)
-    retried: bool = False
-    deleted: bool
-    late: bool = False
     warnings: list[RunWarning] = Field(default_factory=list)
 
 
+@fields_from(RunDocument)
 class JobRunShown(JobRunBrief):
     """A run, and how it was started. For a workflow, `reason` and `exitCode` are those of a task that failed."""
 
-    reason: str | None
-    exit_code: int | None
-    revision: int | None
     params: dict[str, Any]
-    started_by: str | None
 
 
 class JobRunPage(ApiModel):
@@ -128,18 +119,14 @@ class JobRunPage(ApiModel):
     next_cursor: str | None
 
 
+@fields_from(RevisionDocument, without=["commit"])
 class JobRevision(ApiModel):
     """Who wrote a revision, and when."""
 
-    revision: int
-    updated_at: str
-    updated_by: str
 
-
+@fields_from(RevisionDocument)
 class ListedJobRevision(JobRevision):
     """A revision. If it came from git, it has its `commit`, with -dirty if the applied files differed from that."""
-
-    commit: str | None = None
 
 
 class JobRevisions(ApiModel):
@@ -148,40 +135,29 @@ class JobRevisions(ApiModel):
     revisions: list[ListedJobRevision]
 
 
+@fields_from(JobBase, without=["commit"])
 class JobFields(JobRevision):
     """What all answers show of a job. `next`, `paused` and `trouble` are about its own schedule."""
 
     job_id: JobId
-    title: str = ""
     project: str = "default"
-    kind: Literal["task", "workflow"]
-    description: str
-    source: str | None
-    created_at: str
-    next: dict[str, str] | None
-    paused: bool | str
-    trouble: str | None
 
 
+@fields_from(BriefJobDocument, without=["commit"])
 class JobSummary(JobFields):
     """A job in a list, with its last runs."""
 
-    has_params: bool
     runs: list[JobRunBrief]
 
 
+@fields_from(JobDocument, without=["commit", "stuck"])
 class JobShown(JobFields):
     """A job with its definition and its last runs. Runners don't get what it runs."""
 
-    params: dict[str, dict[str, Any]]
     allowed_agents: dict[str, list[dict[str, str | bool]]] = Field(
         default_factory=dict, description="parameter -> each `agent` that it allows, and whether that is `available`"
     )
-    timezone: str | None = None
     task: dict[str, Any] | None = None
-    workflow: dict[str, Any] | None = None
-    schedule: dict[str, Any] | None = None
-    approval: dict[str, Any] | None = None
     after: dict[str, Any] | None = None
     last_skip: dict[str, str] | None = Field(
         None, description="the last start that was skipped: `at`, `after`, `reason`"

@@ -1,9 +1,10 @@
-"""The JSON that the operations on jobs return. api_models.py describes the fields. Internal."""
+"""The JSON that the operations on jobs return. Internal."""
 
 from collections.abc import Mapping
-from typing import Any, NotRequired, TypedDict
+from typing import Annotated, Any, NotRequired, TypedDict
 
 from common.features.stage5.teams.projects import InProject
+from dts_client.json_types import ApiField
 from dts_client.run_names import RunId
 from stage5_ops.base.runs import BriefRunDocument, Kind, RunDocument, RunRef
 
@@ -33,15 +34,17 @@ class Origin(RevisionDocument):
     createdAt: str
 
 
-class _Job(Origin, Timetable, InProject):
+class JobBase(Origin, Timetable, InProject):
+    """The fields that all answers have of a job."""
+
     jobId: str
-    title: NotRequired[str]
+    title: NotRequired[Annotated[str, ApiField(default="")]]
     """Left out if it is empty, because older versions refuse a definition with this field."""
     kind: Kind
     description: str
 
 
-class BriefJobDocument(_Job):
+class BriefJobDocument(JobBase):
     """A job in a list."""
 
     hasParams: bool
@@ -70,13 +73,13 @@ class SkippedStart(TypedDict):
     reason: str
 
 
-class JobDocument(_Job, JobParameters):
+class JobDocument(JobBase, JobParameters):
     """One job. It also has the other fields of its definition; `Job.of_document` reads them."""
 
-    workflow: dict[str, Any] | None
+    workflow: Annotated[dict[str, Any] | None, ApiField(default=None)]
     approval: NotRequired[dict[str, Any] | None]
     timezone: NotRequired[str]
-    schedule: dict[str, Any] | None
+    schedule: Annotated[dict[str, Any] | None, ApiField(default=None)]
     runs: list[RunDocument]
     lastSkip: NotRequired[SkippedStart]
     stuck: NotRequired[str]

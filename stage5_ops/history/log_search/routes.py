@@ -3,6 +3,8 @@
 from pydantic import Field
 
 from common.domain.errors import InvalidTask
+from common.features.queries.answers import MatchDocument, SearchPage
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.models import TaskDocument
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import BAD_QUERY, Problem
@@ -19,22 +21,18 @@ class OutputListing(Listing):
     quick: bool = Field(False, description="search only the first 512 bytes and the last 2 KiB of archived logs")
 
 
+@fields_from(MatchDocument)
 class OutputMatch(ApiModel):
     """A task, and the last line that matches. `start` and `end` count the line's Unicode code points from 0."""
 
     task: TaskDocument
-    attempt: int
-    line: str
-    start: int
-    end: int
 
 
+@fields_from(SearchPage)
 class OutputMatches(ApiModel):
     """A page of matches. With `timedOut` it is short or empty, and `nextCursor` continues the search."""
 
     matches: list[OutputMatch]
-    next_cursor: str | None
-    timed_out: bool
     unreadable: list[str] = Field(description="ids of tasks with a missing or damaged log, which may have the text")
 
 

@@ -3,55 +3,45 @@
 from pydantic import ConfigDict, Field
 
 from common.domain.status import Answer
+from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
-from stage5_ops.base.problems import LONGEST_SILENCE, why_not_silenced
+from stage5_ops.automation.notifications.failing.jobs import FailingDocument
+from stage5_ops.base.problems import (
+    LONGEST_SILENCE,
+    ProblemDocument,
+    ProblemListDocument,
+    SilenceDocument,
+    why_not_silenced,
+)
 from stage5_ops.system.problems.operations import StoreProblems
 
 
+@fields_from(ProblemDocument)
 class ProblemShown(ApiModel):
     """A lasting condition that needs a person, with the work that it affects."""
 
-    problem_id: str
-    kind: str = Field(description="a section of `dts docs troubleshooting`; later versions may add kinds")
-    subject: str = Field(description="like an agent or a schedule; empty for the whole system")
-    summary: str
-    advice: str
-    since: str | None
-    page: str | None = Field(description="a path in the console")
     runs: list[dict[str, str]] = Field(description="the oldest ones, each with a taskId or a workflowId")
-    schedules: list[str]
-    jobs: list[str]
-    silenced_until: str | None
-    project: str | None = Field(None, description="null for a problem of the server")
 
 
+@fields_from(SilenceDocument)
 class SilenceShown(ApiModel):
     """A silence that has not ended. Its problem need not exist."""
 
-    problem_id: str
-    silenced_until: str
 
-
+@fields_from(ProblemListDocument)
 class ProblemsShown(ApiModel):
     """All problems, causes first."""
 
     problems: list[ProblemShown]
-    checked_at: str | None
-    has_receiver: bool = Field(description="whether the server or the project has a receiver for problems")
     silences: list[SilenceShown]
-    without_receiver: list[str] = Field([], description="the caller's projects whose problems are sent to nobody")
 
 
+@fields_from(FailingDocument)
 class FailingJobShown(ApiModel):
     """A job or schedule whose newest result is a failure."""
-
-    name: str
-    kind: str = Field(description="`job` or `schedule`")
-    run: str = Field(description="the run that has failed, like backup#7, or its id")
-    finished_at: str
 
 
 class FailingJobsShown(ApiModel):

@@ -1,6 +1,8 @@
 """The JSON that tasks and workflows have as runs of a job. Internal."""
 
-from typing import Any, TypedDict
+from typing import Annotated, Any, NotRequired, TypedDict
+
+from dts_client.json_types import ApiField
 
 
 class ApprovalDocument(TypedDict, total=False):
@@ -8,8 +10,8 @@ class ApprovalDocument(TypedDict, total=False):
 
     state: str
     role: str
-    scope: str
     within: float
+    scope: str
     askedAt: str | None
     until: str | None
     decidedBy: str | None
@@ -17,16 +19,18 @@ class ApprovalDocument(TypedDict, total=False):
     comment: str | None
     retriedBy: str | None
     scheduledBy: list[str]
-    writtenBy: list[str]
+    writtenBy: Annotated[list[str], ApiField(default_factory=list)]
 
 
 class RunOrigin(TypedDict, total=False):
     """The job, revision and parameters of a run."""
 
     jobId: str
-    number: int | None
+    number: NotRequired[int | None]
+    """Counts the runs of the job from 1. Null for runs from before 0.7.0."""
     revision: int
-    commit: str
+    commit: NotRequired[str]
+    """The git commit of the revision, with -dirty if the applied files differed from it."""
     params: dict[str, Any]
     startedBy: str
 
@@ -34,5 +38,6 @@ class RunOrigin(TypedDict, total=False):
 class JobRunDocument(RunOrigin, total=False):
     """The field `job` of a task or workflow."""
 
+    retried: Annotated[bool, ApiField(default=False)]
+    """Whether somebody has retried it. Automatic retries don't count."""
     approval: ApprovalDocument
-    retried: bool

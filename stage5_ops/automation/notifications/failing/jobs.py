@@ -5,7 +5,7 @@ It reads their runs, because only those that have a receiver have a record. The 
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import NamedTuple, TypedDict
+from typing import Annotated, NamedTuple, TypedDict
 
 from common.domain.errors import CorruptTask
 from common.domain.status import Status
@@ -15,6 +15,7 @@ from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds, to_seconds_or_zero
 from common.transports.redis.fields import text_field
+from dts_client.json_types import ApiField
 from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.failing.branches import is_schedule, work_of
@@ -36,8 +37,8 @@ class FailingDocument(TypedDict):
     """A failing job in REST, RPC and reminders."""
 
     name: str
-    kind: str
-    run: str
+    kind: Annotated[str, ApiField(description="`job` or `schedule`")]
+    run: Annotated[str, ApiField(description="the run that has failed, like backup#7, or its id")]
     finishedAt: str
 
 
