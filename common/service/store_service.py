@@ -2,7 +2,7 @@
 
 import logging
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -32,7 +32,7 @@ from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.scope import scope
 from common.features.workflows.operations import StoreWorkflows
 from common.messaging.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
-from common.process.plugins import plugin_modules
+from common.process.plugins import plugin_module, plugin_packages
 from common.process.tokens import Role
 from common.service import stage5
 from common.service.task_operations import StoreTaskOperations
@@ -236,5 +236,8 @@ def all_operations() -> Mapping[str, Operation]:
     return found
 
 
-def _plugin_groups() -> list[type[Operations]]:
-    return [group for module in plugin_modules("operations") for group in module.OPERATIONS]
+def _plugin_groups() -> Iterator[type[Operations]]:
+    """Yield the groups of all plug-ins. Each is imported only when it is reached, so that commands start sooner."""
+    for package in plugin_packages():
+        if module := plugin_module(package, "operations"):
+            yield from module.OPERATIONS

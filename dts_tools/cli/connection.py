@@ -69,8 +69,13 @@ class TaskConnection:
     @cached_property
     def http(self) -> "Http":
         """The routes of the REST API, also those of plug-ins. Without a server, their handlers run in this process."""
-        server = self.api or getattr(self.tasks, "http", None)
-        return server or IN_PROCESS_HTTP.target(self.service, self.clock)
+        from dts_client.api import Api
+
+        if self.api:
+            return self.api
+        if isinstance(self.tasks, Api):
+            return self.tasks.http
+        return IN_PROCESS_HTTP.target(self.service, self.clock)
 
     @property
     def service(self) -> "TaskService":

@@ -1,17 +1,17 @@
 """Creates the model of a response from the TypedDict that its operation returns, so that both have one declaration."""
 
 from collections.abc import Callable, Collection, Mapping
-from typing import Annotated, Any, NotRequired, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, NotRequired, TypeVar, get_args, get_origin, get_type_hints
 
 from pydantic import BaseModel, Field, create_model
 from pydantic.alias_generators import to_snake
 
 from dts_client.json_types import ApiField
 
-Model = TypeVar("Model", bound=type[BaseModel])
+Model = TypeVar("Model", bound=BaseModel)
 
 
-def fields_from(document: type, *, without: Collection[str] = ()) -> Callable[[Model], Model]:
+def fields_from(document: type, *, without: Collection[str] = ()) -> Callable[[type[Model]], type[Model]]:
     """Give a model the fields of the TypedDict `document`, except those in `without`.
 
     The model supplies the name and description of the schema. It declares only the fields that have a narrower type in
@@ -19,7 +19,7 @@ def fields_from(document: type, *, without: Collection[str] = ()) -> Callable[[M
     NotRequired, or if its ApiField has a default; `total=False` has no effect.
     """
 
-    def add_fields(model: Model) -> Model:
+    def add_fields(model: type[Model]) -> type[Model]:
         declared = {field.alias or name: name for name, field in model.model_fields.items()}
         fields: dict[str, Any] = {}
         for key, hint in get_type_hints(document, include_extras=True).items():
@@ -31,7 +31,7 @@ def fields_from(document: type, *, without: Collection[str] = ()) -> Callable[[M
                 fields[name] = _field_of(hint)
         for name, field in model.model_fields.items():
             fields[name] = (field.annotation, field)
-        complete = create_model(
+        complete: type[Model] = create_model(
             model.__name__,
             __base__=model.__bases__,
             __config__=model.model_config,
@@ -39,7 +39,7 @@ def fields_from(document: type, *, without: Collection[str] = ()) -> Callable[[M
             __module__=model.__module__,
             **fields,
         )
-        return cast(Model, complete)
+        return complete
 
     return add_fields
 

@@ -129,9 +129,8 @@ def new(
         click.echo(created["token"])
         if warning := token_store.warning():
             print_note(warning)
-        everywhere = (
-            " on the whole server" if isinstance(token_store, ApiTokens) and sees_projects(token_store.api) else ""
-        )
+        has_projects = isinstance(token_store, ApiTokens) and sees_projects(token_store.api)
+        everywhere = " on the whole server" if has_projects else ""
     until = f" until {created['until']}" if created["until"] else ""
     # The patterns are shown, because the shell may have replaced a * by names of files.
     who = f"a runner of {', '.join(jobs)}" if jobs else f"{'a' if role == 'viewer' else 'an'} {role}"
