@@ -68,7 +68,7 @@ class Logins(Protocol):
         """Return the roles that people can get."""
 
     def groups(self) -> Mapping[str, Grant]:
-        """Return the role of each group, and where it holds."""
+        """Return the role of each group, and the project in which it applies."""
 
 
 class RunnerRules(Protocol):
@@ -110,11 +110,16 @@ class AccessControl:
         attempts: _Attempts | None = None,
     ) -> None:
         """`refused` is called with the code of each refusal, and the name of the token if it is known."""
-        self._refused, self._stored, self._required = refused, stored, settings.api_require_token
-        self._runners, self.logins, self._attempts = runners, logins, attempts
+        self._refused = refused
+        self._stored = stored
+        self._required = settings.api_require_token
+        self._runners = runners
+        self.logins = logins
+        self._attempts = attempts
         self._tokens = Tokens(settings.api_tokens, settings.api_token, clock)
         self._rates = RateLimiter(settings.api_rate, clock)
-        self._origins, self._clock = frozenset(settings.api_origins), clock
+        self._origins = frozenset(settings.api_origins)
+        self._clock = clock
 
     @property
     def open(self) -> bool:
@@ -127,30 +132,38 @@ class AccessControl:
     def unread(self) -> str:
         """Return why the file of tokens can't be read, or '' if it can. While it can't, all requests are refused."""
         why = self._tokens.unread()
-        return why and phrase("access.unread", "the API can't read its file of tokens: {}. Its log names the file", why)
+        if not why:
+            return ""
+        return phrase("access.unread", "the API can't read its file of tokens: {}. Its log names the file", why)
 
     def configured_roles(self) -> set[Role]:
         """Return the roles of the valid tokens in the file, and of the groups that can log in."""
-        return self._tokens.roles() | (self.logins.roles() if self.logins else set())
+        roles = self._tokens.roles()
+        if self.logins:
+            roles = roles | self.logins.roles()
+        return roles
 
     def configured_grants(self) -> dict[tuple[str, str], Grant]:
         """Internal. Return the grants of those tokens and groups, by "token" or "group" and their name."""
-        tokens = {("token", token.name): Grant(token.role) for token in self._tokens.valid()}
-        groups = self.logins.groups() if self.logins else {}
-        return tokens | {("group", name): grant for name, grant in groups.items()}
+        grants = {("token", token.name): Grant(token.role) for token in self._tokens.valid()}
+        if self.logins:
+            for name, grant in self.logins.groups().items():
+                grants["group", name] = grant
+        return grants
 
     def check_caller(self, headers: Headers) -> None:
-        """Refuse requests that a foreign web page sends through a browser on this machine. Call it if the API is
-        `open`.
+        """Refuse requests that a foreign web page sends through a browser on this machine.
 
-        Such requests have a foreign origin, or a foreign host name that points to this machine (DNS rebinding).
+        Such requests have a foreign origin, or a foreign host name that points to this machine (DNS rebinding). Call
+        this method if the API is `open`.
         """
-        if not is_local(_host_of(headers.get("Host", "localhost"))):
+        host = _host_of(headers.get("Host", "localhost"))
+        if not is_local(host):
             raise self._refusal(
                 FOREIGN_CALLER, phrase("access.localhost", "without tokens, only requests to localhost are allowed")
             )
         origin = headers.get("Origin")
-        if origin and origin not in self._origins and not is_local(_host_of(re.sub("^https?://", "", origin))):
+        if origin and not self._is_allowed_origin(origin):
             raise self._refusal(
                 FOREIGN_CALLER,
                 phrase("access.origin", "without tokens, requests from {} are not allowed", repr(origin[:100])),
@@ -171,7 +184,7 @@ class AccessControl:
         if self._attempts and secret.startswith(ATTEMPT_PREFIX):
             return self._of_attempt(self._attempts, secret, route)
         if self.open:
-            self._count(address, "")
+            self._count_request(address, "")
             return None
         if not secret:
             raise self._refusal(UNAUTHENTICATED, "send the header `Authorization: Bearer <token>`")
@@ -181,7 +194,8 @@ class AccessControl:
 
     def context_for(self, token: Token | None, context: Context, project: str = "") -> Context:
         """Return the context for the handler of a request with this token. It may have chosen a `project`."""
-        if self._runners and (project or (token and (token.grants or token.role is Role.RUNNER))):
+        is_limited = token and (token.grants or token.role is Role.RUNNER)
+        if self._runners and (project or is_limited):
             return self._runners.confine(context, token, project)
         return context
 
@@ -194,11 +208,12 @@ class AccessControl:
 
         No secret is checked, so use this only for a caller that has already sent the token's secret.
         """
-        return self._holding(self._tokens.named(name))
+        return self._require_valid(self._tokens.named(name))
 
     def stored(self, name: str, matches: Callable[[Token], bool]) -> Token:
         """Like `named`, but for a token in the store, which `matches` must accept."""
-        return self._holding(self._from_store(lambda stored: stored.named(name, matches)))
+        token = self._from_store(lambda stored: stored.named(name, matches))
+        return self._require_valid(token)
 
     def admin_named(self, name: str) -> Token:
         """Like `named`, but for a token with the role admin, in the file or in the store."""
@@ -210,14 +225,16 @@ class AccessControl:
     def allow(self, token: Token, role: Role, route: str = "") -> None:
         """Count a request with this token. Raises Problem if the token exceeds its rate limit or lacks the role."""
         # Count stored tokens by their digest, because a token in the file can have the same name.
-        self._count(token.digest if token.stored else token.name, token.name)
+        rate_key = token.digest if token.stored else token.name
+        self._count_request(rate_key, token.name)
         if token.stored and self._stored:
             self._stored.used(token)
-        runner = token.role is Role.RUNNER or any(grant.role is Role.RUNNER for grant in token.grants)
-        if runner and self._runners and self._runners.allows(route):
+        is_runner = token.role is Role.RUNNER or any(grant.role is Role.RUNNER for grant in token.grants)
+        if is_runner and self._runners and self._runners.allows(route):
+            # The handler gets a confined service, which has only the runner's jobs; see `context_for`.
             return
         if not token.role.covers(role):
-            who = phrase("access.token", "token {}", repr(token.name)) if "~" not in token.name else token.name
+            who = _describe_caller(token)
             why = phrase("access.role", "{} has the role {}; this needs the role {}", who, token.role, role)
             raise self._refusal(FORBIDDEN, why, token.name)
 
@@ -227,17 +244,27 @@ class AccessControl:
             english = "this needs the role {} on the whole server, not only in a project; ask an admin of the server"
             raise self._refusal(FORBIDDEN, phrase("project.server", english, str(role)), token.name)
 
+    def _is_allowed_origin(self, origin: str) -> bool:
+        if origin in self._origins:
+            return True
+        host_and_port = re.sub("^https?://", "", origin)
+        return is_local(_host_of(host_and_port))
+
     def _whose(self, secret: str) -> Token:
+        """Look for the secret in the token file, then among the sessions or the stored tokens."""
         token = self._tokens.whose(secret)
-        if token is None and self.logins and self.logins.is_session(secret):
-            return self._person(self.logins, secret)
-        return self._holding(token or self._from_store(lambda stored: stored.whose(secret)))
+        if token is None:
+            if self.logins and self.logins.is_session(secret):
+                return self._person(self.logins, secret)
+            token = self._from_store(lambda stored: stored.whose(secret))
+        return self._require_valid(token)
 
     def _of_attempt(self, attempts: _Attempts, secret: str, route: str) -> Token:
-        if not (token := self._from_store(lambda _: attempts.of_attempt(secret))):
+        token = self._from_store(lambda _: attempts.of_attempt(secret))
+        if not token:
             why = "the token of a task is valid only while its attempt runs and is not being cancelled"
             raise self._refusal(UNAUTHENTICATED, why, advised=True)
-        self._count(token.name, token.name)
+        self._count_request(token.name, token.name)
         if not attempts.allows_attempts(route):
             raise self._refusal(FORBIDDEN, ONLY_DESCENDANTS, token.name, advised=True)
         return token
@@ -252,18 +279,21 @@ class AccessControl:
         return token
 
     def _from_store(self, find: Callable[[StoredTokens], Token | None]) -> Token | None:
+        if not self._stored:
+            return None
         try:
-            return find(self._stored) if self._stored else None
+            return find(self._stored)
         except Unavailable as error:
             raise Problem(
                 UNAVAILABLE,
                 phrase("access.unchecked", "the token can't be checked now: {}. Nothing was done", str(error)),
             ) from error
 
-    def _holding(self, token: Token | None) -> Token:
-        if token is None and (unread := self.unread()):
-            raise Problem(NOT_READY, unread)
+    def _require_valid(self, token: Token | None) -> Token:
+        """Return the token. Raises Problem if there is none, or if it has expired."""
         if token is None:
+            if unread := self.unread():
+                raise Problem(NOT_READY, unread)
             raise self._refusal(UNAUTHENTICATED, phrase("access.unknown", "unknown token"))
         if token.expired(self._clock.time()):
             raise self._refusal(
@@ -271,7 +301,7 @@ class AccessControl:
             )
         return token
 
-    def _count(self, caller: str, token: str) -> None:
+    def _count_request(self, caller: str, token: str) -> None:
         try:
             self._rates.count(caller)
         except Problem:
@@ -294,8 +324,11 @@ _RUNNER_RULES = Hook[Callable[[TaskService], _Rules]]("stage5_ops.system.confine
 def create_access_control(service: TaskService, settings: Settings, clock: Clock, refused: _Refused) -> AccessControl:
     """Create the AccessControl, with the stored tokens, runner rules and logins of stage 5. Raises BadSetting."""
     config = settings.oidc_config
-    logins = _LOGINS.target(config, service, settings, clock, refused) if config else None
-    stored, rules = _STORED_TOKENS.target(service, clock), _RUNNER_RULES.target(service)
+    logins = None
+    if config:
+        logins = _LOGINS.target(config, service, settings, clock, refused)
+    stored = _STORED_TOKENS.target(service, clock)
+    rules = _RUNNER_RULES.target(service)
     return AccessControl(settings, clock, refused, stored, rules, logins=logins, attempts=rules)
 
 
@@ -306,10 +339,12 @@ class RateLimiter:
     """
 
     def __init__(self, rate: float, clock: Clock) -> None:
-        self._rate, self._clock = rate, clock
-        self._most = max(1.0, rate)
+        self._rate = rate
+        self._clock = clock
+        self._burst = max(1.0, rate)
         self._lock = threading.Lock()
-        self._left: dict[str, tuple[float, float]] = {}
+        self._buckets: dict[str, tuple[float, float]] = {}
+        """A token bucket for each caller: how many requests it has left, and when that was counted."""
 
     def count(self, caller: str) -> None:
         """Count a request of this caller. Raises Problem if it exceeds the limit."""
@@ -317,12 +352,18 @@ class RateLimiter:
             return
         now = self._clock.monotonic()
         with self._lock:
-            left, at = self._left.pop(caller, (self._most, now))
-            left = min(self._most, left + (now - at) * self._rate)
-            self._left[caller] = (left - 1 if left >= 1 else left, now)
-            if len(self._left) > MAX_CALLERS:
-                del self._left[next(iter(self._left))]
-        if left < 1:
+            # The caller is removed and added again, so the first entry is always the one that was idle longest.
+            left, counted_at = self._buckets.pop(caller, (self._burst, now))
+            refill = (now - counted_at) * self._rate
+            left = min(self._burst, left + refill)
+            allowed = left >= 1
+            if allowed:
+                left -= 1
+            self._buckets[caller] = (left, now)
+            if len(self._buckets) > MAX_CALLERS:
+                idlest = next(iter(self._buckets))
+                del self._buckets[idlest]
+        if not allowed:
             wait = (1 - left) / self._rate
             raise Problem(
                 RATE_LIMITED,
@@ -334,13 +375,25 @@ class RateLimiter:
 def bearer_token(headers: Headers) -> str:
     """Return the secret in the header Authorization; '' if it has none."""
     scheme, _, secret = headers.get("Authorization", "").partition(" ")
-    return secret.removeprefix(MARK).strip() if scheme.lower() == "bearer" else ""
+    if scheme.lower() != "bearer":
+        return ""
+    return secret.removeprefix(MARK).strip()
+
+
+def _describe_caller(token: Token) -> str:
+    is_person = "~" in token.name
+    if is_person:
+        return token.name
+    return phrase("access.token", "token {}", repr(token.name))
 
 
 def _host_of(text: str) -> str:
     """Return the host of "host:port"; '' if the text is invalid."""
     found = re.fullmatch(r"(?:\[([0-9A-Fa-f:.]+)\]|([A-Za-z0-9._-]+))(?::[0-9]*)?", text)
-    return (found[1] or found[2]).lower() if found else ""
+    if not found:
+        return ""
+    ipv6_address, name = found.groups()
+    return str(ipv6_address or name).lower()
 
 
 def listen_address(settings: Settings) -> tuple[str, int]:
@@ -351,13 +404,15 @@ def listen_address(settings: Settings) -> tuple[str, int]:
     text = settings.api_listen
     try:
         parts = urlsplit(f"//{text}")
-        host, port = parts.hostname, parts.port
+        host = parts.hostname
+        port = parts.port
     except ValueError:
-        host, port = None, None
+        host = None
+        port = None
     if not host or port is None or parts.netloc != text or "@" in text:
         raise BadSetting(f"DTS_API_LISTEN: {text!r} is not host:port, like 127.0.0.1:8080 or [::1]:8080")
-    closed = settings.api_require_token or settings.api_tokens or settings.api_token or settings.oidc_config
-    if not (closed or is_local(host)):
+    needs_tokens = settings.api_require_token or settings.api_tokens or settings.api_token or settings.oidc_config
+    if not needs_tokens and not is_local(host):
         raise BadSetting(
             f"DTS_API_LISTEN: {text} is open to other machines, and there are no tokens; make one with "
             "`dts token add NAME --role admin --file F` and set DTS_API_TOKENS=F, or listen on 127.0.0.1"

@@ -7,6 +7,7 @@ from common.domain.rights import EVERYWHERE
 from common.features.audit.recording import AuditRecorder, audit_entry
 from common.service.tasks import TaskService
 from common.store.tasks import TaskStore
+from stage5_ops.access.tokens.documents import TokenRecord
 from stage5_ops.access.tokens.operations import REVOKED, StoreTokens
 from stage5_ops.access.tokens.store import IN_PROJECTS, TokenStore
 
@@ -27,15 +28,16 @@ def members(service: TaskService, project: str, access: "AccessControl") -> list
 
     Only a task-api knows the token file and the login file. The caller must be an admin of `project`.
     """
-    stored = [
-        Member("token", token["name"], token["role"])
-        for token in StoreTokens.on(service).list_tokens()
-        if token["role"] and not token["expired"] and project in (token.get("projects") or [EVERYWHERE])
-    ]
-    configured = access.configured_grants().items()
-    return stored + [
-        Member(kind, name, str(grant.role)) for (kind, name), grant in configured if grant.project == project
-    ]
+    found = []
+    for token in StoreTokens.on(service).list_tokens():
+        if not token["role"] or token["expired"]:
+            continue
+        if project in (token.get("projects") or [EVERYWHERE]):
+            found.append(Member("token", token["name"], token["role"]))
+    for (kind, name), grant in access.configured_grants().items():
+        if grant.project == project:
+            found.append(Member(kind, name, str(grant.role)))
+    return found
 
 
 def forget_project(store: TaskStore, project: str, by: str) -> list[str]:
@@ -44,9 +46,15 @@ def forget_project(store: TaskStore, project: str, by: str) -> list[str]:
     This only tidies up: tokens and sessions lose their role at the moment when the project is removed.
     """
     tokens = TokenStore(store)
-    left = [record for record in tokens.records() if record["role"].startswith(IN_PROJECTS) and not record["projects"]]
-    for record in left:
+    orphans = [record for record in tokens.records() if _has_lost_all_projects(record)]
+    for record in orphans:
         tokens.revoke(record["name"], record["digest"], by)
-    AuditRecorder(store, SystemClock()).record([audit_entry(REVOKED, [record["name"]], by) for record in left])
+    names = [record["name"] for record in orphans]
+    entries = [audit_entry(REVOKED, [name], by) for name in names]
+    AuditRecorder(store, SystemClock()).record(entries)
     store.drop_audit_index(project)
-    return [record["name"] for record in left]
+    return names
+
+
+def _has_lost_all_projects(record: TokenRecord) -> bool:
+    return record["role"].startswith(IN_PROJECTS) and not record["projects"]

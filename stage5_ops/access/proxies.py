@@ -12,8 +12,9 @@ class TrustedProxies:
     """A WSGI middleware. Raises BadSetting if a proxy is neither an IP address nor a network."""
 
     def __init__(self, app: WSGIApplication, proxies: Sequence[str]) -> None:
+        self._app = app
         try:
-            self._app, self._networks = app, [ip_network(proxy) for proxy in proxies]
+            self._networks = [ip_network(proxy) for proxy in proxies]
         except ValueError as error:
             raise BadSetting(f"DTS_API_PROXIES: {error}; write 10.0.0.9 or 10.0.0.0/24") from error
 
@@ -22,7 +23,8 @@ class TrustedProxies:
             if self._is_proxy(environ.get("REMOTE_ADDR", "")):
                 # The proxy adds the last entry. Its client may have invented the others.
                 last = environ.get("HTTP_X_FORWARDED_FOR", "").rpartition(",")[2].strip()
-                environ["REMOTE_ADDR"] = str(ip_address(last.partition("%")[0]))
+                without_zone = last.partition("%")[0]
+                environ["REMOTE_ADDR"] = str(ip_address(without_zone))
         return self._app(environ, start_response)
 
     def _is_proxy(self, peer: str) -> bool:

@@ -45,21 +45,14 @@ class Admission(stage5.Admission):
     def check(self, work: Work) -> None:
         # First, because the other checks read the jobs that the work names.
         Borders(self._store).check(work)
-        # The tasks of such a retry belong to one run.
-        first = work.tasks[0] if work.way is Way.RETRY and work.tasks else None
-        if isinstance(first, Submission) and (why := why_not_alone(self._store, first.task_id or "")):
-            raise work.refusal(why)
+        self._check_retry_of_child(work)
         # Foreign secrets are refused first, because the next answer depends on whether a secret exists.
         SecretStore(self._store).read_for(work.project, _secrets_of_definition(work), work.refusal)
-        if not caller.get().trusted and (why := self._why_only_admins(work)):
-            raise NeedsAdmin(why)
+        self._check_needs_admin(work)
         _check_submits(self._store, work)
         check_agents(self._store, work)
         self._check_machines(work)
-        named = {task.job for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.job}
-        if named and any(job.summary.get("kind") == "workflow" for job in JobStore(self._store).summaries([*named])):
-            # Also for a run, because a job can become a workflow after another one has named it.
-            self._store.require([STEPS], work.refusal)
+        self._require_steps_feature(work)
         if work.way is Way.RETRY_MANY:
             return
         self._check_budget(work)
@@ -67,7 +60,8 @@ class Admission(stage5.Admission):
             check_bundles(self._store, work)
         # Nobody waits for the answer at a schedule's time. Its run fails at the start gate, and so sends notifications.
         if work.way not in (Way.TIME, Way.DRAFT):
-            check_secrets(self._store, [(task, _job_of(task, work)) for task in work.tasks], work.refusal, work.project)
+            tasks_with_jobs = [(task, _job_of(task, work)) for task in work.tasks]
+            check_secrets(self._store, tasks_with_jobs, work.refusal, work.project)
         # A receiver that was removed later must not keep the work from running, nor a task from passing it on.
         if work.way in (Way.SUBMIT, Way.DEFINE) and not _is_by_task(work):
             check_receivers(self._store, work.notify, work.job, work.refusal, work.project)
@@ -82,50 +76,118 @@ class Admission(stage5.Admission):
         if not any(task.job_run or task.job for task in workflow.tasks.values()):
             return workflow
         protection = Protection(self._store)
-        return decide_inputs(workflow, cache(lambda job_id: bool(protection.why(job_id, None))))
+        is_protected = cache(lambda job_id: bool(protection.why(job_id, None)))
+        return decide_inputs(workflow, is_protected)
+
+    def _check_retry_of_child(self, work: Work) -> None:
+        """Refuse to retry a task that can be retried only together with the run around it."""
+        if work.way is not Way.RETRY or not work.tasks:
+            return
+        # The tasks of such a retry belong to one run.
+        first = work.tasks[0]
+        if not isinstance(first, Submission):
+            return
+        if why := why_not_alone(self._store, first.task_id or ""):
+            raise work.refusal(why)
+
+    def _check_needs_admin(self, work: Work) -> None:
+        if caller.get().trusted:
+            return
+        if why := self._why_only_admins(work):
+            raise NeedsAdmin(why)
+
+    def _require_steps_feature(self, work: Work) -> None:
+        """Require the feature STEPS if a step names a job that is a workflow.
+
+        Runs are checked too, because a job can become a workflow after another one has named it.
+        """
+        named_jobs = {task.job for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.job}
+        if not named_jobs:
+            return
+        jobs = JobStore(self._store).summaries(list(named_jobs))
+        if any(job.summary.get("kind") == "workflow" for job in jobs):
+            self._store.require([STEPS], work.refusal)
 
     def _check_machines(self, work: Work) -> None:
-        """A definition is checked for its writer, and again for each run, because its jobs can change."""
-        steps = [task for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.on_each]
-        named = {step.job_on_each.job_id if step.job_on_each else step.job for step in steps}
-        run = work.around[0] if work.around else None
-        trusted = run.trust.trusted if isinstance(run, Workflow) and run.trust else caller.get().trusted
-        for job_id in sorted(filter(None, named)):
+        """Check the jobs that steps with `onEach` run.
+
+        A definition is checked for its writer, and again for each run, because its jobs can change.
+        """
+        run = _enclosing_workflow(work)
+        if run is not None and run.trust:
+            trusted = run.trust.trusted
+        else:
+            trusted = caller.get().trusted
+        if trusted and isinstance(work, JobChange):
             # An admin's `dts apply` may be about to store the jobs in between.
-            if not (trusted and isinstance(work, JobChange)) and (
-                why := why_not_on_each(self._store, job_id, trusted=trusted)
-            ):
+            return
+        for job_id in _jobs_on_each(work):
+            if why := why_not_on_each(self._store, job_id, trusted=trusted):
                 raise work.refusal(why)
 
     def _check_budget(self, work: Work) -> None:
         """Only a run is counted. The size of a definition depends on values and jobs that can change until it runs."""
-        if work.around and isinstance(run := work.around[0], Workflow) and not isinstance(work, JobChange):
-            check_budget(RunSize(stored_jobs(self._store)).of_workflow(run, {}), self._store.run_budget)
+        run = _enclosing_workflow(work)
+        if run is None or isinstance(work, JobChange):
+            return
+        size = RunSize(stored_jobs(self._store)).of_workflow(run, {})
+        check_budget(size, self._store.run_budget)
 
     def _why_only_admins(self, work: Work) -> str:
+        """Return why this work needs an admin, or '' if an operator may have it run."""
         if isinstance(work, JobChange):
             return work.protection.why(work.job, work.new)
-        if work.way is Way.DEFINE and work.job and (secret := Protection(self._store).receiver(work.job, work.notify)):
-            english = "notify: only an admin may store a schedule that sends to the secret {}"
-            return phrase("secret.schedule", english, secret)
-        for task in work.tasks if work.way is Way.RETRY else ():
-            if isinstance(task, Submission) and (
-                why := why_outdated(self._store, task.task_id or "", task, _run_of(task))
-            ):
-                return why
+        if work.way is Way.DEFINE and work.job:
+            secret = Protection(self._store).receiver(work.job, work.notify)
+            if secret:
+                english = "notify: only an admin may store a schedule that sends to the secret {}"
+                return phrase("secret.schedule", english, secret)
+        if work.way is Way.RETRY:
+            for task in _submissions(work):
+                if why := why_outdated(self._store, task.task_id or "", task, _run_of(task)):
+                    return why
         return ""
+
+
+def _submissions(work: Work) -> list[Submission]:
+    return [task for task in work.tasks if isinstance(task, Submission)]
+
+
+def _enclosing_workflow(work: Work) -> Workflow | None:
+    """Return the first thing around the work's tasks, if that is a workflow."""
+    if work.around and isinstance(work.around[0], Workflow):
+        return work.around[0]
+    return None
+
+
+def _jobs_on_each(work: Work) -> list[str]:
+    """Return the jobs that steps with `onEach` name, sorted."""
+    jobs: set[str | None] = set()
+    for step in work.tasks:
+        if not (isinstance(step, WorkflowTaskSpec) and step.on_each):
+            continue
+        if step.job_on_each:
+            jobs.add(step.job_on_each.job_id)
+        else:
+            jobs.add(step.job)
+    return sorted(job for job in jobs if job)
 
 
 def _secrets_of_definition(work: Work) -> list[str]:
     if work.way not in (Way.DEFINE, Way.DRAFT):
         return []
-    hook = work.new.hook if isinstance(work, JobChange) and work.new else None
-    names = [name for task in work.tasks for name in task.secret_names] + ([hook.secret] if hook else [])
-    return names + [name for notify in work.notify for name in secrets_of_receivers(notify)]
+    names = [name for task in work.tasks for name in task.secret_names]
+    if isinstance(work, JobChange) and work.new and work.new.hook:
+        names.append(work.new.hook.secret)
+    for notify in work.notify:
+        names += secrets_of_receivers(notify)
+    return names
 
 
 def _job_of(task: TaskSpec, work: Work) -> str:
-    run = _run_of(task) or next(map(_run_of, work.around), None)
+    run = _run_of(task)
+    if not run and work.around:
+        run = _run_of(work.around[0])
     return run.job_id if run else work.job
 
 
@@ -133,35 +195,75 @@ def _run_of(part: object) -> JobRun | None:
     """Return the run that a task or workflow is, or that it descends from."""
     if not isinstance(part, MayBeRun):
         return None
-    return part.job_run or Origin.of(part.trust.origin if part.trust else "").job
+    if part.job_run:
+        return part.job_run
+    origin = part.trust.origin if part.trust else ""
+    return Origin.of(origin).job
 
 
 def _is_by_task(work: Work) -> bool:
+    """Return whether a running task has submitted all of the work."""
     parts = work.around or work.tasks
-    return all(isinstance(part, MayBeRun) and part.is_by_task for part in parts) and bool(parts)
+    if not parts:
+        return False
+    return all(isinstance(part, MayBeRun) and part.is_by_task for part in parts)
 
 
 def _check_submits(store: TaskStore, work: Work) -> None:
     """Refuse `submits` under an approval as early as possible. The start gate finds the remaining cases."""
-    whole = isinstance(work, JobChange) and work.new and work.new.approval
+    if work.way in (Way.TIME, Way.RETRY_MANY):
+        return
+    if work.way is Way.RETRY:
+        _check_retry_in_family(store, work)
+        return
     jobs = stored_jobs(store)
-    for task in work.tasks if work.way not in (Way.TIME, Way.RETRY_MANY) else ():
-        approval = whole or vars(task).get("approval") or ((run := _run_of(task)) and run.approval)
-        # Only for a run, because `dts apply` may be about to change the job that a definition names.
-        inner = vars(task).get("job") if work.way is Way.RUN else None
-        if approval and work.way is not Way.RETRY and (task.submits or (inner and _has_submits(jobs, inner))):
+    for task in work.tasks:
+        if _needs_approval(task, work) and _can_submit(task, work, jobs):
             raise work.refusal(approval_refusal(work.job or _job_of(task, work)))
-        if work.way is Way.RETRY and isinstance(task, Submission):
-            in_family = task.submits or (task.trust and task.trust.origin)
-            if in_family and (why := AttemptTokens(store).why_no_retry(task.task_id or "")):
-                raise work.refusal(why)
+
+
+def _check_retry_in_family(store: TaskStore, work: Work) -> None:
+    """Check the retry of tasks that submit other tasks, or that descend from the run of a job."""
+    for task in _submissions(work):
+        in_family = task.submits or (task.trust and task.trust.origin)
+        if not in_family:
+            continue
+        if why := AttemptTokens(store).why_no_retry(task.task_id or ""):
+            raise work.refusal(why)
+
+
+def _needs_approval(task: TaskSpec, work: Work) -> bool:
+    """Return whether the job that is being stored, the task itself, or its run has an approval."""
+    if isinstance(work, JobChange) and work.new and work.new.approval:
+        return True
+    if vars(task).get("approval"):
+        return True
+    run = _run_of(task)
+    return bool(run and run.approval)
+
+
+def _can_submit(task: TaskSpec, work: Work, jobs: Lookup) -> bool:
+    """Return whether the task has `submits`, or is a step whose job has it."""
+    if task.submits:
+        return True
+    # Only for a run, because `dts apply` may be about to change the job that a definition names.
+    if work.way is not Way.RUN:
+        return False
+    job_id = vars(task).get("job")
+    return bool(job_id and _has_submits(jobs, job_id))
 
 
 def _has_submits(jobs: Lookup, job_id: str) -> bool:
     """Return whether a task of this job has `submits`, or one of a job that it names at any depth."""
 
-    def tasks(name: str) -> list[TaskSpec]:
-        return list(revision.job.tasks.values()) if (revision := jobs(name)) else []
+    def tasks_of(name: str) -> list[TaskSpec]:
+        revision = jobs(name)
+        if not revision:
+            return []
+        return list(revision.job.tasks.values())
 
-    named = paths_from(job_id, lambda name: [job for task in tasks(name) if (job := vars(task).get("job"))])
-    return any(task.submits for name in (job_id, *named) for task in tasks(name))
+    def jobs_named_by(name: str) -> list[str]:
+        return [job for task in tasks_of(name) if (job := vars(task).get("job"))]
+
+    reachable = (job_id, *paths_from(job_id, jobs_named_by))
+    return any(task.submits for name in reachable for task in tasks_of(name))

@@ -34,13 +34,15 @@ HEADERS = {
     "Cache-Control": "no-store",
     "Vary": "Cookie, Accept-Language",
 }
-FORM, TALL_FORM = 262_144, 4 * MAX_CONTENT
-"""The largest forms, in bytes. Encoded in a form, a byte can take three."""
+FORM = 262_144
+"""The largest form, in bytes."""
+TALL_FORM = 4 * MAX_CONTENT
+"""The largest form that has the content of a task. Encoded in a form, one byte can take three."""
 KEPT_FORM = FORM - 8192
 """The largest form that the login page keeps. It has to fit into the login's own form, which anybody can send."""
 NEW_KEY = "new"
 """A form with this key is not carried out, but shown again with the right key: after a login in another tab."""
-TOLD_FOR = 60
+MESSAGE_LIFETIME = 60
 """How long a message for the next page is kept, in seconds."""
 
 
@@ -55,15 +57,20 @@ class NoSession(Exception):
 def authorize_request(console: Console, page: PageRoute) -> PageRequest:
     """Check a request. Raises NoSession, or Problem if the role is too low or a POST comes from another site."""
     now = console.context.clock.time()
-    kept = parse_session(request.cookies.get(_cookie(console, "session"), ""), console.seal, now)
-    session = kept or new_session(console.seal, now)
+    cookie = request.cookies.get(_cookie_name(console, "session"), "")
+    existing_session = parse_session(cookie, console.seal, now)
+    session = existing_session or new_session(console.seal, now)
     visit = PageRequest(console, session, request_catalogue(request), None, console.settings.api)
     visit.messages = _messages(console)
-    g.visit, g.new_session = visit, kept is None
+    g.visit = visit
+    g.new_session = existing_session is None
     if request.method == "POST" and LIVE not in request.headers:
         use_form_limit()
     _check_session(visit, page)
-    visit.project = _chosen_project(visit) if page.role and not page.server else ""
+    if page.role and not page.server:
+        visit.project = _chosen_project(visit)
+    else:
+        visit.project = ""
     caller.set(replace(caller.get(), admin=visit.role is Role.ADMIN))
     if request.method == "POST":
         _check_post(visit, page)
@@ -75,8 +82,10 @@ def _chosen_project(visit: PageRequest) -> str:
     page = urlsplit(request.headers.get("Referer", ""))
     if "project" in request.args or page.netloc != request.host:
         return chosen_project(request.args)
-    kept = dict(parse_qsl(page.query)).get("project", "")
-    return kept if kept and kept in visit.projects else ""
+    project_of_page = dict(parse_qsl(page.query)).get("project", "")
+    if project_of_page and project_of_page in visit.projects:
+        return project_of_page
+    return ""
 
 
 def request_catalogue(asked: Request) -> Catalogue:
@@ -89,24 +98,28 @@ def finish_response(console: Console, response: Response) -> Response:
     for name, value in HEADERS.items():
         response.headers.setdefault(name, value)
     visit: PageRequest | None = g.get("visit")
-    if visit is None or is_cross_site() or (request.headers.get(LIVE) and response.status_code == 401):
-        # Set no cookies. After a link from another site, the browser did not send its session, but still has it. And if
-        # a page updates itself, messages must wait for the next page that the user opens.
+    if visit is None or is_cross_site():
+        # Set no cookies. After a link from another site, the browser did not send its session, but still has it.
+        return response
+    is_live_update = request.headers.get(LIVE)
+    if is_live_update and response.status_code == 401:
+        # A page is updating itself, so messages must wait for the next page that the user opens.
         return response
     if g.new_session:
         seconds = ceil(visit.session.until - console.context.clock.time())
-        _keep(console, response, "session", visit.session.sealed(console.seal), seconds)
+        _set_cookie(console, response, "session", visit.session.sealed(console.seal), seconds)
     if visit.next_messages:
-        pending = [[each.text_id, each.kind, dict(each.values)] for each in visit.next_messages]
-        _keep(console, response, "pending", console.seal.sealed("pending", {"t": pending}), TOLD_FOR)
-    elif visit.messages and response.status_code < 300 and not request.headers.get(LIVE):
-        response.delete_cookie(_cookie(console, "pending"))
+        pending = [[message.text_id, message.kind, dict(message.values)] for message in visit.next_messages]
+        _set_cookie(console, response, "pending", console.seal.sealed("pending", {"t": pending}), MESSAGE_LIFETIME)
+    elif visit.messages and response.status_code < 300 and not is_live_update:
+        response.delete_cookie(_cookie_name(console, "pending"))
     return response
 
 
 def log_in(visit: PageRequest, session: Session) -> None:
     """Replace the session. The response sets its cookie."""
-    visit.session, g.new_session = session, True
+    visit.session = session
+    g.new_session = True
 
 
 def is_cross_site() -> bool:
@@ -116,13 +129,19 @@ def is_cross_site() -> bool:
 
 def origin() -> str:
     """Return the address of the console, as the browser sees it."""
-    return f"{'https' if _is_secure() else 'http'}://{request.host}"
+    scheme = "https" if _is_secure() else "http"
+    return f"{scheme}://{request.host}"
 
 
 def safe_return_path(wanted: str) -> str:
     """Return the page to open after the login. Anything but a path of the console becomes `/`."""
-    fine = re.fullmatch(r"/(?:[A-Za-z0-9._~%=&?:,+/-](?<!//))*", wanted)
-    return wanted if fine and wanted.partition("?")[0] not in ("/login", "/logout", "/language") else "/"
+    is_local_path = re.fullmatch(r"/(?:[A-Za-z0-9._~%=&?:,+/-](?<!//))*", wanted)
+    if not is_local_path:
+        return "/"
+    path = wanted.partition("?")[0]
+    if path in ("/login", "/logout", "/language"):
+        return "/"
+    return wanted
 
 
 def login_path() -> str:
@@ -136,8 +155,10 @@ def login_path() -> str:
 
 def submitted_fields() -> dict[str, str]:
     """Return what the user typed into the form of this request, so that it is not lost if the session has ended."""
+    if request.method != "POST" or not _is_same_origin():
+        return {}
     # The sender has no session, and a body without a length could be of any size.
-    if request.method != "POST" or not _is_same_origin() or not 0 < (request.content_length or 0) <= KEPT_FORM:
+    if not 0 < (request.content_length or 0) <= KEPT_FORM:
         return {}
     if not re.fullmatch("/crontab|/tasks/new|/schedules/new|/new-job|/jobs/[^/]+/(run|edit)", request.path):
         return {}
@@ -145,15 +166,20 @@ def submitted_fields() -> dict[str, str]:
 
 
 def _check_session(visit: PageRequest, page: PageRoute) -> None:
-    console, name, role = visit.console, visit.session.name, page.role
+    """Find out who the visitor is, and refuse one without the page's role. A page without a role is public."""
+    console = visit.console
+    role = page.role
     if console.access.open:
         console.access.admit(request.headers, role or Role.VIEWER, request.remote_addr or "")
         visit.role = Role.ADMIN
         return
-    if not name:
+    if not visit.session.name:
         if role is None:
             return
-        raise NoSession("login.ended" if _cookie(console, "session") in request.cookies and g.new_session else "")
+        has_invalid_cookie = _cookie_name(console, "session") in request.cookies and g.new_session
+        if has_invalid_cookie:
+            raise NoSession("login.ended")
+        raise NoSession
     try:
         token = token_of_session(visit.session, console)
         logged_out = token is not None and _has_logged_out(visit.session, console)
@@ -167,15 +193,21 @@ def _check_session(visit: PageRequest, page: PageRoute) -> None:
 
 
 def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute, *, logged_out: bool) -> None:
-    console, role = visit.console, page.role
+    console = visit.console
+    role = page.role
     if token is None or logged_out:
         # A token that was removed or has expired ends its sessions, also if a new one gets the same name.
-        why = "login.ended" if visit.session.secret or logged_out else "login.over"
+        if visit.session.secret or logged_out:
+            why = "login.ended"
+        else:
+            why = "login.over"
         log_in(visit, new_session(console.seal, console.context.clock.time()))
         if role is None:
             return
         raise NoSession(why)
-    visit.token, visit.role, visit.by = token, token.role, f"{console.settings.api}/{token.name}"
+    visit.token = token
+    visit.role = token.role
+    visit.by = f"{console.settings.api}/{token.name}"
     if role is not None:
         console.access.allow(token, role, f"{page.method} {page.path}")
         if page.server:
@@ -188,20 +220,29 @@ def token_of_session(session: Session, console: Console) -> Token | None:
     try:
         if session.secret:
             return console.access.proved(session.secret)
-        token = console.access.stored(session.name, proves) if session.stored else console.access.named(session.name)
+        if session.stored:
+            token = console.access.stored(session.name, proves)
+        else:
+            token = console.access.named(session.name)
     except Problem as problem:
-        if (session.stored or session.secret) and problem.kind is UNAVAILABLE:
+        needs_store = session.stored or session.secret
+        if needs_store and problem.kind is UNAVAILABLE:
             raise
         return None
     return token if proves(token) else None
 
 
 def _has_logged_out(session: Session, console: Console) -> bool:
-    """Raises Problem if no task-manager can check that. Only for reading, its last answer is enough."""
+    """Return whether the store has a logout of this session. Raises Problem if no task-manager can check that.
+
+    While the store can't be reached, its last answer is enough for a GET, but not for a POST.
+    """
     try:
         ended = not session.secret and console.has_logged_out(console.context.service, session)
-        if request.method == "POST" and not ended and (old := stale()):
-            raise Unavailable(old.why)
+        if request.method == "POST" and not ended:
+            stale_answer = stale()
+            if stale_answer:
+                raise Unavailable(stale_answer.why)
     except Unavailable as error:
         if request.method == "GET":
             raise Problem(UNAVAILABLE, str(error)) from error
@@ -219,10 +260,11 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
             phrase("page.other-site", "the request was refused, because it came from a page of another site"),
             advised=True,
         )
-    sent = request.form.get("form_key", "")
-    if (g.new_session or sent == NEW_KEY) and not visit.console.access.open:
+    sent_key = request.form.get("form_key", "")
+    is_of_earlier_session = g.new_session or sent_key == NEW_KEY
+    if is_of_earlier_session and not visit.console.access.open:
         raise NoSession("login.ended")
-    if not sent or sent != visit.session.form_key(visit.console.seal):
+    if not sent_key or sent_key != visit.session.form_key(visit.console.seal):
         raise Problem(
             FORBIDDEN,
             phrase(
@@ -235,17 +277,23 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
 
 def _is_same_origin() -> bool:
     """Return whether this request comes from a page of the console."""
-    origin, site = request.headers.get("Origin"), request.headers.get("Sec-Fetch-Site")
-    return site != "cross-site" and (urlsplit(origin).netloc == request.host if origin else site == "same-origin")
+    origin = request.headers.get("Origin")
+    site = request.headers.get("Sec-Fetch-Site")
+    if site == "cross-site":
+        return False
+    if origin:
+        return urlsplit(origin).netloc == request.host
+    return site == "same-origin"
 
 
 def _messages(console: Console) -> list[FlashMessage]:
-    found = console.seal.opened("pending", request.cookies.get(_cookie(console, "pending"), ""))
+    cookie = request.cookies.get(_cookie_name(console, "pending"), "")
+    found = console.seal.opened("pending", cookie)
     return [FlashMessage(text_id, kind, values) for text_id, kind, values in found.get("t", ())]
 
 
-def _keep(console: Console, response: Response, what: str, value: str, seconds: float) -> None:
-    name = _cookie(console, what)
+def _set_cookie(console: Console, response: Response, what: str, value: str, seconds: float) -> None:
+    name = _cookie_name(console, what)
     response.set_cookie(name, value, int(seconds), path="/", secure=_is_secure(), httponly=True, samesite="Strict")
 
 
@@ -254,5 +302,5 @@ def _is_secure() -> bool:
     return request.is_secure or request.headers.get("X-Forwarded-Proto") == "https"
 
 
-def _cookie(console: Console, what: str) -> str:
+def _cookie_name(console: Console, what: str) -> str:
     return f"dts_{what}_{console.seal.mark}"

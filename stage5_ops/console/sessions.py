@@ -19,7 +19,7 @@ from common.process.tokens import Token
 LASTS = 8 * 3600.0
 """How long a session lasts, in seconds."""
 LASTS_BY_LINK = 30 * 86_400.0
-"""The same after a login with a link."""
+"""How long a session lasts after a login with a link, in seconds."""
 LINK_PATH = "/login/link"
 """The secret of a link follows a `#`, so that it reaches no access log."""
 DEVICE_MARK = "."
@@ -30,7 +30,7 @@ class Signer:
     """Signs values with a key derived from the secret that all APIs share. Without a secret, the key is random."""
 
     def __init__(self, secret: str) -> None:
-        root = secret.encode() if secret else secrets.token_bytes(32)
+        root = secret.encode() or secrets.token_bytes(32)
         self._key = hmac.digest(root, b"dts console, version 1", "sha256")
         # Cookies don't depend on the port, so systems on the same host need different names.
         self.mark = self.proof("name", "")[:8]
@@ -67,7 +67,7 @@ class Session:
     stored: bool = False
     """Whether the token is in the store. One in the token file can have the same name."""
     secret: str = field(default="", repr=False)
-    """That of a person's session in the store. `name` is then the person's."""
+    """The secret of a person's session in the store. If it is set, `name` is the person's name."""
 
     @property
     def of_second_device(self) -> bool:
@@ -77,8 +77,11 @@ class Session:
     def sealed(self, seal: Signer) -> str:
         """Return the value for the cookie."""
         fields = {"i": self.id, "u": self.until, "n": self.name, "p": self.proof}
-        optional = {"s": self.stored, "l": self.secret}
-        return seal.sealed("session", fields | {name: value for name, value in optional.items() if value})
+        if self.stored:
+            fields["s"] = self.stored
+        if self.secret:
+            fields["l"] = self.secret
+        return seal.sealed("session", fields)
 
     def form_key(self, seal: Signer) -> str:
         """Return the key that each form of this session must send, to prevent cross-site request forgery."""
@@ -102,7 +105,14 @@ def parse_session(cookie: str, seal: Signer, now: float) -> Session | None:
     found = seal.opened("session", cookie)
     if not found or found["u"] <= now:
         return None
-    return Session(found["i"], found["u"], found["n"], found["p"], found.get("s", False), found.get("l", ""))
+    return Session(
+        id=found["i"],
+        until=found["u"],
+        name=found["n"],
+        proof=found["p"],
+        stored=found.get("s", False),
+        secret=found.get("l", ""),
+    )
 
 
 def _encode(raw: bytes) -> str:

@@ -95,8 +95,8 @@ GUARDS = (
         (
             "project: no retry in a later project with the same id",
             f"{AUTOMATION}/borders.py",
-            'or any("" < run.created_at <= self._names.projects[project].since for run in runs)',
-            "",
+            "any(run.created_at and run.created_at <= since for run in runs)",
+            "False",
         ),
     ),
     *tested_by(
@@ -113,8 +113,8 @@ GUARDS = (
         (
             "project: a runner's patterns hold only in their project",
             "stage5_ops/system/confinement/service.py",
-            " if grant.project in places",
-            "",
+            "_job_patterns(self._rights.grants, owner.project)",
+            "[job for grant in self._rights.grants for job in grant.jobs]",
         ),
     ),
     *tested_by(
@@ -185,8 +185,8 @@ GUARDS = (
         (
             "secret: only an automatic retry may be outdated",
             f"{ACCESS}/secrets/gate.py",
-            "if task.failures or task.lost:",
-            "if task.attempt > 1:",
+            "task.failures or task.lost",
+            "task.attempt > 1",
         ),
     ),
     *tested_by(

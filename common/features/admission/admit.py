@@ -30,24 +30,29 @@ _STAGE_5 = Hook[Callable[[BasicStore], Stage5Admission]]("stage5_ops.automation.
 
 def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, way: Way = Way.SUBMIT) -> None:
     """Raise Rejected if the work may not run, and Unavailable. Workflows, schedules and jobs come as a Work."""
-    work = given if isinstance(given, Work) else _work_of(given, way)
+    if isinstance(given, Work):
+        work = given
+    else:
+        work = _work_of(given, way)
     features = [*work.features, *features_used(work.notify, work.tasks, work.around)]
     # Features stay in use for ever, so the runs of a stored definition need not check them again.
     if work.way.is_new:
         store.require(features, work.refusal)
-    if work.project != DEFAULT_PROJECT or not STAGE_5_FEATURES.isdisjoint(features):
+    uses_stage_5 = work.project != DEFAULT_PROJECT or not STAGE_5_FEATURES.isdisjoint(features)
+    if uses_stage_5:
         _STAGE_5.target(store).check(work)
 
 
 def admit_retry(store: BasicStore, task_ids: Sequence[str], way: Way = Way.RETRY) -> None:
     """Call `admit` for those of these tasks that a retry would run again."""
-    again = [
+    retried = [
         task.as_submission().with_trust(task.trust)
         for task in store.each(task_ids)
         if isinstance(task, Task) and task.status in (Status.FAILED, Status.CANCELLED)
     ]
-    for project in sorted({task.project for task in again}):
-        admit(store, [task for task in again if task.project == project], way)
+    for project in sorted({task.project for task in retried}):
+        tasks_of_project = [task for task in retried if task.project == project]
+        admit(store, tasks_of_project, way)
 
 
 def why_id_is_foreign(store: BasicStore, run_id: str, project: str) -> str:
@@ -59,7 +64,21 @@ def why_id_is_foreign(store: BasicStore, run_id: str, project: str) -> str:
 
 
 def _work_of(given: Sequence[Submission] | Submission, way: Way) -> Work:
-    submitted = [given] if isinstance(given, Submission) else given
-    of_jobs = not way.is_new and any(task.job_run or (task.trust and task.trust.origin) for task in submitted)
-    project = next((task.project for task in submitted if task.project not in ("", DEFAULT_PROJECT)), DEFAULT_PROJECT)
-    return Work(way, InvalidTask, submitted, features=[JOBS] if of_jobs else [], project=project)
+    submissions = [given] if isinstance(given, Submission) else given
+    features = []
+    if not way.is_new and any(map(_belongs_to_job, submissions)):
+        features.append(JOBS)
+    return Work(way, InvalidTask, submissions, features=features, project=_first_named_project(submissions))
+
+
+def _belongs_to_job(task: Submission) -> bool:
+    """Return whether a task is the run of a job, or descends from such a run."""
+    return bool(task.job_run or (task.trust and task.trust.origin))
+
+
+def _first_named_project(submissions: Sequence[Submission]) -> str:
+    """Return the first project other than the default one, or else the default. Stage 5 refuses mixed projects."""
+    for task in submissions:
+        if task.project not in ("", DEFAULT_PROJECT):
+            return task.project
+    return DEFAULT_PROJECT

@@ -13,7 +13,7 @@ from common.domain.errors import Rejected
 from common.domain.query import Query
 from common.domain.responses import ChangeResult, LogPage, Page
 from common.domain.status import Answer, Status
-from common.domain.task import Submission
+from common.domain.task import Submission, Task
 from common.features.audit.entry import AuditEntry, AuditQuery
 from common.features.queries.documents import task_document, task_from_document
 from common.features.queries.reader import Progress
@@ -29,73 +29,121 @@ class Codec:
 
 
 def many(one: Codec) -> Codec:
-    """Return the codec for a list of such values."""
+    """Return the codec for a list, from the codec for one of its values."""
     return Codec(
-        lambda values: [one.write(value) for value in values], lambda payload: [one.read(value) for value in payload]
+        write=lambda values: [one.write(value) for value in values],
+        read=lambda payload: [one.read(value) for value in payload],
     )
 
 
-def _submission(payload: object) -> Submission:
+def _read_submission(payload: object) -> Submission:
     # The task-manager validates again what it stores.
     if not isinstance(payload, dict):
         raise Rejected(f"a submission is an object, not {type(payload).__name__}")
     return Submission.of(**payload)
 
 
-def _query(query: Query) -> dict[str, Any]:
-    fields = {"statuses": query.statuses, "types": query.types, "name": query.name, "agents": query.agents}
-    # Task-managers of earlier versions don't know these.
-    more = {name: value for name in ("search", "since", "until", "jobs") if (value := getattr(query, name))}
-    return fields | {"tags": dict(query.tags), "oldestFirst": query.oldest_first} | more
+def _write_query(query: Query) -> dict[str, Any]:
+    payload = {
+        "statuses": query.statuses,
+        "types": query.types,
+        "name": query.name,
+        "agents": query.agents,
+        "tags": dict(query.tags),
+        "oldestFirst": query.oldest_first,
+    }
+    # Task-managers of earlier versions don't know these fields, so they are sent only if they are set.
+    for name in ("search", "since", "until", "jobs"):
+        if value := getattr(query, name):
+            payload[name] = value
+    return payload
 
 
-def _query_of(payload: dict[str, Any]) -> Query:
-    statuses, types, agents = tuple(map(Status, payload["statuses"])), tuple(payload["types"]), tuple(payload["agents"])
-    more: dict[str, Any] = {name: payload[name] for name in ("search", "since", "until") if name in payload}
-    more["jobs"] = tuple(payload.get("jobs", ()))
-    return Query(statuses, types, payload["name"], agents, payload["tags"], payload["oldestFirst"], **more)
+def _read_query(payload: dict[str, Any]) -> Query:
+    statuses = tuple(map(Status, payload["statuses"]))
+    types = tuple(payload["types"])
+    agents = tuple(payload["agents"])
+    optional: dict[str, Any] = {name: payload[name] for name in ("search", "since", "until") if name in payload}
+    optional["jobs"] = tuple(payload.get("jobs", ()))
+    return Query(statuses, types, payload["name"], agents, payload["tags"], payload["oldestFirst"], **optional)
 
 
-def _log(page: LogPage) -> list[Any]:
-    raw = None if page.raw is None else b64encode(page.raw).decode()
-    fields = [page.text, page.offset, page.next_offset, raw, page.complete, page.lost, page.encoding]
-    return fields if page.tail is None else [*fields, page.tail]
+def _write_log_page(page: LogPage) -> list[Any]:
+    raw = None
+    if page.raw is not None:
+        raw = b64encode(page.raw).decode()
+    payload = [page.text, page.offset, page.next_offset, raw, page.complete, page.lost, page.encoding]
+    if page.tail is not None:
+        payload.append(page.tail)
+    return payload
 
 
-def _log_of(payload: list[Any]) -> LogPage:
-    text, offset, next_offset, raw, *rest = [*payload, None] if len(payload) == 3 else payload
-    tail = rest.pop() if len(payload) == 8 else None
-    return LogPage(text, offset, next_offset, None if raw is None else b64decode(raw), *rest, tail=tail)
+def _read_log_page(payload: list[Any]) -> LogPage:
+    """Read the list of `_write_log_page`. Earlier versions send fewer fields, but at least the first three."""
+    if len(payload) == 3:
+        return LogPage(*payload)
+    text, offset, next_offset, raw, *later_fields = payload
+    if raw is not None:
+        raw = b64decode(raw)
+    tail = None
+    if len(payload) == 8:
+        tail = later_fields.pop()
+    return LogPage(text, offset, next_offset, raw, *later_fields, tail=tail)
+
+
+def _write_task(task: Task | None) -> list[Any]:
+    if not task:
+        return [None]
+    return [task_document(task)]
+
+
+def _read_task(payload: list[Any]) -> Task | None:
+    if not payload[0]:
+        return None
+    return task_from_document(payload[0])
+
+
+def _read_progress(payload: list[Any] | None) -> Progress | None:
+    if not payload:
+        return None
+    status, *other_fields = payload
+    return Progress(Status(status), *other_fields)
+
+
+def _write_submitted(submitted: Submitted) -> list[Any]:
+    if submitted.reason:
+        return [submitted.task_id, submitted.answer, submitted.reason]
+    return [submitted.task_id, submitted.answer]
 
 
 VALUE = Codec()
-ONE = Codec(lambda value: [value], lambda payload: payload[0])
+ONE = Codec(write=lambda value: [value], read=lambda payload: payload[0])
 ANSWER = Codec(read=Answer)
-TASK = Codec(lambda task: [task and task_document(task)], lambda payload: payload[0] and task_from_document(payload[0]))
+TASK = Codec(write=_write_task, read=_read_task)
 PAGE = Codec(
-    lambda page: {"tasks": [task_document(task) for task in page.tasks], "next": page.next_cursor},
-    lambda payload: Page([task_from_document(task) for task in payload["tasks"]], payload["next"]),
+    write=lambda page: {"tasks": [task_document(task) for task in page.tasks], "next": page.next_cursor},
+    read=lambda payload: Page([task_from_document(task) for task in payload["tasks"]], payload["next"]),
 )
-LOG = Codec(_log, _log_of)
-PROGRESS = Codec(read=lambda payload: payload and Progress(Status(payload[0]), *payload[1:]))
-COUNTS = Codec(dict, lambda payload: {Status(status): count for status, count in payload.items()})
-SUBMISSION = Codec(Submission.as_request, _submission)
+LOG = Codec(write=_write_log_page, read=_read_log_page)
+PROGRESS = Codec(read=_read_progress)
+COUNTS = Codec(write=dict, read=lambda payload: {Status(status): count for status, count in payload.items()})
+SUBMISSION = Codec(write=Submission.as_request, read=_read_submission)
 SUBMITTED = Codec(
-    lambda one: [one.task_id, one.answer, one.reason] if one.reason else [one.task_id, one.answer],
-    lambda payload: Submitted(payload[0], Answer(payload[1]), *payload[2:3]),
+    write=_write_submitted,
+    read=lambda payload: Submitted(payload[0], Answer(payload[1]), *payload[2:3]),
 )
-ATTEMPT = Codec(lambda one: [one.task_id, one.attempt], lambda payload: Attempt(*payload))
+ATTEMPT = Codec(write=lambda attempt: [attempt.task_id, attempt.attempt], read=lambda payload: Attempt(*payload))
 GRANT = Codec(read=lambda payload: (Answer(payload[0]), payload[1]))
 CHANGED = Codec(
-    lambda changed: [changed.answer, changed.sent_document(), changed.created],
-    lambda payload: ChangeResult.received(Answer(payload[0]), *payload[1:]),
+    write=lambda changed: [changed.answer, changed.sent_document(), changed.created],
+    read=lambda payload: ChangeResult.received(Answer(payload[0]), *payload[1:]),
 )
-BYTES = Codec(lambda data: b64encode(data).decode(), b64decode)
+BYTES = Codec(write=lambda data: b64encode(data).decode(), read=b64decode)
 TUPLE = Codec(read=tuple)
-QUERY = Codec(_query, _query_of)
-AUDIT_QUERY = Codec(asdict, lambda payload: AuditQuery(**payload))
+QUERY = Codec(write=_write_query, read=_read_query)
+AUDIT_QUERY = Codec(write=asdict, read=lambda payload: AuditQuery(**payload))
 # Older task-managers would refuse `projects`, and newer ones look them up.
 AUDIT_ENTRY = Codec(
-    lambda entry: {name: value for name, value in asdict(entry).items() if name != "projects"},
-    lambda payload: AuditEntry(**payload),
+    write=lambda entry: {name: value for name, value in asdict(entry).items() if name != "projects"},
+    read=lambda payload: AuditEntry(**payload),
 )

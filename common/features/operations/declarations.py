@@ -46,7 +46,7 @@ class From(StrEnum):
     WORK = auto()
     """From the field `project` of new tasks or a new workflow, or else from the caller."""
     SCOPE = auto()
-    """From the caller. The operation keeps to common.features.stage5.teams.scope, as lists do."""
+    """From the caller. The operation limits itself to the caller's projects; see common.features.stage5.teams.scope."""
     NOWHERE = auto()
     """The operation reads and changes nothing that belongs to a project."""
     SERVER = auto()
@@ -68,7 +68,8 @@ class Operations:
 
     def __init__(self, store: "TaskStore", recorder: AuditRecorder | None = None) -> None:
         """Without `recorder`, changes are not audited."""
-        self._store, self._recorder = store, recorder
+        self._store = store
+        self._recorder = recorder
 
     @classmethod
     def on(cls, service: AllOperations) -> Self:
@@ -125,7 +126,7 @@ class Operation:
     about: str
     """The first paragraph of the method's docstring."""
     signature: Signature
-    """That of the method, without `self`."""
+    """The method's signature, without `self`."""
     call: CallSpec
     role: Role | None
     route: str
@@ -144,7 +145,8 @@ class Operation:
 
     def payload(self, values: Sequence[Any]) -> Document:
         """Return the arguments of a call as they are sent."""
-        return {name: form.write(one) for (name, form), one in zip(self.call.parameters, values, strict=True)}
+        arguments = zip(self.call.parameters, values, strict=True)
+        return {name: codec.write(value) for (name, codec), value in arguments}
 
 
 def reads(
@@ -157,7 +159,8 @@ def reads(
     """
 
     def declare(method: Method) -> Method:
-        vars(method)["operation"] = _operation(method, role, route, _call(method, rpc), project, fresh=fresh)
+        call = _describe_call(method, rpc)
+        vars(method)["operation"] = _describe_operation(method, role, route, call, project, fresh=fresh)
         return method
 
     return declare
@@ -183,29 +186,34 @@ def changes(
     an error, or by returning the result.
     """
     audited = Audited(audit) if isinstance(audit, str) else audit
-    again = repeatable if callable(repeatable) else lambda _: repeatable
+    is_repeatable = repeatable if callable(repeatable) else lambda _: repeatable
 
     def declare(method: Method) -> Method:
-        call = _call(method, rpc, changes=True, repeatable=again)
-        operation = _operation(method, role, route, call, project, verb=audited.verb if audited else "")
-        by = list(operation.signature.parameters).index("by") if audited else 0
+        call = _describe_call(method, rpc, changes=True, repeatable=is_repeatable)
+        verb = audited.verb if audited else ""
+        operation = _describe_operation(method, role, route, call, project, verb=verb)
+        by_index = 0
+        if audited:
+            by_index = list(operation.signature.parameters).index("by")
 
         @wraps(method)
         def run(self: Operations, *given: Any, **named: Any) -> Any:
-            values, recorder = operation.values(given, named), self._recorder
-            if check and (refusal := check(self._store, *values)) is not None:
-                return refusal
+            values = operation.values(given, named)
+            recorder = self._recorder
+            if check:
+                refusal = check(self._store, *values)
+                if refusal is not None:
+                    return refusal
             if not audited or not recorder:
                 return method(self, *values)
             try:
                 result = method(self, *values)
             except Unanswered:
                 # The change may have been made.
-                recorder.later([audit_entry(audited.verb, audited.attempted(values[0]), values[by])])
+                attempted = audited.attempted(values[0])
+                recorder.later([audit_entry(audited.verb, attempted, values[by_index])])
                 raise
-            changed = audited.changed(values[0], result)
-            # Without a change this may still write earlier entries: a call that is repeated changes nothing.
-            recorder.record([audit_entry(audited.verb, changed, values[by])] if changed else [])
+            _record_change(recorder, audited.verb, audited.changed(values[0], result), values[by_index])
             return result
 
         vars(run)["operation"] = operation
@@ -244,22 +252,47 @@ def role_of(method: Callable[..., Any]) -> Role:
 
 def operations_of(group: type[Operations]) -> dict[str, Operation]:
     """Return the operations of a group and of its base classes, by the names of their methods."""
-    members = (member for base in (*group.__mro__[1:], group) for member in vars(base).values())
-    return {member.operation.name: member.operation for member in members if hasattr(member, "operation")}
+    operations = {}
+    for base in (*group.__mro__[1:], group):
+        for member in vars(base).values():
+            if hasattr(member, "operation"):
+                operations[member.operation.name] = member.operation
+    return operations
 
 
-def _call(method: Callable[..., Any], rpc: Rpc, **more: Any) -> CallSpec:
+def _record_change(recorder: AuditRecorder, verb: str, changed_ids: Sequence[str], by: str) -> None:
+    entries = []
+    if changed_ids:
+        entries.append(audit_entry(verb, changed_ids, by))
+    # Also without entries: a repeated call changes nothing, but the entry of the first call may still be unwritten.
+    recorder.record(entries)
+
+
+def _describe_call(method: Callable[..., Any], rpc: Rpc, **more: Any) -> CallSpec:
     _, *names = signature(method).parameters
-    arguments = " ".join([rpc["first"], *names[1:]] if "first" in rpc else names)
-    name = rpc.get("rpc", to_camel(method.__name__))
-    return CallSpec(name, arguments, rpc.get("result", VALUE), rpc.get("forms", {}), private=rpc.get("private"), **more)
+    if "first" in rpc:
+        names = [rpc["first"], *names[1:]]
+    return CallSpec(
+        name=rpc.get("rpc", to_camel(method.__name__)),
+        arguments=" ".join(names),
+        result=rpc.get("result", VALUE),
+        forms=rpc.get("forms", {}),
+        private=rpc.get("private"),
+        **more,
+    )
 
 
-def _operation(
+def _describe_operation(
     method: Callable[..., Any], role: Role | None, route: str, call: CallSpec, project: From | None, **more: Any
 ) -> Operation:
-    if role and not project and method.__module__.startswith(("common.", "stage5_ops.")):
+    if role and not project and _is_built_in(method):
         raise TypeError(f"{method.__name__} must say where its project comes from; add project=From.…")
-    about = " ".join((getdoc(method) or "").partition("\n\n")[0].split())
+    docstring = getdoc(method) or ""
+    first_paragraph = docstring.partition("\n\n")[0]
+    about = " ".join(first_paragraph.split())
     _, *parameters = signature(method).parameters.values()
     return Operation(method.__name__, about, Signature(parameters), call, role, route, project or From.SERVER, **more)
+
+
+def _is_built_in(method: Callable[..., Any]) -> bool:
+    return method.__module__.startswith(("common.", "stage5_ops."))

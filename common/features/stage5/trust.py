@@ -1,4 +1,4 @@
-"""Whether an admin stands behind a task, and which results of other tasks it gets (docs/security.md). Internal."""
+"""Whether an admin has authorized a task, and which results of other tasks it gets (docs/security.md). Internal."""
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
@@ -6,15 +6,26 @@ from dataclasses import dataclass, replace
 
 from common.domain.tracing import caller
 
-ANY, FROM_TRUSTED, NOTHING = "", "trusted", "none"
-"""From which needed tasks a task gets output, values and artifacts. It always sees their status."""
-RUN, REFUSE, SANDBOX = "run", "refuse", "sandbox"
-"""What an agent does with untrusted tasks: the values of DTS_UNTRUSTED, and of `untrusted` in its lease."""
-NOT_TRUSTED, WITHHELD, SHARED = "untrusted", "withheld", "sharedValues"
-"""The kinds of tasks that some agents can't take. The scheduler treats them like fields that an agent lacks."""
-PROGRESS, USES_PROGRESS = "progress", "usesProgress"
-"""One more such kind, and the field of a hash that has `Trust.uses_progress`."""
+# The values of `Trust.input`: from which needed tasks a task gets output, values and artifacts.
+# It always sees their status.
+ANY = ""
+FROM_TRUSTED = "trusted"
+NOTHING = "none"
+
+# What an agent does with untrusted tasks: the values of DTS_UNTRUSTED, and of `untrusted` in its lease.
+RUN = "run"
+REFUSE = "refuse"
+SANDBOX = "sandbox"
+
+# The kinds of tasks that some agents can't take. The scheduler treats them like fields that an agent lacks.
+NOT_TRUSTED = "untrusted"
+WITHHELD = "withheld"
+SHARED = "sharedValues"
+PROGRESS = "progress"
 KINDS = frozenset({NOT_TRUSTED, WITHHELD, SHARED, PROGRESS})
+
+USES_PROGRESS = "usesProgress"
+"""The field of a hash that has `Trust.uses_progress`."""
 ROLLOUT = "inRollout"
 """The field of a hash that has `Trust.in_rollout`, and the kind of task that no borrowed machine takes."""
 ORIGIN = "jobOrigin"
@@ -56,54 +67,71 @@ class Trust:
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
-        return replace(self, written_by=sorted({*self.written_by, *(one for one in authors if "/" in one)}))
+        authenticated = {author for author in authors if "/" in author}
+        return replace(self, written_by=sorted({*self.written_by, *authenticated}))
 
     def task_fields(self, *, needs: bool) -> list[str]:
         """Return the names and values for the hash of a task. `needs`: whether it needs other tasks."""
-        flat = ["trusted", "1"] if self.trusted else []
+        fields = []
+        if self.trusted:
+            fields += ["trusted", "1"]
         if needs and self.input:
-            flat += ["input", self.input, *(("withheld", self.withheld) if self.withheld else ())]
+            fields += ["input", self.input]
+            if self.withheld:
+                fields += ["withheld", self.withheld]
         if self.in_rollout:
-            flat += [ROLLOUT, "1"]
+            fields += [ROLLOUT, "1"]
         if self.submitter:
-            flat += ["submittedBy", self.submitter.task_id, "submittedIn", str(self.submitter.attempt)]
-        return [*flat, ORIGIN, self.origin] if self.origin else flat
+            fields += ["submittedBy", self.submitter.task_id, "submittedIn", str(self.submitter.attempt)]
+        if self.origin:
+            fields += [ORIGIN, self.origin]
+        return fields
 
     def workflow_fields(self) -> list[str]:
-        """The same for the hash of a workflow."""
-        return self.task_fields(needs=False) + (["writtenBy", json.dumps(self.written_by)] if self.written_by else [])
+        """Return the names and values for the hash of a workflow."""
+        fields = self.task_fields(needs=False)
+        if self.written_by:
+            fields += ["writtenBy", json.dumps(self.written_by)]
+        return fields
 
     @classmethod
     def of(cls, fields: Mapping[str, str]) -> "Trust":
-        """Read the hash of a task. One of an earlier release is not trusted."""
+        """Read the hash of a task. A task that an earlier release stored is not trusted."""
         trusted = fields.get("trusted") == "1"
-        if any(map(fields.get, ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT, USES_PROGRESS))):
-            shared, guest, in_rollout = bool(fields.get(SHARED)), "guest" in fields, bool(fields.get(ROLLOUT))
-            wanted, withheld, origin = fields.get("input", ANY), fields.get("withheld", ""), fields.get(ORIGIN, "")
-            return cls(
-                trusted,
-                wanted,
-                withheld,
-                shared=shared,
-                guest=guest,
-                origin=origin,
-                in_rollout=in_rollout,
-                uses_progress=bool(fields.get(USES_PROGRESS)),
-            )
-        return TRUSTED if trusted else UNTRUSTED
+        if not any(map(fields.get, _RARE_FIELDS)):
+            # Most tasks share these two objects.
+            return TRUSTED if trusted else UNTRUSTED
+        return cls(
+            trusted=trusted,
+            input=fields.get("input", ANY),
+            withheld=fields.get("withheld", ""),
+            shared=bool(fields.get(SHARED)),
+            guest="guest" in fields,
+            origin=fields.get(ORIGIN, ""),
+            in_rollout=bool(fields.get(ROLLOUT)),
+            uses_progress=bool(fields.get(USES_PROGRESS)),
+        )
 
     @property
     def kinds(self) -> frozenset[str]:
-        """Those of the KINDS and ROLLOUT that the task is of."""
+        """The kinds that apply to the task, out of KINDS and ROLLOUT."""
         kinds = frozenset() if self.trusted else _NOT_TRUSTED
-        kinds = kinds | {SHARED} if self.shared else kinds
-        kinds = kinds | {ROLLOUT} if self.in_rollout else kinds
-        kinds = kinds | {PROGRESS} if self.uses_progress else kinds
-        return kinds | {WITHHELD} if self.withheld else kinds
+        if self.shared:
+            kinds |= {SHARED}
+        if self.in_rollout:
+            kinds |= {ROLLOUT}
+        if self.uses_progress:
+            kinds |= {PROGRESS}
+        if self.withheld:
+            kinds |= {WITHHELD}
+        return kinds
 
 
-TRUSTED, UNTRUSTED = Trust(trusted=True), Trust()
-_BY_ADMIN, _NOT_TRUSTED = Trust(trusted=True, input=FROM_TRUSTED), frozenset({NOT_TRUSTED})
+TRUSTED = Trust(trusted=True)
+UNTRUSTED = Trust()
+_BY_ADMIN = Trust(trusted=True, input=FROM_TRUSTED)
+_NOT_TRUSTED = frozenset({NOT_TRUSTED})
+_RARE_FIELDS = ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT, USES_PROGRESS)
 
 
 def trust_of(*, by_admin: bool) -> Trust:
@@ -117,15 +145,23 @@ def callers_trust() -> Trust:
 
 
 def gives(wanted: str | None, trusted: bool) -> bool:
-    """Return whether a task with this `input` gets the results of a task that is `trusted`, or is not."""
-    return not wanted or (wanted == FROM_TRUSTED and trusted)
+    """Return whether a task gets the results of a task that it needs.
+
+    `wanted` is the `input` of the first task, and `trusted` says whether the needed task is trusted.
+    """
+    if not wanted:
+        return True
+    return wanted == FROM_TRUSTED and trusted
 
 
 def kinds_refused(lease: Mapping[str, str]) -> frozenset[str]:
     """Return the KINDS that the agent with this lease must not get."""
-    refused = _NOT_TRUSTED if lease.get("untrusted") == REFUSE else frozenset()
+    refused: frozenset[str] = frozenset()
+    if lease.get("untrusted") == REFUSE:
+        refused = _NOT_TRUSTED
     known = set(lease.get("fields", "").split(","))
-    refused |= {PROGRESS} - known
+    if PROGRESS not in known:
+        refused |= {PROGRESS}
     if "joined" in lease:
         return refused
     if "secrets" in known:

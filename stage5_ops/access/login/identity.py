@@ -11,15 +11,22 @@ import unicodedata
 
 _NAME = re.compile("[^/~]*~([0-9a-f]{16})")
 _LONGEST = 47
-"""Of the readable part. The whole name is then no longer than that of a token."""
+"""The greatest length of the readable part. The whole name is then no longer than that of a token."""
 
 
 def person_name(issuer: str, subject: str, readable: str) -> str:
     """Return the name of a person. In `readable`, all but letters, digits and `.@-` becomes `_`."""
     digest = hashlib.sha256(json.dumps([issuer, subject]).encode()).hexdigest()
     letters = unicodedata.normalize("NFKC", readable[:200])[:_LONGEST]
-    shown = "".join(one if unicodedata.category(one)[0] in "LMN" or one in ".@-" else "_" for one in letters)
-    return f"{shown.strip('_.@-') or 'person'}~{digest[:16]}"
+    shown = "".join(map(_safe_character, letters)).strip("_.@-")
+    return f"{shown or 'person'}~{digest[:16]}"
+
+
+def _safe_character(character: str) -> str:
+    is_letter_mark_or_number = unicodedata.category(character)[0] in "LMN"
+    if is_letter_mark_or_number or character in ".@-":
+        return character
+    return "_"
 
 
 def readable_part(name: str) -> str:
@@ -42,4 +49,6 @@ def caller_id(by: str) -> str:
     _, slash, name = by.partition("/")
     if not slash:
         return by
-    return f"person:{person}" if (person := person_id(name)) else f"token:{name}"
+    if person := person_id(name):
+        return f"person:{person}"
+    return f"token:{name}"

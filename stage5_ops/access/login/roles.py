@@ -16,7 +16,7 @@ def added_up(grants: Iterable[Grant]) -> list[Grant]:
     # A runner of the whole server sees only its jobs. An upgrade must not show it more.
     if Grant(Role.RUNNER) in jobs:
         jobs.pop(Grant(Role.VIEWER), None)
-    kept = [grant for grant in jobs if not any(_includes(other, grant) for other in jobs if other != grant)]
+    kept = [grant for grant in jobs if not _is_included_in_another(grant, jobs)]
     kept.sort(key=lambda grant: (_HIGHEST_FIRST.index(grant.role), grant.project))
     return [grant._replace(jobs=tuple(sorted(jobs[grant]))) for grant in kept]
 
@@ -33,9 +33,21 @@ def role_fields(grants: Sequence[Grant]) -> RoleFields:
 
 def grants_of(fields: RoleFields) -> tuple[Grant, ...]:
     """Return the grants in the field `roles`, except those with a role of a later version."""
-    known = (held for held in fields.get("roles", ()) if held["role"] in list(Role))
-    return tuple(Grant(Role(held["role"]), held["project"] or "", tuple(held["jobs"] or ())) for held in known)
+    grants = []
+    for held in fields.get("roles", ()):
+        if held["role"] in list(Role):
+            project = held["project"] or ""
+            jobs = tuple(held["jobs"] or ())
+            grants.append(Grant(Role(held["role"]), project, jobs))
+    return tuple(grants)
+
+
+def _is_included_in_another(grant: Grant, grants: Iterable[Grant]) -> bool:
+    return any(_includes(other, grant) for other in grants if other != grant)
 
 
 def _includes(wider: Grant, grant: Grant) -> bool:
-    return wider.role is not Role.RUNNER and wider.role.covers(grant.role) and wider.project in ("", grant.project)
+    if wider.role is Role.RUNNER:
+        # Another runner's grant can have other jobs.
+        return False
+    return wider.role.covers(grant.role) and wider.project in ("", grant.project)

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from functools import partial
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from common.clock import Clock
 from common.features.operations.declarations import retry_once
@@ -27,6 +27,19 @@ _SIGNATURE = 22
 _MAX_KNOWN = 10_000
 
 
+class _Lookup(NamedTuple):
+    """A call that asks a task-manager for a session. All requests with that session share it."""
+
+    began_at: float
+    call: Future[Session | None]
+
+    def is_usable(self, now: float) -> bool:
+        if now - self.began_at >= MAX_AGE:
+            return False
+        has_failed = self.call.done() and self.call.exception()
+        return not has_failed
+
+
 class SessionCheck:
     """Asks a task-manager, and reuses the answer for a second. Thread-safe.
 
@@ -34,11 +47,13 @@ class SessionCheck:
     """
 
     def __init__(self, service: TaskService, seal: Signer, clock: Clock) -> None:
-        self._service, self._seal, self._clock = StoreSessions.on(service), seal, clock
+        self._service = StoreSessions.on(service)
+        self._seal = seal
+        self._clock = clock
         self._calls = BoundedCalls("a task-manager", MAX_WAITING, TIMEOUT)
         self._lock = threading.Lock()
-        self._known: dict[str, tuple[float, Future[Session | None]]] = {}
-        """By the hash of the secret: the newest call, which all requests share, and when it began."""
+        self._known: dict[str, _Lookup] = {}
+        """The newest lookup of each session, by the hash of its secret."""
 
     def new_secret(self) -> str:
         """Return a secret with 256 random bits."""
@@ -46,23 +61,27 @@ class SessionCheck:
 
     def whose(self, secret: str) -> Token | None:
         """Return the session's person and role as a Token, or None if it has ended. Raises Unavailable."""
-        if not (secret.isascii() and hmac.compare_digest(secret, self._signed(secret[:-_SIGNATURE]))):
+        if not self._has_valid_signature(secret):
             return None
-        digest, now = hash_secret(secret), self._clock.monotonic()
+        digest = hash_secret(secret)
+        now = self._clock.monotonic()
         with self._lock:
-            asked, call = self._known.get(digest, (now, None))
-            if call is None or now - asked >= MAX_AGE or (call.done() and call.exception()):
+            lookup = self._known.get(digest)
+            if lookup is None or not lookup.is_usable(now):
                 call = self._begin(partial(self._service.session_by_hash, digest))
+                lookup = _Lookup(now, call)
                 if len(self._known) >= _MAX_KNOWN:
                     self._known.clear()
-                self._known[digest] = (now, call)
-        return _token(self._calls.wait(call), digest)
+                self._known[digest] = lookup
+        session = self._calls.wait(lookup.call)
+        return _token_of_session(session, digest)
 
     def end(self, secret: str, api: str) -> None:
         """End a session in the name of its person, unless it has ended. Raises Unavailable."""
         if token := self.whose(secret):
             end = partial(self._service.end_sessions, token.name, session_id(token.digest), f"{api}/{token.name}")
-            self._calls.wait(self._begin(partial(retry_once, end)))
+            call = self._begin(partial(retry_once, end))
+            self._calls.wait(call)
             self.forget()
 
     def forget(self) -> None:
@@ -73,13 +92,20 @@ class SessionCheck:
     def _begin(self, act: Callable[[], T]) -> Future[T]:
         return self._calls.begin(partial(on_new_manager, act))
 
+    def _has_valid_signature(self, secret: str) -> bool:
+        return secret.isascii() and hmac.compare_digest(secret, self._signed(secret[:-_SIGNATURE]))
+
     def _signed(self, text: str) -> str:
         return text + self._seal.proof("login", text)[:_SIGNATURE]
 
 
-def _token(session: Session | None, digest: str) -> Token | None:
-    if session and (grants := grants_of(session)):
-        return Token(session["person"], grants[0].role, digest, jobs=grants[0].jobs, grants=grants)
-    if session is None or session.get("role") not in list(Role):
+def _token_of_session(session: Session | None, digest: str) -> Token | None:
+    if not session:
+        return None
+    if grants := grants_of(session):
+        highest = grants[0]
+        return Token(session["person"], highest.role, digest, jobs=highest.jobs, grants=grants)
+    if session.get("role") not in list(Role):
+        # A later version has stored a role that this one does not know.
         return None
     return Token(session["person"], Role(session["role"]), digest, jobs=tuple(session["jobs"] or ()))

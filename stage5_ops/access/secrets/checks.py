@@ -21,25 +21,34 @@ def check_secrets(
     Tasks without secrets cost no call to the store.
     """
     using = [(spec, job) for spec, job in tasks if spec.secrets or spec.secret_files]
+    if not using:
+        return
     names = [name for spec, _ in using for name in spec.secret_names]
-    found = SecretStore(store).read_for(project, names, refusal) if using else {}
+    found = SecretStore(store).read_for(project, names, refusal)
     for spec, job in using:
-        if why := why_refused(spec.secret_names, found, job) or _why_no_agent(spec, found):
+        if why := why_refused(spec.secret_names, found, job):
+            raise refusal(why)
+        if why := _why_no_agent(spec, found):
             raise refusal(why)
 
 
 def present_revision(store: TaskStore, run: JobRun, since: str = "") -> str:
     """Return the revision that the run's job has now; '' if it was removed, or written after the timestamp `since`."""
     job = read_job(store, run.job_id, JobHash.revision_text, JobHash.updated_at)
-    return "" if since and job.updated_at > since else job.revision_text
+    if since and job.updated_at > since:
+        return ""
+    return job.revision_text
 
 
 def why_outdated(store: TaskStore, task_id: str, spec: TaskSpec, run: JobRun | None, created_at: str = "") -> str:
-    """Return why this run does not get its secrets unless an admin names it: its job has changed. Otherwise ''.
+    """Return why this run does not get its secrets, if its job has changed since. Otherwise return ''.
 
-    `created_at` finds a revision whose number was used again after a restore.
+    The run still gets them if an admin retries it. `created_at` detects a revision whose number was used again after a
+    restore.
     """
-    if not (run and spec.secret_names) or present_revision(store, run, created_at) == str(run.revision):
+    if not run or not spec.secret_names:
+        return ""
+    if present_revision(store, run, created_at) == str(run.revision):
         return ""
     found = SecretStore(store).read(spec.secret_names)
     for name in spec.secret_names:
@@ -71,9 +80,11 @@ def why_refused(names: Iterable[str], found: Mapping[str, Secret], job: str) -> 
     for name in names:
         if name not in found:
             english = "there is no secret {0}; an admin can create it: dts secret set {0} {1}"
-            return phrase("secret.missing", english, name, f"--job {job}" if job else "--any-task")
+            option = f"--job {job}" if job else "--any-task"
+            return phrase("secret.missing", english, name, option)
         record = found[name].record
-        if record.any_task or (job and matches(record.jobs, job)):
+        may_use = record.any_task or (job and matches(record.jobs, job))
+        if may_use:
             continue
         if job:
             english = "the job {1} may not use the secret {0}; an admin can allow it: dts secret allow {0} {2}"
@@ -88,7 +99,13 @@ def why_refused(names: Iterable[str], found: Mapping[str, Secret], job: str) -> 
 
 def job_options(patterns: Iterable[str]) -> str:
     """Return the options of `dts secret` that allow these jobs, quoted for a shell."""
-    return " ".join(f"--job '{pattern}'" if "*" in pattern else f"--job {pattern}" for pattern in patterns)
+    options = []
+    for pattern in patterns:
+        if "*" in pattern:
+            options.append(f"--job '{pattern}'")
+        else:
+            options.append(f"--job {pattern}")
+    return " ".join(options)
 
 
 def _why_no_agent(spec: TaskSpec, found: Mapping[str, Secret]) -> str:
@@ -96,7 +113,8 @@ def _why_no_agent(spec: TaskSpec, found: Mapping[str, Secret]) -> str:
     wanted = dict(spec.labels)
     for name in spec.secret_names:
         for label, value in found[name].record.labels.items():
-            if wanted.setdefault(label, value) != value:
+            wanted.setdefault(label, value)
+            if wanted[label] != value:
                 english = "the secret {0} is only for agents with {1}={2}, but the task or another secret needs {1}={3}"
                 return phrase("secret.other-label", english, name, label, value, wanted[label])
     return ""

@@ -30,16 +30,22 @@ class SecretGate:
     """Decides by the stored task and the agent's lease, never by a request. Thread-safe; raises Unavailable."""
 
     def __init__(self, store: TaskStore, keyring: Keyring) -> None:
-        self._store, self.keyring = store, keyring
+        self._store = store
+        self.keyring = keyring
         self._vault = Vault(store)
 
     def __call__(self, attempts: Sequence[Attempt], grants: Sequence[Grant]) -> list[Grant]:
-        """Add the values to the grants of one boot's attempts. One that may not have them is FAILED, and TERMINAL."""
+        """Add the values of secrets to the grants of one boot's attempts.
+
+        An attempt that may not have its secrets is reported as FAILED, and its answer becomes TERMINAL.
+        """
         agent = attempts[0].agent
-        labels, answers = self._labels(agent), list(grants)
+        labels = self._labels(agent)
+        answers = list(grants)
         given: dict[Attempt, SecretValues] = {}
         failed: list[FinishedAttempt] = []
-        for at, (attempt, (answer, fields)) in enumerate(zip(attempts, grants, strict=True)):
+        for at, (attempt, grant) in enumerate(zip(attempts, grants, strict=True)):
+            answer, fields = grant
             try:
                 values = self._values(fields, agent, labels)
             except SecretError as error:
@@ -57,7 +63,7 @@ class SecretGate:
             self._store.report(failed, self.keyring.manager)
         if given:
             # Before the answer: if this can't be written, no value leaves, and the agent asks again.
-            uses = [((one.task_id, f"attempt:{one.attempt}"), values) for one, values in given.items()]
+            uses = [((attempt.task_id, f"attempt:{attempt.attempt}"), values) for attempt, values in given.items()]
             self._vault.record(uses, f"{self.keyring.manager}/{agent}")
         return answers
 
@@ -79,28 +85,45 @@ class SecretGate:
             )
         origin = Origin.of(task.trust.origin)
         built_at = StoredTask(fields).built_at or task.created_at
-        run, created_at = (origin.job, origin.runs[0].created_at) if origin.runs else (task.job, built_at)
+        if origin.runs:
+            # The task descends from the run of a job, and gets the secrets of that job.
+            run = origin.job
+            created_at = origin.runs[0].created_at
+        else:
+            run = task.job
+            created_at = built_at
         why = why_outdated(self._store, task.task_id, task.spec, run, created_at)
         if why and not self._may_be_outdated(task, StoredTask(fields)):
             raise SecretError(why)
-        return self._vault.reveal(names, run.job_id if run else "", agent, labels, project=task.project)
+        job_id = run.job_id if run else ""
+        return self._vault.reveal(names, job_id, agent, labels, project=task.project)
 
     def _may_be_outdated(self, task: Task, stored: StoredTask) -> bool:
-        """Return whether no operator has brought an old revision back, or has kept it waiting."""
-        if task.failures or task.lost:
+        """Return whether a task gets its secrets although its job has changed.
+
+        It does, unless an operator has brought the old revision back with a retry, or may have kept it waiting.
+        """
+        is_automatic_retry = task.failures or task.lost
+        if is_automatic_retry:
             return True
-        if stored.vouched == "0":
+        retried_without_admin = stored.vouched == "0"
+        if retried_without_admin:
             return False
+        if not task.workflow or not task.job:
+            return True
         # An admin's retry does not cover what is changed after it.
-        if not (task.workflow and task.job) or stored.vouched_revision == present_revision(self._store, task.job):
+        if stored.vouched_revision == present_revision(self._store, task.job):
             return True
         (workflow,) = self._store.workflows([task.workflow])
-        return bool(workflow and (workflow.trust.trusted or workflow.job_id == task.job.job_id))
+        if not workflow:
+            return False
+        return workflow.trust.trusted or workflow.job_id == task.job.job_id
 
     def _labels(self, agent: str) -> dict[str, str]:
-        """The server writes the lease of a joined agent, with the labels of its join token."""
+        """Return an agent's labels. The server writes the lease of a joined agent, with those of its join token."""
         try:
-            labels = dict(json.loads(StoredLease(self._store.leases([agent])[agent]).labels_json or "{}"))
+            lease = StoredLease(self._store.leases([agent])[agent])
+            labels = dict(json.loads(lease.labels_json or "{}"))
         except (ValueError, TypeError):
             labels = {}
         return labels | {AGENT_LABEL: agent}

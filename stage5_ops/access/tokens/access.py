@@ -8,6 +8,7 @@ import logging
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
@@ -47,17 +48,27 @@ class _Copy:
     by_name: Mapping[str, Token] = field(default_factory=dict)
 
 
+class _Failure(NamedTuple):
+    """A call that has failed. `asked` is when it began, by the monotonic clock."""
+
+    asked: float = _NEVER
+    why: str = ""
+
+
 class TokenCache(StoredTokens):
     """Internal. Thread-safe; its threads end with their calls."""
 
     def __init__(self, service: TaskService, clock: Clock) -> None:
-        self._service, self._clock = StoreTokens.on(service), clock
+        self._service = StoreTokens.on(service)
+        self._clock = clock
         self._changed = threading.Condition()
         self._copy = _Copy()
         self._asked = _NEVER
-        self._failure = (_NEVER, "")
-        """When the newest call that failed began, and why it failed."""
-        self._calls = self._waiting = 0
+        """When the newest call began."""
+        self._failure = _Failure()
+        """The newest call that has failed."""
+        self._calls = 0
+        self._waiting = 0
         self._refused: set[str] = set()
         """Hashes of wrong tokens. A client that repeats one does not wait for another copy."""
         self._recorded: dict[str, float] = {}
@@ -79,7 +90,14 @@ class TokenCache(StoredTokens):
 
     def named(self, name: str, matches: Callable[[Token], bool]) -> Token | None:
         """Return the token with this name if it matches, or None. Raises Unavailable."""
-        return self._find(lambda copy: token if (token := copy.by_name.get(name)) and matches(token) else None)
+
+        def lookup(copy: _Copy) -> Token | None:
+            token = copy.by_name.get(name)
+            if token and matches(token):
+                return token
+            return None
+
+        return self._find(lookup)
 
     def used(self, token: Token) -> None:
         """Record the use of a token in the background, unless that was done lately."""
@@ -95,13 +113,15 @@ class TokenCache(StoredTokens):
             arrived = self._clock.monotonic()
             if refused_before or lookup(self._copy):
                 self._refresh(REFRESH_AFTER)
-                return lookup(self._wait_for_copy(arrived - MAX_AGE))
+                recent_copy = self._wait_for_copy(since=arrived - MAX_AGE)
+                return lookup(recent_copy)
             if self._waiting >= MAX_WAITING:
                 raise Unavailable("too many requests with unknown tokens wait for a task-manager")
             # The token may have been created a moment ago, so only a copy newer than this request can refuse it.
             self._waiting += 1
             try:
-                return lookup(self._wait_for_copy(arrived))
+                new_copy = self._wait_for_copy(since=arrived)
+                return lookup(new_copy)
             finally:
                 self._waiting -= 1
 
@@ -109,12 +129,17 @@ class TokenCache(StoredTokens):
         """Return a copy that was asked for at `since` or later. Call it with the lock. Raises Unavailable."""
         begun = self._clock.monotonic()
         while self._copy.asked < since:
-            failed, why = self._failure
-            if failed >= begun - MIN_INTERVAL and failed > self._copy.asked:
-                raise Unavailable(why)
+            failure = self._failure
+            has_just_failed = failure.asked >= begun - MIN_INTERVAL
+            if has_just_failed and failure.asked > self._copy.asked:
+                raise Unavailable(failure.why)
             if self._clock.monotonic() - begun >= TIMEOUT:
                 raise Unavailable(f"no task-manager has answered within {TIMEOUT:g} s")
-            self._refresh(REFRESH_AFTER if self._calls and self._asked >= since else MIN_INTERVAL)
+            new_enough_call_runs = self._calls and self._asked >= since
+            if new_enough_call_runs:
+                self._refresh(REFRESH_AFTER)
+            else:
+                self._refresh(MIN_INTERVAL)
             self._changed.wait(MIN_INTERVAL / 4)
         return self._copy
 
@@ -123,19 +148,24 @@ class TokenCache(StoredTokens):
         now = self._clock.monotonic()
         if now - self._asked >= interval and self._calls < MAX_CALLS:
             threading.Thread(target=as_server(self._read), args=(now,), name="tokens", daemon=True).start()
-            self._asked, self._calls = now, self._calls + 1
+            self._asked = now
+            self._calls += 1
 
     def _read(self, asked: float) -> None:
         try:
             tokens = [token for record in self._service.token_hashes() if (token := token_of(record))]
-            copy = _Copy(asked, {one.digest: one for one in tokens}, {one.name: one for one in tokens})
+            copy = _Copy(
+                asked,
+                by_digest={token.digest: token for token in tokens},
+                by_name={token.name: token for token in tokens},
+            )
             with self._changed:
                 if asked >= self._copy.asked:
                     self._copy = copy
                     self._recorded = {key: at for key, at in self._recorded.items() if key in copy.by_digest}
         except DtsError as error:
             with self._changed:
-                self._failure = max(self._failure, (asked, str(error)))
+                self._failure = max(self._failure, _Failure(asked, str(error)))
         finally:
             with self._changed:
                 self._calls -= 1

@@ -23,7 +23,9 @@ def why_no_device_link(session: Session) -> str:
         return "tokens.open"
     if session.secret:
         return "device.sso"
-    return "device.second" if session.of_second_device else ""
+    if session.of_second_device:
+        return "device.second"
+    return ""
 
 
 def issue_device_link(visit: PageRequest) -> str:
@@ -49,7 +51,8 @@ def device_session(visit: PageRequest, name: str, secret: str, browser: str) -> 
     if login is None:
         return None
     first = Session(**login)
-    if first.until <= console.context.clock.time() or not token_of_session(first, console):
+    has_expired = first.until <= console.context.clock.time()
+    if has_expired or not token_of_session(first, console):
         return None
     if first.id == visit.session.id:
         # The first device has opened its own link.

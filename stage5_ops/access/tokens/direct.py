@@ -21,10 +21,12 @@ from stage5_ops.access.tokens.places import STORE_COLUMNS, Row
 class RedisTokens:
     """The store itself. `guarded`: whether its API is known to require tokens."""
 
-    title, columns = "the store", STORE_COLUMNS
+    title = "the store"
+    columns = STORE_COLUMNS
 
     def __init__(self, service: TaskService, *, guarded: bool) -> None:
-        self._service, self._guarded = service, guarded
+        self._service = service
+        self._guarded = guarded
 
     def create(
         self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
@@ -46,7 +48,9 @@ class RedisTokens:
         if not console:
             raise Rejected("the address of the console is unknown; add it like this: --url https://dts.example.com")
         link = operations.issue_link(self._service, name, "cli")
-        return {**link, "url": console + link["path"]} if link else None
+        if not link:
+            return None
+        return {**link, "url": console + link["path"]}
 
 
 @contextmanager

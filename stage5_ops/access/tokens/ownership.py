@@ -14,15 +14,19 @@ from stage5_ops.base.project_refusals import lacks_role, unknown_project
 
 def manages(record: TokenRecord) -> bool:
     """Return whether a token exists for the caller, who must be an admin wherever the token has its role."""
+    if scope() is None:
+        return True
     projects = record["projects"]
-    return scope() is None or (
-        any(map(in_scope, projects or [DEFAULT_PROJECT])) and all(map(is_admin_of, projects or [EVERYWHERE]))
-    )
+    if not any(map(in_scope, projects or [DEFAULT_PROJECT])):
+        return False
+    return all(map(is_admin_of, projects or [EVERYWHERE]))
 
 
 def checked_projects(wanted: Sequence[str], role: str, jobs: Sequence[str], known: Container[str]) -> list[str]:
     """Return the projects of a new token. They default to the caller's project. Raises NeedsAdmin and Rejected."""
-    projects = sorted(set(wanted)) or ([] if scope() is None else [callers_project()])
+    projects = sorted(set(wanted))
+    if not projects and scope() is not None:
+        projects = [callers_project()]
     for project in projects:
         if not is_admin_of(project):
             raise lacks_role(Role.ADMIN, project)
@@ -31,11 +35,17 @@ def checked_projects(wanted: Sequence[str], role: str, jobs: Sequence[str], know
     if role == Role.ADMIN and DEFAULT_PROJECT in projects:
         english = "the project default has no admin of its own; name no project to make an admin of the server"
         raise Rejected(phrase("token.default", english))
-    for pattern in jobs if projects and DEFAULT_PROJECT not in projects else ():
+    if projects and DEFAULT_PROJECT not in projects:
+        _check_job_patterns(jobs, projects)
+    return projects
+
+
+def _check_job_patterns(patterns: Sequence[str], projects: Sequence[str]) -> None:
+    """Raise Rejected if one of a runner's patterns can match no job of its projects."""
+    for pattern in patterns:
         if not any(_can_begin_with(pattern, f"{project}-") for project in projects):
             english = "the pattern {} matches no job of the token's project, whose names begin with {}"
             raise Rejected(phrase("token.pattern", english, repr(pattern), f"{projects[0]}-"))
-    return projects
 
 
 def full_name(name: str, projects: Sequence[str]) -> str:
@@ -45,24 +55,27 @@ def full_name(name: str, projects: Sequence[str]) -> str:
     """
     if _is_server_admin():
         return name
-    if not STORED_NAME.fullmatch(name := f"{name}@{'.'.join(projects)}"):
+    name = f"{name}@{'.'.join(projects)}"
+    if not STORED_NAME.fullmatch(name):
         raise Rejected(phrase("token.long", "the name {} has more than 64 characters; choose a shorter one", name))
     return name
 
 
 def allowed_until(until: str, by: str, records: Sequence[TokenRecord]) -> str:
     """Return the last day that the caller may give a token, or '' for any. Raises NeedsAdmin if `until` is later."""
-    name = by.partition("/")[2]
-    # People have no token.
-    if _is_server_admin() or not STORED_NAME.fullmatch(name):
+    if _is_server_admin():
         return ""
-    own = next((record["until"] for record in records if record["name"] == name), None)
-    if own is None:
+    name = by.partition("/")[2]
+    if not STORED_NAME.fullmatch(name):
+        # The caller is a person, and so has no token that expires.
+        return ""
+    own_until = next((record["until"] for record in records if record["name"] == name), None)
+    if own_until is None:
         raise NeedsAdmin(phrase("access.unknown", "unknown token"))
-    if own and until > own:
+    if own_until and until > own_until:
         english = "your token is valid until {}, so it can't make or link one that lasts longer; ask the server's admin"
-        raise NeedsAdmin(phrase("token.outlasts", english, own))
-    return own
+        raise NeedsAdmin(phrase("token.outlasts", english, own_until))
+    return own_until
 
 
 def _is_server_admin() -> bool:
@@ -70,5 +83,8 @@ def _is_server_admin() -> bool:
 
 
 def _can_begin_with(pattern: str, prefix: str) -> bool:
+    """Return whether a name that matches the pattern can begin with the prefix."""
     start, star, _ = pattern.partition("*")
-    return start.startswith(prefix) or (bool(star) and prefix.startswith(start))
+    if start.startswith(prefix):
+        return True
+    return bool(star) and prefix.startswith(start)

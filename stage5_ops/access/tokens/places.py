@@ -57,27 +57,32 @@ class FileTokens:
     columns = FILE_COLUMNS
 
     def __init__(self, path: Path) -> None:
-        self._path, self.title = path, str(path)
+        self._path = path
+        self.title = str(path)
 
     def create(
         self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
     ) -> Row:
         if projects:
             raise Rejected("only tokens in the store have projects; leave out --file, and unset DTS_API_TOKENS")
-        until = datetime.now(UTC).date() + timedelta(days=days) if days else None
+        until = None
+        if days:
+            until = datetime.now(UTC).date() + timedelta(days=days)
         secret, token = new_token(name, Role(role), until, jobs)
         append_token(self._path, token)
         return _document(token) | {"token": secret}
 
     def warning(self) -> str:
-        path, found = self._path, self._path.stat()
-        if found.st_uid == 0 and not found.st_mode & 0o044:
+        path = self._path
+        stat = path.stat()
+        others_can_read = stat.st_mode & 0o044
+        if stat.st_uid == 0 and not others_can_read:
             return f"{path} belongs to root. An API that runs as another user can't read it: chown USER {path}"
         return ""
 
     def read(self) -> tuple[Sequence[Row], list[str]]:
         tokens, complaints = read_tokens(self._path)
-        found = [_document(one) for one in tokens]
+        found = [_document(token) for token in tokens]
         return found, [f"{self._path}, {complaint}; the line is ignored." for complaint in complaints]
 
     def revoke(self, name: str) -> bool:
@@ -90,7 +95,8 @@ class FileTokens:
 class ApiTokens:
     """The store, through the REST API."""
 
-    title, columns = "the store", STORE_COLUMNS
+    title = "the store"
+    columns = STORE_COLUMNS
 
     def __init__(self, api: "Http") -> None:
         self.api = api
@@ -98,13 +104,19 @@ class ApiTokens:
     def create(
         self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
     ) -> Row:
-        limits = {field: list(names) for field, names in (("jobs", jobs), ("projects", projects)) if names}
+        body: dict[str, Any] = {"name": name, "role": role, "days": days}
+        if jobs:
+            body["jobs"] = list(jobs)
+        if projects:
+            body["projects"] = list(projects)
         try:
             # Not repeated: a second request would only find the name taken.
-            return self._ask("POST", {"name": name, "role": role, "days": days} | limits)
+            return self._ask("POST", body)
         except Unanswered as error:
-            # The API's own answer has this advice already.
-            raise error if error.api_code == "UNANSWERED" else Unanswered(f"{error}. {lost_secret(name)}") from None
+            if error.api_code == "UNANSWERED":
+                # The API's own answer has this advice already.
+                raise error from None
+            raise Unanswered(f"{error}. {lost_secret(name)}") from None
 
     def warning(self) -> str:
         return ""
@@ -115,9 +127,11 @@ class ApiTokens:
     def revoke(self, name: str) -> bool:
         from dts_client.http import Misdirected, Refused
 
+        if not STORED_NAME.fullmatch(name):
+            return False
         try:
             # Not repeated: a second request would report that there is no such token.
-            return bool(STORED_NAME.fullmatch(name) and self.api.ask("DELETE", f"{PATH}/{name}", again=False))
+            return bool(self.api.ask("DELETE", f"{PATH}/{name}", again=False))
         except Refused as error:
             if error.status != 404 or isinstance(error, Misdirected):
                 raise
@@ -128,10 +142,8 @@ class ApiTokens:
     def link(self, name: str, console: str) -> Row | None:
         from dts_client.http import Refused
 
-        tokens = self.read()[0]
-        if not any(
-            name in (token["name"], token["name"].partition("@")[0]) and not token["expired"] for token in tokens
-        ):
+        tokens, _ = self.read()
+        if not any(_has_name(token, name) and not token["expired"] for token in tokens):
             return None
         try:
             link = self.api.ask("POST", f"{PATH}/{name}/link")
@@ -160,9 +172,18 @@ class ApiTokens:
             raise
 
 
+def _has_name(token: Row, name: str) -> bool:
+    """Return whether a token has this name, with or without a suffix like `@billing`."""
+    return name in (token["name"], token["name"].partition("@")[0])
+
+
 def _document(token: Token) -> dict[str, Any]:
-    until = str(token.until) if token.until else None
-    return {"name": token.name, "role": token.role, "until": until} | ({"jobs": list(token.jobs)} if token.jobs else {})
+    document: dict[str, Any] = {"name": token.name, "role": token.role, "until": None}
+    if token.until:
+        document["until"] = str(token.until)
+    if token.jobs:
+        document["jobs"] = list(token.jobs)
+    return document
 
 
 def lost_secret(name: str) -> str:

@@ -27,7 +27,10 @@ class Rules(RunnerRules):
 
     def of_attempt(self, secret: str) -> Token | None:
         proof = Proof.of(secret)
-        if not (proof and (project := StoreSubmitting.on(self._service).project_of_attempt(proof))):
+        if not proof:
+            return None
+        project = StoreSubmitting.on(self._service).project_of_attempt(proof)
+        if not project:
             return None
         # The role opens no route. It hides the URLs of receivers, and counts the requests for the project.
         grants = (Grant(Role.VIEWER, project),)
@@ -40,10 +43,12 @@ class Rules(RunnerRules):
         return route in ROUTES or route in PAGES
 
     def confine(self, context: Context, token: Token | None, project: str) -> Context:
+        # An API without tokens treats everybody as an admin.
         rights = token.rights if token else Rights((Grant(Role.ADMIN),))
         if rights.limited:
             projects = {grant.project for grant in rights.grants if grant.project}
-            working, streams = ProjectWorkers(context.working, projects), ProjectStreams(context.streams, projects)
+            working = ProjectWorkers(context.working, projects)
+            streams = ProjectStreams(context.streams, projects)
             # A team that waits for its own share is no overload, and must not delay the tasks of other teams.
             context = replace(context, working=working, streams=streams, record_wait=lambda _: None)
         if token and token.task_id:
@@ -51,6 +56,14 @@ class Rules(RunnerRules):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
             of_attempt = AttemptService(context.service, Proof(token.task_id, token.digest))
             return replace(context, service=of_attempt, longest_rest=RENEW_EVERY, inherited=(When.FILES,))
-        own = rights.projects(Role.OPERATOR) or frozenset()
-        service = ConfinedService(context.service, rights, project, token.name if token else "")
-        return replace(context, service=service, project=project or (min(own) if len(own) == 1 else ""))
+        name = token.name if token else ""
+        service = ConfinedService(context.service, rights, project, name)
+        return replace(context, service=service, project=project or _only_project_of_operator(rights))
+
+
+def _only_project_of_operator(rights: Rights) -> str:
+    """Return the project in which the caller is an operator, if there is exactly one; otherwise ''."""
+    projects = rights.projects(Role.OPERATOR)
+    if projects and len(projects) == 1:
+        return min(projects)
+    return ""

@@ -44,11 +44,11 @@ class AttemptService(ServiceProxy):
     """The service for one request with the token of an attempt. Nothing is cached, so streams end with the attempt."""
 
     def __init__(self, service: TaskService, proof: Proof) -> None:
-        self._service, self._submitting, self._proof = service, StoreSubmitting.on(service), proof
-        self._reads = bool(request) and request.method == "GET"
-        self._waits = self._reads and bool(
-            request.path.endswith("/log/stream") or re.search('wait="?[1-9]', request.headers.get("Prefer", ""))
-        )
+        self._service = service
+        self._submitting = StoreSubmitting.on(service)
+        self._proof = proof
+        self._is_get = bool(request) and request.method == "GET"
+        self._waits = self._is_get and _request_waits()
 
     def submit_all(self, submissions: Sequence[Submission], by: str) -> list[Submitted]:
         return self._submitting.submit_children(self._proof, submissions, by)
@@ -61,8 +61,11 @@ class AttemptService(ServiceProxy):
         return views.history_view(self._read(OPERATIONS["history"], task_id))
 
     def explain(self, task_id: str) -> Explanation | None:
-        task, decision = self.get(task_id), self._read(OPERATIONS["explain"], task_id)
-        return views.decision_view(decision, task) if task and decision else None
+        task = self.get(task_id)
+        decision = self._read(OPERATIONS["explain"], task_id)
+        if not task or not decision:
+            return None
+        return views.decision_view(decision, task)
 
     def _method(self, operation: Operation) -> Callable[..., Any]:
         return partial(self._read, operation)
@@ -71,19 +74,34 @@ class AttemptService(ServiceProxy):
         if operation.name not in _READS:
             raise NeedsAdmin(ONLY_DESCENDANTS)
         first, *others = operation.values(given, named)
-        ids = [first] if isinstance(first, str) else list(first)
-        allowed = self._submitting.attempt_may_read(self._proof, operation.project, ids)
-        ids = [thing if descends else NOTHING for thing, descends in zip(ids, allowed, strict=True)]
-        found = getattr(self._service, operation.name)(ids[0] if isinstance(first, str) else ids, *others)
-        if self._reads and _is_unfinished(operation, found):
+        if isinstance(first, str):
+            (first,) = self._hide_foreign(operation, [first])
+        else:
+            first = self._hide_foreign(operation, list(first))
+        found = getattr(self._service, operation.name)(first, *others)
+        if self._is_get and _is_unfinished(operation, found):
             # Task-managers before 0.16.0 lack the operation.
             with suppress(UnknownMethod):
                 if why := StoreDeadlocks.on(self._service).check_wait(self._proof.task_id, self._waits):
                     raise Problem(NOT_FINAL, why)
         return found
 
+    def _hide_foreign(self, operation: Operation, ids: list[str]) -> list[str]:
+        """Return the ids, with NOTHING in place of each one that the attempt may not read."""
+        allowed = self._submitting.attempt_may_read(self._proof, operation.project, ids)
+        return [thing if may_read else NOTHING for thing, may_read in zip(ids, allowed, strict=True)]
+
+
+def _request_waits() -> bool:
+    """Return whether the current request is a stream, or a long poll."""
+    if request.path.endswith("/log/stream"):
+        return True
+    return bool(re.search('wait="?[1-9]', request.headers.get("Prefer", "")))
+
 
 def _is_unfinished(operation: Operation, found: Any) -> bool:
     if operation.name == "progress":
         return any(progress and not progress.status.final for progress in found)
-    return operation.name in ("document", "workflow", "workflow_steps") and found and not Status(found["status"]).final
+    if operation.name in ("document", "workflow", "workflow_steps") and found:
+        return not Status(found["status"]).final
+    return False

@@ -37,19 +37,26 @@ def page_of_projects(
     store: TaskStore, projects: Collection[str], query: AuditQuery, limit: int, cursor: str
 ) -> tuple[list[AuditDocument], str]:
     """Like TaskStore.audit_page, for the entries of some projects. Those of the server count as default's."""
-    entries, cursors = dict[str, AuditDocument](), list[str]()
+    entries: dict[str, AuditDocument] = {}
+    cursors: list[str] = []
     for project in read_projects(store.redis, store.keys).values():
         if project.id not in projects:
             continue
         since = max(filter(None, (query.since, project.since)), key=bound_ms, default="")
+        # The default project has no index of its own: its entries are those of the whole log that have no project.
         index = "" if project.id == DEFAULT_PROJECT else project.id
-        found, following = store.audit_page(replace(query, since=since), limit, cursor, index)
-        entries |= {entry["entryId"]: entry for entry in found if index or not entry["project"]}
-        cursors.append(following)
+        found, next_cursor = store.audit_page(replace(query, since=since), limit, cursor, index)
+        for entry in found:
+            if index or not entry["project"]:
+                entries[entry["entryId"]] = entry
+        cursors.append(next_cursor)
     # One of the projects may have unread entries before the latest cursor.
-    following = max(cursors, key=_order, default="")
-    ids = sorted((entry_id for entry_id in entries if _order(entry_id) >= _order(following)), key=_order, reverse=True)
-    return [entries[entry_id] for entry_id in ids[:limit]], ids[limit - 1] if len(ids) > limit else following
+    next_cursor = max(cursors, key=_order, default="")
+    ids = [entry_id for entry_id in entries if _order(entry_id) >= _order(next_cursor)]
+    ids.sort(key=_order, reverse=True)
+    if len(ids) > limit:
+        next_cursor = ids[limit - 1]
+    return [entries[entry_id] for entry_id in ids[:limit]], next_cursor
 
 
 def _order(entry_id: str) -> list[int]:
@@ -60,7 +67,8 @@ class _EntryOwners:
     """Looks up the projects for one batch of entries."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store, self._projects = store, read_projects(store.redis, store.keys).keys() - {DEFAULT_PROJECT}
+        self._store = store
+        self._projects = read_projects(store.redis, store.keys).keys() - {DEFAULT_PROJECT}
 
     def split(self, entry: AuditEntry) -> Iterator[AuditEntry]:
         noun = entry.verb.partition(".")[0]
@@ -74,19 +82,31 @@ class _EntryOwners:
             yield replace(entry, ids=ids, projects=self._existing([project]))
 
     def _of_entry(self, noun: str, entry: AuditEntry) -> Sequence[str]:
-        first, others = entry.ids[:1], entry.ids[1:]
+        first = entry.ids[:1]
+        others = entry.ids[1:]
         if noun == REFUSED:
-            # Refused approvals name their task, and refused hooks their job.
-            kind = "job" if "/hooks/" in entry.tried else "task"
-            return self._owners(kind, first) if first else self._of_caller(entry.by.partition("/")[2])
-        if noun == "problem" and first and (project := split_id(first[0])[0]):
-            return [project]
+            return self._of_refusal(entry)
+        if noun == "problem" and first:
+            project, _ = split_id(first[0])
+            if project:
+                return [project]
         if noun == "agent":
             # The entries of loans also name the guest.
             return [*self._owners(noun, first), *others]
         if noun in (*_NAMED, "project", "join-token", "token") and entry.verb != REVOKED:
-            return self._owners(noun, entry.ids[-1:] if entry.verb == USED else first)
+            if entry.verb == USED:
+                # The ids of a use begin with the receiver, and end with the names of the secrets.
+                return self._owners(noun, entry.ids[-1:])
+            return self._owners(noun, first)
         return entry.projects
+
+    def _of_refusal(self, entry: AuditEntry) -> Sequence[str]:
+        if not entry.ids:
+            caller_name = entry.by.partition("/")[2]
+            return self._of_caller(caller_name)
+        # Refused hooks name their job, and refused approvals their task.
+        noun = "job" if "/hooks/" in entry.tried else "task"
+        return self._owners(noun, entry.ids[:1])
 
     def _owners(self, noun: str, ids: Sequence[str]) -> Sequence[str]:
         store = self._store
@@ -97,7 +117,9 @@ class _EntryOwners:
         if noun == "join-token":
             tokens = JoinTokens(store.redis, store.keys).all(0)
             return [token["project"] for token in tokens if token["tokenId"] in ids]
-        return ids if noun == "project" else [owner.project for owner in StoreOwners(store).owners(From(noun), ids)]
+        if noun == "project":
+            return ids
+        return [owner.project for owner in StoreOwners(store).owners(From(noun), ids)]
 
     def _of_caller(self, name: str) -> list[str]:
         """Return the project of a token or a person, unless they also have a role elsewhere."""

@@ -32,20 +32,30 @@ def choices(visit: PageRequest) -> list[str]:
 def subject(visit: PageRequest) -> str:
     """Return the project of the thing that the page shows, if the visitor's roles differ by project; otherwise ''."""
     named = [(source, visit.path[name]) for name, source in _IN_PATH.items() if name in visit.path]
-    if named and len({grant.role for grant in visit.rights.grants}) > 1:
+    if not named:
+        return ""
+    roles = {grant.role for grant in visit.rights.grants}
+    if len(roles) > 1:
+        source, thing = named[0]
         with suppress(DtsError):
-            source, thing = named[0]
             (owner,) = StoreOwners.on(visit.console.context.service).owners(source, [thing])
-            return owner.project if owner.project in visit.projects else ""
+            if owner.project in visit.projects:
+                return owner.project
     return ""
 
 
 def is_left_behind(visit: PageRequest, run: Run, project: str) -> bool:
-    """Return whether a run of `project` can't run again, because that was removed, or another one has its job."""
-    if run.status.final and (project != DEFAULT_PROJECT or visit.several or visit.rights.limited):
-        with suppress(DtsError):
-            owners = StoreOwners.on(visit.console.context.service).owners
-            found = owners(From.TASK if run.ref.kind == "task" else From.WORKFLOW, [run.ref.id])
-            of_job = owners(From.NAME, [run.job_id]) if run.job_id else []
-            return any(owner.project != project for owner in (*found, *of_job))
+    """Return whether a run can't be repeated, because its project was removed, or its job is now in another one."""
+    if not run.status.final:
+        return False
+    uses_projects = project != DEFAULT_PROJECT or visit.several or visit.rights.limited
+    if not uses_projects:
+        return False
+    source = From.TASK if run.ref.kind == "task" else From.WORKFLOW
+    with suppress(DtsError):
+        operations = StoreOwners.on(visit.console.context.service)
+        owners = list(operations.owners(source, [run.ref.id]))
+        if run.job_id:
+            owners += operations.owners(From.NAME, [run.job_id])
+        return any(owner.project != project for owner in owners)
     return False

@@ -7,13 +7,14 @@ from common.features.operations.codecs import Codec, many
 from common.features.operations.declarations import From, Operations, reads
 from common.features.stage5.teams.projects import Ownership, project_of_name
 from common.features.stage5.teams.store import Project, read_ownerships, read_projects
+from common.features.stage5.teams.stored_run import StoredRun
 from common.process.tokens import Role
 from stage5_ops.automation.descendants.submitting import StoreSubmitting
 from stage5_ops.history.runs.reader import RunReader
 
 
 class Owner(NamedTuple):
-    """Whose a thing is."""
+    """The project that owns a task, a workflow, a machine or a name."""
 
     project: str = ""
     """Empty if the thing does not exist, or if its project was removed."""
@@ -40,16 +41,28 @@ class StoreOwners(Operations):
         projects = read_projects(store.redis, store.keys)
         if kind in (From.NAME, From.NEW_NAME):
             return [Owner(project_of_name(name, projects)) for name in ids]
-        runs = list(RunReader(store).origins("task" if kind == From.TASK else "workflow", ids))
-        if kind == From.TASK and (missing := [at for at, run in enumerate(runs) if not run.created_at]):
-            # The operations on approvals also take the id of a workflow, if no task has that id.
-            for at, run in zip(missing, RunReader(store).origins("workflow", [ids[at] for at in missing]), strict=True):
-                runs[at] = run
+        if kind == From.TASK:
+            runs = self._tasks_or_workflows(ids)
+        else:
+            runs = list(RunReader(store).origins("workflow", ids))
         return [_owner_of_run(run.project, run.created_at, projects) for run in runs]
+
+    def _tasks_or_workflows(self, ids: Sequence[str]) -> list[StoredRun]:
+        """Read these tasks. The operations on approvals also take the id of a workflow, if no task has that id."""
+        runs: list[StoredRun] = list(RunReader(self._store).origins("task", ids))
+        missing = [at for at, run in enumerate(runs) if not run.created_at]
+        if missing:
+            workflows = RunReader(self._store).origins("workflow", [ids[at] for at in missing])
+            for at, workflow in zip(missing, workflows, strict=True):
+                runs[at] = workflow
+        return runs
 
 
 def _owner_of_run(project: str, created_at: str, projects: Mapping[str, Project]) -> Owner:
-    return Owner(project if project in projects and created_at > projects[project].since else "")
+    # A run that is older than its project belongs to a removed project with the same id.
+    if project in projects and created_at > projects[project].since:
+        return Owner(project)
+    return Owner()
 
 
 OPERATIONS = [StoreOwners, StoreSubmitting]

@@ -21,16 +21,20 @@ class ProjectWorkers(threading.BoundedSemaphore):
     def __init__(self, workers: threading.BoundedSemaphore, projects: Collection[str]) -> None:
         super().__init__()
         # A semaphore has no public size.
-        share = threading.Semaphore(max(1, vars(workers)["_initial_value"] // PARTS))
+        total = vars(workers)["_initial_value"]
+        new_share = threading.Semaphore(max(1, total // PARTS))
+        self._workers = workers
         with _lock:
-            self._workers, self._share = workers, _shares.setdefault(workers, {}).setdefault(frozenset(projects), share)
+            shares = _shares.setdefault(workers, {})
+            self._share = shares.setdefault(frozenset(projects), new_share)
 
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
-        if self._share.acquire(blocking, timeout):
-            if self._workers.acquire(blocking, timeout):
-                return True
+        if not self._share.acquire(blocking, timeout):
+            return False
+        if not self._workers.acquire(blocking, timeout):
             self._share.release()
-        return False
+            return False
+        return True
 
     __enter__ = acquire
 

@@ -54,8 +54,12 @@ class RunnerService(ServiceProxy):
     def __init__(
         self, service: TaskService, name: str, patterns: Sequence[str], owns: Callable[[From, str], bool]
     ) -> None:
-        self._service, self._name, self._patterns, self._owns = service, name, patterns, owns
-        self._jobs, self._runs = StoreJobs.on(service), StoreRuns.on(service)
+        self._service = service
+        self._name = name
+        self._patterns = patterns
+        self._owns = owns
+        self._jobs = StoreJobs.on(service)
+        self._runs = StoreRuns.on(service)
         self._job_of = cache(self._read_job)
         """Cached, because a page of tasks can have many items of one large workflow."""
 
@@ -81,11 +85,15 @@ class RunnerService(ServiceProxy):
     def job(self, job_id: str, revision: int) -> JobDocument | None:
         with self._without_reasons(job_id):
             job = self._jobs.job(job_id, revision)
-        return job and views.job_view(job)
+        if not job:
+            return None
+        return views.job_view(job)
 
     def job_runs(self, *given: Any) -> RunList | None:
         page = self._jobs.job_runs(*given)
-        return page and page | {"runs": [views.run_view(run) for run in page["runs"]]}
+        if not page:
+            return None
+        return page | {"runs": [views.run_view(run) for run in page["runs"]]}
 
     def job_year(self, job_id: str) -> JobYear | None:
         with self._without_reasons(job_id):
@@ -93,18 +101,23 @@ class RunnerService(ServiceProxy):
 
     def last_success(self, *given: Any) -> LastSuccess | None:
         found = StoreJobYear.on(self._service).last_success(*given)
-        return found and found | {"run": found["run"] and views.run_view(found["run"])}
+        if not found or not found["run"]:
+            return found
+        return found | {"run": views.run_view(found["run"])}
 
     def run_job(self, job_id: str, params: Mapping[str, Any], by: str, request_id: str, run_id: str) -> Started:
         # Each runner has its own request ids, so it can't take the one that somebody else will use for this job.
-        own_id = request_id and hashlib.sha256(f"runner\n{self._name}\n{request_id}".encode()).hexdigest()
+        if request_id:
+            request_id = hashlib.sha256(f"runner\n{self._name}\n{request_id}".encode()).hexdigest()
         with self._without_reasons(job_id):
-            return views.start_view(self._jobs.run_job(job_id, dict(params), by, own_id, run_id))
+            started = self._jobs.run_job(job_id, dict(params), by, request_id, run_id)
+            return views.start_view(started)
 
     def find(self, query: Query, limit: int, cursor: str = "") -> Page:
         page = self._runs.find_runs(_without_definition(query), self._patterns, limit, cursor)
         # The indexes of the runner's jobs have applied `jobs`.
-        shown = [task for task in map(self._view, page.tasks) if matches_query(replace(query, jobs=()), task)]
+        rest_of_query = replace(query, jobs=())
+        shown = [task for task in map(self._view, page.tasks) if matches_query(rest_of_query, task)]
         return Page(shown, page.next_cursor)
 
     def search_output(self, *given: Any) -> MatchPage:
@@ -115,12 +128,14 @@ class RunnerService(ServiceProxy):
 
     def _search(self, search: Callable[..., MatchPage], text: str, query: Query, *more: Any) -> MatchPage:
         page = search(text, replace(_without_definition(query), jobs=()), *more)
-        found = [replace(one, task=self._view(one.task)) for one in page.matches]
-        return replace(page, matches=[one for one in found if matches_query(query, one.task)])
+        shown = [replace(match, task=self._view(match.task)) for match in page.matches]
+        return replace(page, matches=[match for match in shown if matches_query(query, match.task)])
 
     def get(self, task_id: str) -> Task | None:
         task = self._service.get(task_id)
-        return task and self._view(task)
+        if not task:
+            return None
+        return self._view(task)
 
     def document(self, task_id: str) -> TaskDocument | None:
         task = self.get(task_id)
@@ -131,23 +146,33 @@ class RunnerService(ServiceProxy):
 
     def explain(self, task_id: str) -> Explanation | None:
         task = self.get(task_id)
-        decision = self._service.explain(task_id) if task else None
-        return views.decision_view(decision, task) if task and decision else None
+        if not task:
+            return None
+        decision = self._service.explain(task_id)
+        if not decision:
+            return None
+        return views.decision_view(decision, task)
 
     def workflow(self, workflow_id: str) -> WorkflowDocument | None:
         workflow = self._service.workflow(workflow_id)
-        return workflow and views.workflow_view(workflow, lambda run: run == workflow_id)
+        if not workflow:
+            return None
+        return views.workflow_view(workflow, lambda run: run == workflow_id)
 
     def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[WorkflowDocument]:
         return [views.summary_view(summary) for summary in self._runs.workflow_summaries(workflow_ids)]
 
     def workflow_steps(self, *given: Any, **named: Any) -> WorkflowDocument | None:
         workflow = self._service.workflow_steps(*given, **named)
-        return workflow and views.workflow_view(workflow, lambda child: self._owns(From.WORKFLOW, child))
+        if not workflow:
+            return None
+        return views.workflow_view(workflow, lambda child: self._owns(From.WORKFLOW, child))
 
     def requests_inside(self, workflow_id: str) -> list[str]:
         """A runner learns that its run waits, but not in which child run."""
-        return [workflow_id] if StoreApprovals.on(self._service).requests_inside(workflow_id) else []
+        if StoreApprovals.on(self._service).requests_inside(workflow_id):
+            return [workflow_id]
+        return []
 
     def child_steps(self, *given: Any) -> ChildSteps:
         found = self._runs.child_steps(*given)
@@ -172,7 +197,10 @@ class RunnerService(ServiceProxy):
         except UnknownMethod:
             # Task-managers before 0.7.0.
             workflow = self._service.workflow(workflow_id)
-        return JobRun.of(job) if workflow and (job := workflow.get("job")) else None
+        if not workflow:
+            return None
+        job = workflow.get("job")
+        return JobRun.of(job) if job else None
 
     def _view(self, task: Task) -> Task:
         own_job = bool(task.job and self._owns(From.NAME, task.job.job_id))
@@ -186,5 +214,8 @@ class RunnerService(ServiceProxy):
 
 
 def _without_definition(query: Query) -> Query:
-    """The store would match the real name, type and tags of a foreign step, so that a runner could guess them."""
+    """Return the query without its filters on the definition of tasks.
+
+    The store would match the real name, type and tags of a foreign step, so that a runner could guess them.
+    """
     return replace(query, types=(), name="", tags={}, search="")

@@ -111,22 +111,33 @@ _WARNINGS = {
 
 def task_view(task: Task, *, own_workflow: bool, own_job: bool = True) -> Task:
     """Return a run's task. `own_workflow`: whether it is part of a workflow that is itself a run of the runner."""
-    names = (*(_SPEC if own_job else _FOREIGN_SPEC), *(("needs", "when") if own_workflow else ()))
+    names: tuple[str, ...] = _SPEC if own_job else _FOREIGN_SPEC
+    if own_workflow:
+        names += ("needs", "when")
     spec = TaskSpec.model_construct(content="", **{name: getattr(task.spec, name) for name in names})
-    job, result = task.job, task.result
+    job = task.job
+    result = task.result
     if job and job.approval:
-        job = replace(job, approval=_only(dict(job.approval), _APPROVAL) | {"scheduledBy": [], "writtenBy": []})
+        approval = _only(dict(job.approval), _APPROVAL) | {"scheduledBy": [], "writtenBy": []}
+        job = replace(job, approval=approval)
     if result:
-        error = result.error and _error(result, task.spec.timeout, own_workflow=own_workflow)
+        error = result.error
+        if error:
+            error = _error_view(result, task.spec.timeout, own_workflow=own_workflow)
         result = replace(result, error=error, exception=None)
+    workflow = task.workflow if own_workflow else ""
+    waiting = task.waiting
+    if waiting:
+        waiting = _why_waiting(waiting, own_workflow=own_workflow)
+    unchanged = {field.name: getattr(task, field.name) for field in fields(task) if field.name in _TASK}
     return Task(
         spec=spec,
         job=job,
         result=result,
         warnings=_warnings(task.warnings),
-        workflow=task.workflow if own_workflow else "",
-        waiting=task.waiting and _why_waiting(task.waiting, own_workflow=own_workflow),
-        **{one.name: getattr(task, one.name) for one in fields(task) if one.name in _TASK},
+        workflow=workflow,
+        waiting=waiting,
+        **unchanged,
     )
 
 
@@ -165,7 +176,10 @@ def summary_view(workflow: WorkflowDocument) -> WorkflowDocument:
 def _step_view(step: StepDocument, owns: Callable[[str], bool]) -> StepDocument:
     # The page of each task has more about its error.
     shown = run_view(_only(step, _WORKFLOW_TASK))
-    shown["error"] = _without_notes(step["error"] or "") if _is_plain(step) else None
+    if _may_show_error(step):
+        shown["error"] = _without_notes(step["error"] or "")
+    else:
+        shown["error"] = None
     if "child" in step and owns(step["child"]):
         shown["child"] = step["child"]
     if "tasks" in step:
@@ -175,19 +189,26 @@ def _step_view(step: StepDocument, owns: Callable[[str], bool]) -> StepDocument:
 
 def job_view(job: AnyJob) -> AnyJob:
     """Return a job, or its entry in a list. Hidden fields are empty."""
-    shown = {name: value if name in _JOB else None for name, value in job.items()}
-    return cast(AnyJob, shown | {"updatedBy": "", "runs": [run_view(run) for run in job["runs"]]})
+    shown: dict[str, Any] = dict.fromkeys(job)
+    shown |= _only(job, _JOB)
+    shown["updatedBy"] = ""
+    shown["runs"] = [run_view(run) for run in job["runs"]]
+    return cast(AnyJob, shown)
 
 
 def run_view(run: AnyDocument) -> AnyDocument:
     """Return the document of a run with the warnings that a runner may see."""
-    return cast(AnyDocument, {**run, "warnings": warning_documents(_warnings(warnings_of(run)))})
+    warnings = _warnings(warnings_of(run))
+    return cast(AnyDocument, {**run, "warnings": warning_documents(warnings)})
 
 
 def start_view(started: Started) -> Started:
     """Return the answer to a request for a run, without what it says about agents."""
     run = RunRef.find(started)
-    shown = started_document(started["answer"], run) if run else Started(answer=started["answer"])
+    if run:
+        shown = started_document(started["answer"], run)
+    else:
+        shown = Started(answer=started["answer"])
     if "problems" in started:
         shown["problems"] = started["problems"]
     if started.get("warning"):
@@ -201,33 +222,51 @@ def _warnings(warnings: Warnings) -> Warnings:
     return tuple(RunWarning(kind, _WARNINGS.get(kind, _HIDDEN_ERROR)) for kind in kinds)
 
 
-def _error(result: Result, timeout: float, *, own_workflow: bool) -> str:
-    """Word the error again from its reason: the stored one can name secrets, paths, users, limits and other tasks."""
+def _error_view(result: Result, timeout: float, *, own_workflow: bool) -> str:
+    """Build the error from the result's reason: the stored one can name secrets, paths, users, limits and tasks."""
     if result.reason is Reason.EXIT_CODE and result.exit_code:
         return exit_result(result.exit_code).error
-    if result.reason is Reason.SIGNAL and (result.exit_code or 0) > _SIGNALLED:
-        return exit_result(_SIGNALLED - (result.exit_code or 0)).error
+    exit_code = result.exit_code or 0
+    if result.reason is Reason.SIGNAL and exit_code > _SIGNALLED:
+        signal_number = exit_code - _SIGNALLED
+        return exit_result(-signal_number).error
     if result.reason is Reason.TIMEOUT:
         return stopped_result(result.reason, None, timeout).error
-    if result.reason in (Reason.CANCELLED, Reason.EXPIRED) or (result.reason is Reason.SKIPPED and own_workflow):
+    if result.reason in (Reason.CANCELLED, Reason.EXPIRED):
         return _without_notes(result.error)
-    return result.error if is_about_budget(result.error) else _HIDDEN_ERROR
+    if result.reason is Reason.SKIPPED and own_workflow:
+        return _without_notes(result.error)
+    if is_about_budget(result.error):
+        return result.error
+    return _HIDDEN_ERROR
 
 
 def _without_notes(error: str) -> str:
-    """Agents and the store append their notes after a semicolon. An error without notes keeps its phrase id."""
-    return error.partition("; ")[0] if "; " in error else error
+    """Cut off the notes that agents and the store append after a semicolon."""
+    if "; " not in error:
+        # The same object keeps its phrase id.
+        return error
+    return error.partition("; ")[0]
 
 
 def _why_waiting(why: str, *, own_workflow: bool) -> str:
-    if id_of(why) in _OWN_WAITS or (id_of(why) == "needs" and own_workflow):
+    phrase_id = id_of(why)
+    if phrase_id in _OWN_WAITS:
         return why
-    return _UNPLACEABLE if why.startswith(UNPLACEABLE) else _ITS_TURN
+    if phrase_id == "needs" and own_workflow:
+        return why
+    if why.startswith(UNPLACEABLE):
+        return _UNPLACEABLE
+    return _ITS_TURN
 
 
-def _is_plain(task: StepDocument) -> bool:
-    closed, error = task.get("approval") in ("rejected", "expired"), task["error"] or ""
-    return bool(task["skipped"] or closed or id_of(error) == "exit-code" or is_about_budget(error))
+def _may_show_error(step: StepDocument) -> bool:
+    """Return whether a step's error is of a kind that reveals nothing of the definition."""
+    error = step["error"] or ""
+    not_approved = step.get("approval") in ("rejected", "expired")
+    if step["skipped"] or not_approved:
+        return True
+    return id_of(error) == "exit-code" or is_about_budget(error)
 
 
 def _only(document: AnyDocument, names: Iterable[str]) -> AnyDocument:

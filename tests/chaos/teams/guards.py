@@ -33,9 +33,9 @@ GUARDS = (
         ("trust: a waiting step gets the approval", f"{STAGE_5}/used.lua", "approvals_used == 1", "false"),
         ("trust: a removed job keeps its approval", RULES, "if not summary.approval then", "if false then"),
         ("trust: no secret for an old retry", GATE, 'stored.vouched == "0"', "False"),
-        ("trust: no secret after a long wait", GATE, "(workflow.trust.trusted or", "(True or"),
+        ("trust: no secret after a long wait", GATE, "return workflow.trust.trusted or", "return True or"),
         ("trust: an admin names only one run", APPROVALS, "    named = '0'\n", ""),
-        ("trust: a reused number is another revision", GATE, "(task.job, built_at)", "(task.job, '')"),
+        ("trust: a reused number is another revision", GATE, "created_at = built_at", "created_at = ''"),
     ),
     *tested_by(
         "stage5/access/trust/test_protected_jobs.py",

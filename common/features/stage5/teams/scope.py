@@ -1,4 +1,4 @@
-"""What an operation with `project=From.SCOPE` asks about the current call. Internal."""
+"""The projects and rights of the current caller, for operations with `project=From.SCOPE`. Internal."""
 
 from collections.abc import Collection
 
@@ -31,7 +31,9 @@ def callers_project() -> str:
 def is_admin_of(project: str) -> bool:
     """Return whether the caller is an admin of a project. With "", it asks for an admin of the server."""
     who = caller.get()
-    return who.rights.allows(Role.ADMIN, project) if who.rights else who.trusted
+    if who.rights:
+        return who.rights.allows(Role.ADMIN, project)
+    return who.trusted
 
 
 def only_project(projects: Collection[str]) -> str:
