@@ -48,7 +48,8 @@ def compose_agent(
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
     agent_process = AgentProcess(resources, signals, fence_link)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
-    return bus_agent(agent_process, AssignedAttempts(resources.member, resources.boot), RemoteService(managers).start)
+    assigned = AssignedAttempts(resources.member, resources.boot)
+    return bus_agent(agent_process, assigned, RemoteService(managers).start)
 
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
@@ -58,7 +59,8 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     leader = Leader(resources, orders)
 
     def duties(term: Term) -> Sequence[Service]:
-        live, heartbeats = leader.live(), HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
+        live = leader.live()
+        heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         return [
             *bus_services(leader, orders, term, live, heartbeats),
             leader.resting(RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back)),
@@ -70,7 +72,8 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
     """Create one boot of a task-manager. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.manager)
-    store, name = resources.store(), resources.member
+    store = resources.store()
+    name = resources.member
     services = [
         LogWriter(resources.bus.logs(name), store, name),
         Manager(resources.bus.status(name), store, name, resources.clock, gated=True),
@@ -91,7 +94,8 @@ def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredP
     from stage4_api.api.server import ApiServer
 
     resources = Resources(settings, client, settings.api)
-    service = RemoteService(resources.opened(ManagerClient(settings, resources.registry, resources.clock)))
+    managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
+    service = RemoteService(managers)
     app = create_app(service, settings, resources.clock, resources.ids, ready=partial(why_not_ready, service))
     return ApiProcess(resources, ApiServer(app, settings), app.refusals)
 

@@ -26,7 +26,9 @@ def ask(address: str, method: str, arguments: str) -> None:
     try:
         settings = Settings.load()
         given = decode_request(arguments.encode())
-        with closing(RpcConnection(address, settings.rpc_secret, TASK_MANAGER, settings.rpc_timeout)) as line:
-            click.echo(json.dumps(line.call(method, given, settings.rpc_timeout), ensure_ascii=False, indent=2))
+        connection = RpcConnection(address, settings.rpc_secret, TASK_MANAGER, settings.rpc_timeout)
+        with closing(connection):
+            answer = connection.call(method, given, settings.rpc_timeout)
+            click.echo(json.dumps(answer, ensure_ascii=False, indent=2))
     except DtsError as error:
         raise click.ClickException(str(error)) from error

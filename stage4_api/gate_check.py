@@ -1,5 +1,7 @@
 """GateCheck: finds out whether an agent can ask a task-manager for permission to start tasks. Internal."""
 
+from collections.abc import Collection
+
 from common.domain.errors import Unavailable
 from common.rpc.client import RpcClient
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
@@ -18,27 +20,38 @@ class GateCheck:
     """
 
     def __init__(self, managers: RpcClient, resources: Resources) -> None:
-        self._managers, self._registry, self._clock = managers, resources.registry, resources.clock
+        self._managers = managers
+        self._registry = resources.registry
+        self._clock = resources.clock
         self._grace_period = resources.settings.session + MARGIN
         self._connected_at = float("-inf")
 
     def __call__(self) -> str | None:
+        """Return why this agent is not ready, '' if it is, or None if that is not known yet."""
         tried = self._managers.addresses()
         try:
             self._managers.connect()
         except Unavailable as error:
-            # The task-managers may just have died.
-            lasting = self._clock.monotonic() - self._connected_at > self._grace_period
-            registered = self._registered() if lasting or not tried else set()
-            if registered.difference(tried):
-                # A task-manager has just started. The client learns its address in a moment.
-                return None
-            return phrase("no-manager", "can't connect to a task-manager: {}", str(error)) if registered else ""
+            return self._judge_failure(error, tried)
         self._connected_at = self._clock.monotonic()
         return ""
 
+    def _judge_failure(self, error: Unavailable, tried: Collection[str]) -> str | None:
+        in_grace_period = self._clock.monotonic() - self._connected_at <= self._grace_period
+        if tried and in_grace_period:
+            # The task-managers may just have died, and still be registered.
+            return ""
+        registered = self._registered()
+        if not registered:
+            return ""
+        if registered.difference(tried):
+            # A task-manager has just started. The client learns its address in a moment.
+            return None
+        return phrase("no-manager", "can't connect to a task-manager: {}", str(error))
+
     def _registered(self) -> set[str]:
         try:
-            return set(provider_addresses(self._registry.members(provider_group(TASK_MANAGER))))
+            providers = self._registry.members(provider_group(TASK_MANAGER))
+            return set(provider_addresses(providers))
         except Unavailable:
             return set()

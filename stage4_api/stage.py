@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     from common.process.settings import Settings
     from dts_tools.demo.engine.scenario import Scenario
 
-AGENTS, SCHEDULERS, MANAGERS, APIS = 3, 2, 2, 1
+AGENTS = 3
+SCHEDULERS = 2
+MANAGERS = 2
+APIS = 1
 
 
 def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:

@@ -5,7 +5,7 @@ import re
 import resource
 import threading
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import cache, partial
@@ -48,12 +48,19 @@ STREAMS_FOR_THREAD = 32
 
 
 def _plugin_routes(name: str) -> list[Route]:
-    # Plug-ins of other packages know nothing of projects.
-    return [
-        route if module.__name__.startswith("stage5_ops.") else replace(route, server=True)
-        for module in plugin_modules("routes")
-        for route in (module.ROUTES if name == "ROUTES" else getattr(module, name, ()))
-    ]
+    """Return the routes that the plug-ins list under this name. Only the list ROUTES is required."""
+    routes: list[Route] = []
+    for module in plugin_modules("routes"):
+        if name == "ROUTES":
+            listed = module.ROUTES
+        else:
+            listed = getattr(module, name, ())
+        if module.__name__.startswith("stage5_ops."):
+            routes += listed
+        else:
+            # Plug-ins of other packages know nothing of projects, so they need their role on the whole server.
+            routes += [replace(route, server=True) for route in listed]
+    return routes
 
 
 ROUTES: Sequence[Route] = [
@@ -120,10 +127,10 @@ class Api(Flask):
     """The service that writes refused requests to the audit log. It has to run beside the server."""
     followers: list[_Stoppable]
     """The watchers on which requests wait. `stop` stops them."""
-    more_threads = more_connections = 0
-    """How many extra threads and connections the server needs for requests that a later stage serves in front of this
-    application.
-    """
+    more_threads = 0
+    """How many extra threads the server needs for requests that a later stage serves in front of this application."""
+    more_connections = 0
+    """How many extra connections the server needs for those requests."""
     worker_class: type | None = None
     """Internal. A subclass of the server's Worker for those requests."""
 
@@ -157,22 +164,24 @@ def create_app(
     refusals = DenialLog(service, settings.api, clock)
     access = create_access_control(service, settings, clock, refusals.note)
     app = Api("dts.api", static_folder=None)
-    app.access, app.refusals = access, refusals
+    app.access = access
+    app.refusals = refusals
     app.context = Context(
-        service,
-        HintedWatcher(service, clock),
-        clock,
-        ids,
-        lambda: access.unread() or ready(),
-        threading.BoundedSemaphore(settings.api_threads),
-        threading.BoundedSemaphore(_most_waiting(settings)),
+        service=service,
+        follower=HintedWatcher(service, clock),
+        clock=clock,
+        ids=ids,
+        ready=lambda: access.unread() or ready(),
+        working=threading.BoundedSemaphore(settings.api_threads),
+        streams=threading.BoundedSemaphore(_most_waiting(settings)),
         # The OpenAPI document is created on first use, because that takes longer than the rest of the start.
-        cache(partial(openapi, routes, tokens=not access.open)),
+        described=cache(partial(openapi, routes, tokens=not access.open)),
     )
     app.followers = [app.context.follower]
-    app.url_map.strict_slashes, app.url_map.merge_slashes = True, False
+    app.url_map.strict_slashes = True
+    app.url_map.merge_slashes = False
     for route in [*routes, *UNLISTED_ROUTES, *unlisted]:
-        _add(app, route, access, settings)
+        _add_route(app, route, access, settings)
     add_middleware(app, access, ids, frozenset(settings.api_origins))
     register_error_handlers(app)
     return app
@@ -185,35 +194,40 @@ def _most_waiting(settings: Settings) -> int:
     function increases it as far as the system allows.
     """
     wanted = settings.api_threads * STREAMS_FOR_THREAD
+    files_needed = 4 * wanted
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if soft == resource.RLIM_INFINITY or soft >= 4 * wanted:
+    if soft == resource.RLIM_INFINITY or soft >= files_needed:
         return wanted
+    if hard != resource.RLIM_INFINITY:
+        files_needed = min(files_needed, hard)
     with suppress(ValueError, OSError):
-        allowed = 4 * wanted if hard == resource.RLIM_INFINITY else min(4 * wanted, hard)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
-    return resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
+        resource.setrlimit(resource.RLIMIT_NOFILE, (files_needed, hard))
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return soft // 4
 
 
-def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> None:
-    largest = min(route.body.largest or settings.api_body, settings.api_body) if route.body else 1024
+def _add_route(app: Api, route: Route, access: AccessControl, settings: Settings) -> None:
+    largest = _largest_body(route, settings)
     endpoint = f"{route.method} {route.path}"
 
     def view(**path: str) -> Response:
         sent = flask.request
-        # Raises unless the token has the role that this route needs.
-        token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint) if route.role else None
-        name, jobs = (token.name, token.jobs or None) if token else ("", None)
+        token = None
+        if route.role:
+            # Raises unless the token has the role that this route needs.
+            token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint)
         admin = _set_caller(token, route, access)
-        by = f"{settings.api}/{name}" if name else settings.api
         query = parse_query(route.query, sent.args) if route.reads_query else None
         project = chosen_project(sent.args) if route.role else ""
         raw = read_body(sent, largest, route.body)
+        ids = parse_path(path, route.ids)
         # Raises if the body doesn't match the route's model, for example because of an unknown field.
-        ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
-        request = Request(ids, query, body, sent.headers, by, name, jobs, admin, token.rights if token else None)
+        body = parse_body(route.body, raw)
+        request = _build_request(ids, query, body, token, settings.api, admin=admin)
         context = access.context_for(token, app.context, project)
-        # Health checks are answered even if the API is busy.
-        with context.worker() if route.role else nullcontext():
+        # Health checks need no role, and are answered even if the API is busy.
+        worker = context.worker() if route.role else nullcontext()
+        with worker:
             answer = _handle(app, route, request, context, token)
         if not isinstance(answer, Response):
             return make_response(answer)
@@ -224,18 +238,44 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
     app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
 
 
+def _largest_body(route: Route, settings: Settings) -> int:
+    """Return how many bytes of a request's body to read."""
+    if not route.body:
+        # Enough for an empty JSON object, which some clients always send.
+        return 1024
+    if not route.body.largest:
+        return settings.api_body
+    return min(route.body.largest, settings.api_body)
+
+
+def _build_request(
+    ids: Mapping[str, str], query: Any, body: Any, token: Token | None, api: str, *, admin: bool
+) -> Request:
+    """Return what the handler gets: the validated parts of the current request, and who has sent it."""
+    headers = flask.request.headers
+    if not token:
+        return Request(ids, query, body, headers, by=api, admin=admin)
+    by = f"{api}/{token.name}" if token.name else api
+    jobs = token.jobs or None
+    return Request(ids, query, body, headers, by=by, token=token.name, jobs=jobs, admin=admin, rights=token.rights)
+
+
 def _set_caller(token: Token | None, route: Route, access: AccessControl) -> bool:
-    """Tell the rest of this request what its caller may see and do. Returns whether the caller is an admin."""
-    hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
-    if token and token.grants:
-        _limit_to_projects(token, route, access)
-    admin = token.role is Role.ADMIN if token else access.open
+    """Store the caller's rights in the context variables of this request. Returns whether the caller is an admin."""
+    if token:
+        hides_urls.set(not token.role.covers(Role.OPERATOR))
+        if token.grants:
+            _limit_to_projects(token, route, access)
+        admin = token.role is Role.ADMIN
+    else:
+        hides_urls.set(False)
+        admin = access.open
     caller.set(replace(caller.get(), admin=admin))
     return admin
 
 
 def _handle(app: Api, route: Route, request: Request, context: Context, token: Token | None) -> Reply | Response:
-    """Call the route's handler. A refusal at the border of a project goes into the audit log."""
+    """Call the route's handler. If it refuses a caller who is limited to projects, the audit log records that."""
     try:
         return route.handler(context, request)
     except NeedsAdmin as error:
@@ -248,10 +288,14 @@ def _handle(app: Api, route: Route, request: Request, context: Context, token: T
 
 
 def _limit_to_projects(token: Token, route: Route, access: AccessControl) -> None:
-    """Check what the highest role of a caller with projects does not decide. Raises Problem."""
+    """Apply the rules for a caller with roles in projects. Raises Problem if the route needs a server-wide role.
+
+    So far, only the caller's highest role was checked, and that role may apply in only one project.
+    """
     if route.server and route.role:
         access.allow_on_server(token, route.role)
-    hides_urls.set(not all(token.rights.allows(Role.OPERATOR, grant.project) for grant in token.grants))
+    is_operator_in_all = all(token.rights.allows(Role.OPERATOR, grant.project) for grant in token.grants)
+    hides_urls.set(not is_operator_in_all)
     shows_urls_of.set(token.rights.projects(Role.OPERATOR) or frozenset())
 
 
@@ -263,8 +307,7 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
 
     @app.before_request
     def begin() -> Response | None:
-        given = request.headers.get("X-Request-Id", "")
-        g.request_id = given if REQUEST_ID.fullmatch(given) else ids.new()
+        g.request_id = _choose_request_id(ids)
         request_id.set(g.request_id)
         header = request.headers.get
         who = Caller(request.remote_addr or "", admin=False)
@@ -272,17 +315,15 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
         g.begun = time.perf_counter()
         if access.open:
             access.check_caller(request.headers)
-        _check_path(request.environ.get("RAW_URI", "").partition("?")[0])
-        return _options(origins) if request.method == "OPTIONS" else None
+        raw_path = request.environ.get("RAW_URI", "").partition("?")[0]
+        _check_path(raw_path)
+        if request.method == "OPTIONS":
+            return _answer_options(origins)
+        return None
 
     @app.after_request
     def end(response: Response) -> Response:
-        headers = response.headers
-        given = {name for name, _ in headers}
-        for name, value in HEADERS.items():
-            if name not in given:
-                headers.add(name, value)
-        headers.add("X-Request-Id", g.request_id)
+        _add_default_headers(response)
         _keep_caller(response)
         if log.isEnabledFor(logging.DEBUG):
             spent = 1000 * (time.perf_counter() - g.begun)
@@ -300,13 +341,33 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
     _allow_origins(app, origins)
 
 
+def _choose_request_id(ids: IdGenerator) -> str:
+    """Return the id that the client has sent, if it is valid, or else a new one."""
+    given = request.headers.get("X-Request-Id", "")
+    if REQUEST_ID.fullmatch(given):
+        return given
+    return ids.new()
+
+
+def _add_default_headers(response: Response) -> None:
+    headers = response.headers
+    already_set = {name for name, _ in headers}
+    for name, value in HEADERS.items():
+        if name not in already_set:
+            headers.add(name, value)
+    headers.add("X-Request-Id", g.request_id)
+
+
 def _keep_caller(response: Response) -> None:
     """Let a stream act for the caller of its request. The server reads it after the request has ended."""
     if response.direct_passthrough or not response.is_streamed:
         return
-    read = as_caller(partial(next, response.iter_encoded(), None))
+    # This function returns None after the last chunk.
+    next_chunk = as_caller(partial(next, response.iter_encoded(), None))
     close = getattr(response.response, "close", None)
-    response.response = ClosingIterator(iter(read, None), close and as_caller(close))
+    if close:
+        close = as_caller(close)
+    response.response = ClosingIterator(iter(next_chunk, None), close)
 
 
 def _check_path(path: str) -> None:
@@ -316,7 +377,7 @@ def _check_path(path: str) -> None:
         raise Problem(BAD_PATH, "it has an escaped slash or control character")
 
 
-def _options(origins: Collection[str]) -> Response | None:
+def _answer_options(origins: Collection[str]) -> Response | None:
     """Answer OPTIONS with the methods of the path. This needs no token."""
     methods = getattr(request.routing_exception, "valid_methods", None)
     if not methods:

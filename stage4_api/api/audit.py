@@ -68,8 +68,9 @@ def list_audit(context: Context, request: Request) -> Reply:
     """List the audit log, newest first: who changed what, and who was refused. A page can be shorter than `limit`, or
     empty, and still have a nextCursor.
     """
-    found, cursor = context.service.audit_page(request.query.query(), request.query.limit, request.query.cursor)
-    return Reply({"entries": found, "nextCursor": cursor or None})
+    listing: AuditListing = request.query
+    entries, cursor = context.service.audit_page(listing.query(), listing.limit, listing.cursor)
+    return Reply({"entries": entries, "nextCursor": cursor or None})
 
 
 ROUTES = [

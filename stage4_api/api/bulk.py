@@ -13,6 +13,7 @@ from common.features.operations.declarations import role_of
 from common.features.queries.answers import BulkResult
 from common.service.store_service import StoreService
 from dts_client.api import WITH_TASK
+from dts_client.status import Submitted
 from stage4_api.api import models, requests
 from stage4_api.api.problems import (
     INVALID_BODY,
@@ -31,33 +32,21 @@ from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_t
 
 def submit_batch(context: Context, request: Request) -> Reply:
     """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
-    read = [_read(item, context) for item in request.body.tasks]
-    warnings = [
-        as_warnings(mistakes_of_task(one, around=context.inherited)) if isinstance(one, Submission) else []
-        for one in read
-    ]
-    try:
-        good = [one for one in read if isinstance(one, Submission)]
-        submitted = retry_once(lambda: context.service.submit_all(good, request.by)) if good else []
-    except Unanswered as error:
-        ids = [one.task_id if isinstance(one, Submission) else None for one in read]
-        detail = f"{error}. The tasks may exist: submit them again with the same requestIds and these taskIds, in order"
-        raise Problem(UNANSWERED, detail, taskIds=ids) from error
-    log_outcomes("submitted", request, [(one.answer, one.task_id) for one in submitted])
-    answers = iter(submitted)
+    items = [_parse_item(text, context) for text in request.body.tasks]
+    warnings = [_warnings_of(item, context) for item in items]
+    submitted = _submit_valid(context, request, items)
+    log_outcomes("submitted", request, [(outcome.answer, outcome.task_id) for outcome in submitted])
+    # Only the valid items have an outcome.
+    outcomes = iter(submitted)
     results = []
-    for one, found in zip(read, warnings, strict=True):
-        if isinstance(one, Problem):
-            results.append(_failed(one, None))
-            continue
-        answered = next(answers)
-        if answered.answer is Answer.OK:
-            results.append(_done(201, answered.task_id) | cast(BulkResult, context.warning_fields(one, found)))
-        elif answered.answer is Answer.SAME:
-            results.append(_done(200, answered.task_id))
+    for item, its_warnings in zip(items, warnings, strict=True):
+        if isinstance(item, Problem):
+            results.append(_failed(item, None))
         else:
-            results.append(_failed(REFUSED["submit", answered.answer].problem(answered.reason), answered.task_id))
-    if len(results) == 1 and not results[0]["problem"] and _wants_task(request):
+            outcome = next(outcomes)
+            results.append(_submit_result(context, item, outcome, its_warnings))
+    is_single_success = len(results) == 1 and not results[0]["problem"]
+    if is_single_success and _wants_task(request):
         # The task is stored, so a failed read must not fail the request.
         with suppress(DtsError, Problem):
             results[0]["task"] = read_task(context, submitted[0].task_id)
@@ -70,15 +59,15 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
     def cancel(ids: Sequence[str]) -> Sequence[Answer]:
         answers = retry_once(lambda: context.service.cancel(ids, request.by))
         log_outcomes("cancelled", request, zip(answers, ids, strict=True))
-        before = [task_id for task_id, answer in zip(ids, answers, strict=True) if answer is Answer.SAME]
-        found = dict(zip(before, context.service.progress(before), strict=True)) if before else {}
-        running = {task_id for task_id, progress in found.items() if progress and not progress.status.final}
+        still_running = _cancelled_but_running(context, ids, answers)
         # If a task was cancelled before and still runs, answer REQUESTED again, as for the first cancel.
-        return [
-            Answer.REQUESTED if task_id in running else answer for task_id, answer in zip(ids, answers, strict=True)
-        ]
+        corrected = list(answers)
+        for at, task_id in enumerate(ids):
+            if task_id in still_running:
+                corrected[at] = Answer.REQUESTED
+        return corrected
 
-    return _each(context, request, cancel, _cancelled)
+    return _apply_to_chosen(context, request, cancel, _cancel_result)
 
 
 def retry_tasks(context: Context, request: Request) -> Reply:
@@ -88,12 +77,16 @@ def retry_tasks(context: Context, request: Request) -> Reply:
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
         # Only a request with task ids counts as an admin's. A filter names no run, even if it matches only one
         # (docs/security.md).
-        with acting_as(admin=request.admin and "task_ids" in request.body.model_fields_set):
-            # The retry of a single id ignores the bound, so an id that is alone on the last page is named twice.
-            named = [*ids, *ids] if len(ids) == 1 and request.body.cursor else ids
-            answers = context.service.retry(named, request.by)[: len(ids)]
+        names_tasks = "task_ids" in request.body.model_fields_set
+        with acting_as(admin=request.admin and names_tasks):
+            sent_ids = ids
+            if len(ids) == 1 and request.body.cursor:
+                # The retry of a single id ignores the limit of waiting tasks. An id that is alone on the last page
+                # must respect that limit, so it is sent twice.
+                sent_ids = [*ids, *ids]
+            answers = context.service.retry(sent_ids, request.by)[: len(ids)]
         log_outcomes("retried", request, zip(answers, ids, strict=True))
-        if refused := [task_id for task_id, answer in zip(ids, answers, strict=True) if answer is Answer.STALE_STATE]:
+        if refused := _ids_with_answer(ids, answers, Answer.STALE_STATE):
             # The other retries are stored, so this must not fail the request.
             with suppress(DtsError):
                 found = zip(refused, context.service.progress(refused), strict=True)
@@ -101,26 +94,56 @@ def retry_tasks(context: Context, request: Request) -> Reply:
         return answers
 
     def result(task_id: str, answer: Answer) -> BulkResult:
-        if answer is not Answer.STALE_STATE or task_id not in ended:
-            return _retried(task_id, answer)
-        why = "it has ended, but a task that needs it has not, or it can't run again; retry it alone to see which"
-        return _failed(REFUSED["retry", answer].problem(why), task_id)
+        if answer is Answer.STALE_STATE and task_id in ended:
+            why = "it has ended, but a task that needs it has not, or it can't run again; retry it alone to see which"
+            return _failed(REFUSED["retry", answer].problem(why), task_id)
+        return _retry_result(task_id, answer)
 
-    return _each(context, request, retry, result)
+    return _apply_to_chosen(context, request, retry, result)
 
 
-def _each(
+def _submit_valid(context: Context, request: Request, items: Sequence[Submission | Problem]) -> list[Submitted]:
+    """Submit the valid items of a batch, and return the outcome of each. Raises Problem if the answer is lost."""
+    valid = [item for item in items if isinstance(item, Submission)]
+    if not valid:
+        return []
+    try:
+        return retry_once(lambda: context.service.submit_all(valid, request.by))
+    except Unanswered as error:
+        ids = [item.task_id if isinstance(item, Submission) else None for item in items]
+        detail = f"{error}. The tasks may exist: submit them again with the same requestIds and these taskIds, in order"
+        raise Problem(UNANSWERED, detail, taskIds=ids) from error
+
+
+def _cancelled_but_running(context: Context, ids: Sequence[str], answers: Sequence[Answer]) -> set[str]:
+    """Return the ids of the tasks that were cancelled before this request, and have not ended yet."""
+    cancelled_before = _ids_with_answer(ids, answers, Answer.SAME)
+    if not cancelled_before:
+        return set()
+    found = dict(zip(cancelled_before, context.service.progress(cancelled_before), strict=True))
+    return {task_id for task_id, progress in found.items() if progress and not progress.status.final}
+
+
+def _ids_with_answer(ids: Sequence[str], answers: Sequence[Answer], wanted: Answer) -> list[str]:
+    return [task_id for task_id, answer in zip(ids, answers, strict=True) if answer is wanted]
+
+
+def _apply_to_chosen(
     context: Context,
     request: Request,
     act: Callable[[Sequence[str]], Sequence[Answer]],
     result: Callable[[str, Answer], BulkResult],
 ) -> Reply:
-    ids, cursor = _chosen(context, request.body)
-    answers = act(ids) if ids else []
-    return Reply({"results": [result(*one) for one in zip(ids, answers, strict=True)], "nextCursor": cursor or None})
+    """Call `act` with the ids of the tasks that the request selects, and turn each answer into a `result`."""
+    ids, cursor = _find_chosen(context, request.body)
+    results = []
+    if ids:
+        answers = act(ids)
+        results = [result(task_id, answer) for task_id, answer in zip(ids, answers, strict=True)]
+    return Reply({"results": results, "nextCursor": cursor or None})
 
 
-def _chosen(context: Context, chosen: requests.Chosen) -> tuple[Sequence[str], str]:
+def _find_chosen(context: Context, chosen: requests.Chosen) -> tuple[Sequence[str], str]:
     """Return the ids of the chosen tasks, and the cursor of the next page."""
     given = chosen.model_fields_set & {"task_ids", "filter"}
     if len(given) != 1:
@@ -138,25 +161,43 @@ def _chosen(context: Context, chosen: requests.Chosen) -> tuple[Sequence[str], s
 
 
 def _wants_task(request: Request) -> bool:
-    return WITH_TASK in map(str.strip, request.headers.get("Prefer", "").split(","))
+    preferences = request.headers.get("Prefer", "").split(",")
+    return WITH_TASK in map(str.strip, preferences)
 
 
-def _read(item: str, context: Context) -> Submission | Problem:
+def _parse_item(item: str, context: Context) -> Submission | Problem:
     try:
         return with_task_id(Submission.parse(item), context)
     except InvalidTask as error:
         return problem_from_error(error)
 
 
-def _cancelled(task_id: str, answer: Answer) -> BulkResult:
+def _warnings_of(item: Submission | Problem, context: Context) -> list[str]:
+    if isinstance(item, Problem):
+        return []
+    return as_warnings(mistakes_of_task(item, around=context.inherited))
+
+
+def _submit_result(context: Context, task: Submission, outcome: Submitted, warnings: Sequence[str]) -> BulkResult:
+    if outcome.answer is Answer.OK:
+        return _done(201, outcome.task_id) | cast(BulkResult, context.warning_fields(task, warnings))
+    if outcome.answer is Answer.SAME:
+        return _done(200, outcome.task_id)
+    problem = REFUSED["submit", outcome.answer].problem(outcome.reason)
+    return _failed(problem, outcome.task_id)
+
+
+def _cancel_result(task_id: str, answer: Answer) -> BulkResult:
     if answer is Answer.NOT_FOUND:
         return _failed(task_not_found(task_id), task_id)
     if answer is Answer.TERMINAL:
         return _failed(REFUSED["cancel", answer].problem(), task_id)
-    return _done(202 if answer is Answer.REQUESTED else 200, task_id)
+    if answer is Answer.REQUESTED:
+        return _done(202, task_id)
+    return _done(200, task_id)
 
 
-def _retried(task_id: str, answer: Answer) -> BulkResult:
+def _retry_result(task_id: str, answer: Answer) -> BulkResult:
     try:
         retry_response(task_id, answer)
     except Problem as problem:

@@ -22,7 +22,9 @@ class ServerCertificate:
     """
 
     def __init__(self, certificate: Path, key: Path, setting: str = "DTS_API_CERTIFICATE") -> None:
-        self._certificate, self._key, self._setting = certificate, key, setting
+        self._certificate = certificate
+        self._key = key
+        self._setting = setting
         self._logged: set[str] = set()
         self._content = self._read()
         self.context, self._expires = self._load(*self._content)
@@ -43,13 +45,17 @@ class ServerCertificate:
                 self.context, self._expires = self._load(*content)
                 self._content = content
                 self._logged.clear()
-                log.info("using the new certificate in %s, valid until %s", self._certificate, _text(self._expires))
+                log.info(
+                    "using the new certificate in %s, valid until %s", self._certificate, _format_time(self._expires)
+                )
         except BadSetting as error:
             self._warn_once(f"keeping the previous certificate: {error}")
         left = self._expires - datetime.now(UTC)
         if left < WARN_BEFORE:
             ends = "expires" if left > timedelta() else "expired"
-            self._warn_once(f"the certificate in use {ends} on {_text(self._expires)}; renew {self._certificate}")
+            self._warn_once(
+                f"the certificate in use {ends} on {_format_time(self._expires)}; renew {self._certificate}"
+            )
 
     def _warn_once(self, text: str) -> None:
         if text not in self._logged:
@@ -85,17 +91,24 @@ class ServerCertificate:
         if public_key != first.public_key():
             advice = "use the key that it was issued for; in a chain, the server's certificate comes first"
             raise self._error(f"the key in {self._key} doesn't match the certificate in {self._certificate}; {advice}")
-        begins, expires = first.not_valid_before_utc, first.not_valid_after_utc
-        if not begins <= (now := datetime.now(UTC)) < expires:
-            why = f"is not valid before {_text(begins)}" if now < begins else f"expired on {_text(expires)}"
-            raise self._error(
-                f"the certificate in {self._certificate} {why}; renew it, or correct this machine's clock"
-            )
+        begins = first.not_valid_before_utc
+        expires = first.not_valid_after_utc
+        self._check_dates(begins, expires)
         return Tls("api", None, self._certificate, self._key).server(), expires
+
+    def _check_dates(self, begins: datetime, expires: datetime) -> None:
+        now = datetime.now(UTC)
+        if now < begins:
+            why = f"is not valid before {_format_time(begins)}"
+        elif now >= expires:
+            why = f"expired on {_format_time(expires)}"
+        else:
+            return
+        raise self._error(f"the certificate in {self._certificate} {why}; renew it, or correct this machine's clock")
 
     def _error(self, text: str) -> BadSetting:
         return BadSetting(f"{self._setting}: {text}")
 
 
-def _text(moment: datetime) -> str:
+def _format_time(moment: datetime) -> str:
     return f"{moment:%Y-%m-%d %H:%M} UTC"

@@ -37,7 +37,9 @@ class DenialLog(Service):
     name = "refusals"
 
     def __init__(self, service: TaskService, api: str, clock: Clock) -> None:
-        self._service, self._api, self._clock = service, api, clock
+        self._service = service
+        self._api = api
+        self._clock = clock
         self._lock = threading.Lock()
         self._kinds: dict[AuditEntry, _Kind] = {}
 
@@ -46,7 +48,8 @@ class DenialLog(Service):
         if not has_request_context():
             return
         # Log the route's pattern, not the path: text that a stranger puts into the path does not belong in the log.
-        tried = f"{request.method} {request.url_rule.rule if request.url_rule else '(unknown)'}"
+        pattern = request.url_rule.rule if request.url_rule else "(unknown)"
+        tried = f"{request.method} {pattern}"
         self.add(code, request.remote_addr or "", tried, token, g.get("request_id", ""))
 
     def add(self, code: str, address: str, tried: str, token: str = "", request_id: str = "") -> None:
@@ -72,6 +75,7 @@ class DenialLog(Service):
     def _write(self, now: float) -> None:
         """Write the refusals that are due. If this raises Unavailable or Unanswered, the next call writes them."""
         with self._lock:
+            # Forget the kinds whose period has passed without another refusal.
             self._kinds = {entry: kind for entry, kind in self._kinds.items() if kind.count or kind.due > now}
             due = {entry: kind.count for entry, kind in self._kinds.items() if kind.count and kind.due <= now}
             entries = [
@@ -83,4 +87,5 @@ class DenialLog(Service):
         with self._lock:
             for entry, count in due.items():
                 kind = self._kinds[entry]
-                kind.count, kind.due = kind.count - count, now + PERIOD
+                kind.count -= count
+                kind.due = now + PERIOD

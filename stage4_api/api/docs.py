@@ -20,20 +20,22 @@ def openapi_document(context: Context, _request: Request) -> Reply:
     return Reply(context.described())
 
 
-def _file(name: str, content_type: str, _context: Context, _request: Request) -> Response:
+def _serve_file(name: str, content_type: str, _context: Context, _request: Request) -> Response:
     response = Response((PAGES / name).read_bytes(), content_type=content_type)
     response.headers["Content-Security-Policy"] = POLICY
     return response
 
 
-def _page(path: str, name: str, content_type: str, about: str) -> Route:
-    handler: Handler = partial(_file, name, f"{content_type}; charset=utf-8")
+def _page_route(path: str, name: str, content_type: str, about: str) -> Route:
+    handler: Handler = partial(_serve_file, name, f"{content_type}; charset=utf-8")
+    # For example, DocsHtml for docs.html.
+    title = name.replace(".", " ").title().replace(" ", "")
     return Route(
         method="GET",
         path=path,
         role=None,
         handler=handler,
-        named=f"page{name.replace('.', ' ').title().replace(' ', '')}",
+        named=f"page{title}",
         about=about,
         answers={200: ResponseSpec(about, content_type=content_type)},
     )
@@ -47,7 +49,7 @@ ROUTES = [
         handler=openapi_document,
         answers={200: ResponseSpec("The OpenAPI document.", models.Described)},
     ),
-    _page("/docs", "docs.html", "text/html", "The documentation of this API as a web page."),
-    _page("/docs/docs.js", "docs.js", "text/javascript", "The page's script."),
-    _page("/docs/docs.css", "docs.css", "text/css", "The page's style sheet."),
+    _page_route("/docs", "docs.html", "text/html", "The documentation of this API as a web page."),
+    _page_route("/docs/docs.js", "docs.js", "text/javascript", "The page's script."),
+    _page_route("/docs/docs.css", "docs.css", "text/css", "The page's style sheet."),
 ]

@@ -13,16 +13,18 @@ from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route
 
 ENDS = ("report", "requeue", "cancel")
 """The operations that end an attempt, if they change the status."""
+_ATTEMPT_FIELDS = ("agent", "boot", "assignedAt", "startedAt", "endedAt", "ended")
 
 
 def task_history(context: Context, request: Request) -> Reply:
     """Get all changes of a task, oldest first: time, operation, old and new status, and who made it."""
-    return Reply({"taskId": request.path["taskId"], "history": _history(context, request)})
+    return Reply({"taskId": request.path["taskId"], "history": _read_history(context, request)})
 
 
 def task_attempts(context: Context, request: Request) -> Reply:
     """Get all attempts of a task: agent, times of assignment, start and end, and how each ended."""
-    return Reply({"taskId": request.path["taskId"], "attempts": attempts_of(_history(context, request))})
+    history = _read_history(context, request)
+    return Reply({"taskId": request.path["taskId"], "attempts": attempts_of(history)})
 
 
 def explain_task(context: Context, request: Request) -> Reply:
@@ -40,21 +42,20 @@ def attempts_of(history: Sequence[HistoryEntry]) -> list[Document]:
         number = entry.get("attempt")
         if not isinstance(number, int) or number < 1:
             continue
-        found = attempts.setdefault(number, {"attempt": number} | dict.fromkeys(_MEMBERS))
-        verb, at = entry.get("verb"), entry.get("at")
+        attempt = attempts.setdefault(number, {"attempt": number} | dict.fromkeys(_ATTEMPT_FIELDS))
+        verb = entry.get("verb")
+        at = entry.get("at")
+        changes_status = entry.get("from") != entry.get("to")
         if verb == "assign":
-            found |= {"agent": entry.get("agent"), "boot": entry.get("boot"), "assignedAt": at}
+            attempt |= {"agent": entry.get("agent"), "boot": entry.get("boot"), "assignedAt": at}
         elif verb == "start":
-            found["startedAt"] = at
-        elif verb in ENDS and entry.get("from") != entry.get("to") and not found["endedAt"]:
-            found |= {"endedAt": at, "ended": dict(entry)}
+            attempt["startedAt"] = at
+        elif verb in ENDS and changes_status and not attempt["endedAt"]:
+            attempt |= {"endedAt": at, "ended": dict(entry)}
     return [attempts[number] for number in sorted(attempts)]
 
 
-_MEMBERS = ("agent", "boot", "assignedAt", "startedAt", "endedAt", "ended")
-
-
-def _history(context: Context, request: Request) -> list[HistoryEntry]:
+def _read_history(context: Context, request: Request) -> list[HistoryEntry]:
     history = context.service.history(request.path["taskId"])
     if not history:
         raise task_not_found(request.path["taskId"])

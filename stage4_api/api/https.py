@@ -23,13 +23,18 @@ class TlsConnection:
 
     def __init__(self, plain: socket.socket, context: ssl.SSLContext, handshake_within: float) -> None:
         self.plain = plain
-        self.fileno, self.close = plain.fileno, plain.close
-        self.setblocking, self.settimeout, self.gettimeout = plain.setblocking, plain.settimeout, plain.gettimeout
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.fileno = plain.fileno
+        self.close = plain.close
+        self.setblocking = plain.setblocking
+        self.settimeout = plain.settimeout
+        self.gettimeout = plain.gettimeout
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=True)
         self._handshake_until = time.monotonic() + handshake_within
         self._unread = b""
-        self._begun = self._ended = False
+        self._begun = False
+        self._ended = False
 
     def poll(self) -> bool:
         """Process the bytes that have arrived, without waiting for more.
@@ -37,7 +42,8 @@ class TlsConnection:
         Returns whether `recv` now has data, or has reached the end of the stream. Raises ParseException if the client
         speaks plain HTTP, and OSError if TLS fails.
         """
-        if not self._tls.version() and time.monotonic() > self._handshake_until:
+        in_handshake = not self._tls.version()
+        if in_handshake and time.monotonic() > self._handshake_until:
             raise TimeoutError("the handshake takes too long")
         self.plain.setblocking(False)
         try:
@@ -50,7 +56,8 @@ class TlsConnection:
         if self._ended:
             return self.plain.recv(size)
         self._fill()
-        data, self._unread = self._unread[:size], self._unread[size:]
+        data = self._unread[:size]
+        self._unread = self._unread[size:]
         return data
 
     def sendall(self, data: Any) -> None:
@@ -59,7 +66,7 @@ class TlsConnection:
             try:
                 self._tls.write(view[start : start + CHUNK])
             except ssl.SSLError as error:
-                raise _broken(error) from error
+                raise _as_connection_reset(error) from error
             self._flush()
 
     send = sendall
@@ -84,7 +91,7 @@ class TlsConnection:
             except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
                 return
             except ssl.SSLError as error:
-                raise _broken(error) from error
+                raise _as_connection_reset(error) from error
             finally:
                 self._flush()
             received = self.plain.recv(CHUNK)
@@ -101,6 +108,6 @@ class TlsConnection:
             self.plain.sendall(self._outgoing.read())
 
 
-def _broken(error: ssl.SSLError) -> OSError:
-    """Return the error that gunicorn takes for a closed connection, so that it logs no stack trace."""
+def _as_connection_reset(error: ssl.SSLError) -> OSError:
+    """Return the error that gunicorn treats as a closed connection, so that it logs no stack trace."""
     return ConnectionResetError(errno.ECONNRESET, f"TLS error {error.reason}")

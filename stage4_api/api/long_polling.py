@@ -23,9 +23,12 @@ def awaited_task(
     `read` is a function that reads the task again.
     """
     deadline = context.clock.monotonic() + seconds
-    while not _is_awaited(request, task) and _wait(context, request, task, deadline):
+    while not _wait_is_over(request, task):
+        waited = _wait_for_change(context, request, task, deadline)
+        if not waited:
+            break
         task = read()
-    return _with_output(context, read, task)
+    return _wait_for_late_output(context, read, task)
 
 
 def preferred_wait(request: Request) -> int:
@@ -34,28 +37,34 @@ def preferred_wait(request: Request) -> int:
         return 0
     header = ",".join(request.headers.getlist("Prefer"))
     found = re.search(r'(?:^|[,;]\s*)wait\s*=\s*"?(\d{1,9})"?\s*(?:$|[,;])', header)
-    return min(int(found[1]), LONGEST_WAIT) if found else 0
+    if not found:
+        return 0
+    return min(int(found[1]), LONGEST_WAIT)
 
 
 def _output_is_late(task: TaskDocument) -> bool:
     """Return whether the result is only an excerpt because the rest of the output has not arrived yet."""
-    return "result" in task["truncated"] and (task["outputBytes"] or 0) <= min(LARGEST_RESULT, task["outputLimit"])
+    if "result" not in task["truncated"]:
+        return False
+    # Larger output is always shortened.
+    largest_whole = min(LARGEST_RESULT, task["outputLimit"])
+    return (task["outputBytes"] or 0) <= largest_whole
 
 
-def _with_output(context: Context, read: Callable[[], TaskDocument], task: TaskDocument) -> TaskDocument:
+def _wait_for_late_output(context: Context, read: Callable[[], TaskDocument], task: TaskDocument) -> TaskDocument:
     """Wait for the rest of the output, which is sent separately and can arrive a moment after the task's end."""
     deadline = context.clock.monotonic() + LATE
-    while (
-        Status(task["status"]).final
-        and _output_is_late(task)
-        and context.clock.monotonic() < deadline
-        and not context.clock.wait(context.stopping, 0.05)
-    ):
+    while Status(task["status"]).final and _output_is_late(task):
+        if context.clock.monotonic() >= deadline:
+            break
+        is_stopping = context.clock.wait(context.stopping, 0.05)
+        if is_stopping:
+            break
         task = read()
     return task
 
 
-def _wait(context: Context, request: Request, task: TaskDocument, deadline: float) -> bool:
+def _wait_for_change(context: Context, request: Request, task: TaskDocument, deadline: float) -> bool:
     """Wait until the task may have ended or, with If-None-Match, changed.
 
     Returns False if the request can't wait, because its time is over, the API is stopping, or too many requests wait.
@@ -65,14 +74,14 @@ def _wait(context: Context, request: Request, task: TaskDocument, deadline: floa
     left = deadline - context.clock.monotonic()
     if left <= 0 or context.stopping.is_set():
         return False
-    with context.resting() as rests:
-        if rests:
+    with context.resting() as may_wait:
+        if may_wait:
             progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
             context.follower.wait(task["taskId"], progress, min(left, context.longest_rest))
-        return rests
+        return may_wait
 
 
-def _is_awaited(request: Request, task: TaskDocument) -> bool:
+def _wait_is_over(request: Request, task: TaskDocument) -> bool:
     """Return whether the wait is over: with If-None-Match if the task has changed, and otherwise if it has ended."""
     if "If-None-Match" in request.headers:
         return not is_not_modified(request.headers, encode_json(task))

@@ -36,7 +36,11 @@ def openapi(routes: Sequence[Route], *, tokens: bool) -> dict[str, Any]:
     definitions = _schemas(routes)
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
-        paths.setdefault(route.path, {})[route.method.lower()] = _operation(route)
+        operations = paths.setdefault(route.path, {})
+        operations[route.method.lower()] = _operation(route)
+    security: list[dict[str, Any]] = []
+    if tokens:
+        security.append({"token": []})
     return {
         "openapi": "3.1.0",
         "info": {"title": "dts", "version": release(), "description": ABOUT, "license": {"name": "Apache-2.0"}},
@@ -46,7 +50,7 @@ def openapi(routes: Sequence[Route], *, tokens: bool) -> dict[str, Any]:
             "schemas": definitions,
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
         },
-        "security": [{"token": []}] if tokens else [],
+        "security": security,
         "x-problems": [
             {"code": kind.code, "status": kind.status, "title": kind.title} for kind in problems.KINDS.values()
         ],
@@ -54,13 +58,16 @@ def openapi(routes: Sequence[Route], *, tokens: bool) -> dict[str, Any]:
 
 
 def _operation(route: Route) -> dict[str, Any]:
-    text = route.text
+    description = route.text
+    first_sentence = description.partition(".")[0]
+    if route.role:
+        description += f" Needs the role {route.role}."
     operation = {
         "operationId": route.name,
         "tags": [route.tag or _tag(route.path)],
-        "summary": text.partition(".")[0].partition(":")[0],
-        "description": text + (f" Needs the role {route.role}." if route.role else ""),
-        "parameters": [*_in_path(route), *_in_query(route.query), *_in_headers(route)],
+        "summary": first_sentence.partition(":")[0],
+        "description": description,
+        "parameters": [*_parameters_in_path(route), *_parameters_in_query(route.query), *_parameters_in_headers(route)],
         "responses": {**_answers(route), **_problems(route)},
     }
     if route.body:
@@ -75,23 +82,27 @@ def _operation(route: Route) -> dict[str, Any]:
 
 
 def _tag(path: str) -> str:
-    return next((tag for tag in ("agents", "schedules", "workflows", "tasks") if f"/{tag}" in path), "service")
+    for tag in ("agents", "schedules", "workflows", "tasks"):
+        if f"/{tag}" in path:
+            return tag
+    return "service"
 
 
-def _in_path(route: Route) -> Iterable[dict[str, Any]]:
+def _parameters_in_path(route: Route) -> Iterable[dict[str, Any]]:
     for name in route.parameters:
         pattern, what = route.ids[name]
         schema = {"type": "string", "pattern": pattern}
         yield {"name": name, "in": "path", "required": True, "description": f"the {what}'s id", "schema": schema}
 
 
-def _in_query(model: type[BaseModel]) -> Iterable[dict[str, Any]]:
+def _parameters_in_query(model: type[BaseModel]) -> Iterable[dict[str, Any]]:
     found = model.model_json_schema(by_alias=True, schema_generator=_Schema, ref_template=REF)
     for name, schema in found.get("properties", {}).items():
-        yield {"name": name, "in": "query", "description": schema.pop("description", ""), "schema": schema}
+        description = schema.pop("description", "")
+        yield {"name": name, "in": "query", "description": description, "schema": schema}
 
 
-def _in_headers(route: Route) -> Iterable[dict[str, Any]]:
+def _parameters_in_headers(route: Route) -> Iterable[dict[str, Any]]:
     known = dict(route.headers)
     if route.method == "GET" and _is_json(route):
         known["If-None-Match"] = "an ETag; if it is still current, the answer is 304"
@@ -107,30 +118,38 @@ def _answers(route: Route) -> dict[str, Any]:
     found = {str(status): _answer(returns) for status, returns in route.answers.items()}
     if route.method == "GET" and _is_json(route):
         found["200"]["headers"]["ETag"] = _header("changes whenever the document does")
-        found["304"] = {"description": "The document has not changed.", "headers": _common()}
+        found["304"] = {"description": "The document has not changed.", "headers": _common_headers()}
     return found
 
 
 def _answer(returns: ResponseSpec) -> dict[str, Any]:
     named = {name: _header(about) for name, about in returns.headers.items()}
-    schema = {"$ref": REF.format(model=returns.model.__name__)} if returns.model else {"type": "string"}
+    if returns.model:
+        schema = {"$ref": REF.format(model=returns.model.__name__)}
+    else:
+        schema = {"type": "string"}
     return {
         "description": returns.about,
-        "headers": _common() | named,
+        "headers": _common_headers() | named,
         "content": {returns.content_type: {"schema": schema}},
     }
 
 
 def _problems(route: Route) -> dict[str, Any]:
-    kinds = [*EVERYWHERE, *route.problems]
-    kinds += [*WITH_BODY, problems.TOO_LARGE] if route.body else [problems.BODY_NOT_TAKEN, problems.TOO_LARGE]
-    kinds += WITH_ROLE if route.role else ()
+    kinds = [*EVERYWHERE, *route.problems, problems.TOO_LARGE]
+    if route.body:
+        kinds += WITH_BODY
+    else:
+        kinds.append(problems.BODY_NOT_TAKEN)
+    if route.role:
+        kinds += WITH_ROLE
     ordered = sorted(set(kinds), key=lambda kind: (kind.status, kind.code))
-    return {str(status): _problem(list(same)) for status, same in groupby(ordered, key=lambda kind: kind.status)}
+    by_status = groupby(ordered, key=lambda kind: kind.status)
+    return {str(status): _problem(list(group)) for status, group in by_status}
 
 
 def _problem(kinds: Sequence[ProblemType]) -> dict[str, Any]:
-    headers = _common()
+    headers = _common_headers()
     if any(kind in problems.RETRY_AFTER for kind in kinds):
         headers["Retry-After"] = _header("after how many seconds to try again")
     if problems.UNAUTHENTICATED in kinds:
@@ -144,7 +163,7 @@ def _problem(kinds: Sequence[ProblemType]) -> dict[str, Any]:
     }
 
 
-def _common() -> dict[str, Any]:
+def _common_headers() -> dict[str, Any]:
     return {"X-Request-Id": _header("the request's id, from the request or new; it is also in the log")}
 
 
@@ -153,18 +172,22 @@ def _header(about: str) -> dict[str, Any]:
 
 
 def _schemas(routes: Sequence[Route]) -> dict[str, Any]:
-    taken: set[type[BaseModel]] = {Submission} | {route.body.model for route in routes if route.body}
-    given: set[type] = {models.Problem}
-    given |= {returns.model for route in routes for returns in route.answers.values() if returns.model}
-    queries = {route.query for route in routes if route.query is not NoQuery}
-    # Queries are lists of parameters, so only the schemas that they refer to are needed.
-    bodies = {name: widen_schema(schema) for name, schema in _defined(taken, "validation").items()}
-    found = _defined(queries, "validation") | _defined(given, "serialization") | bodies
+    request_models: set[type[BaseModel]] = {Submission}
+    response_models: set[type] = {models.Problem}
+    for route in routes:
+        if route.body:
+            request_models.add(route.body.model)
+        response_models |= {answer.model for answer in route.answers.values() if answer.model}
+    query_models = {route.query for route in routes if route.query is not NoQuery}
+    bodies = {name: widen_schema(schema) for name, schema in _generate_schemas(request_models, "validation").items()}
+    found = _generate_schemas(query_models, "validation") | _generate_schemas(response_models, "serialization") | bodies
     found |= {old: found[new] | {"title": old} for old, new in RENAMED_SCHEMAS.items() if new in found}
-    return {name: found[name] for name in sorted(set(found) - {one.__name__ for one in queries})}
+    # Queries are lists of parameters, so only the schemas that they refer to are needed.
+    query_names = {model.__name__ for model in query_models}
+    return {name: found[name] for name in sorted(found) if name not in query_names}
 
 
-def _defined(wanted: Iterable[type], mode: JsonSchemaMode) -> dict[str, Any]:
+def _generate_schemas(wanted: Iterable[type], mode: JsonSchemaMode) -> dict[str, Any]:
     ordered = sorted(wanted, key=lambda model: model.__name__)
     _, found = TypeAdapter.json_schemas(
         [(model, mode, TypeAdapter(model)) for model in ordered],
@@ -186,5 +209,7 @@ class _Schema(GenerateJsonSchema):
 
     def dict_schema(self, schema: Any) -> dict[str, Any]:
         found = super().dict_schema(schema)
-        # The models refuse names that don't match the pattern; without this, the schema would allow them.
-        return found | {"additionalProperties": False} if "patternProperties" in found else found
+        if "patternProperties" in found:
+            # The models refuse names that don't match the pattern; without this, the schema would allow them.
+            return found | {"additionalProperties": False}
+        return found

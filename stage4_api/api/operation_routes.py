@@ -51,16 +51,22 @@ def plain_route(
     operation = operation_of(method)
 
     def handle(context: Context, request: Request) -> Reply:
-        ids, fields = list(request.path.values()), {**dict(request.query), **dict(request.body or ()), "by": request.by}
+        ids = list(request.path.values())
+        fields = {**dict(request.query), **dict(request.body or ()), "by": request.by}
         named = {name: value for name, value in fields.items() if name in operation.signature.parameters}
         values = operation.values(ids, named)
         call = partial(getattr(context.service, operation.name), *values)
-        again = operation.call.changes and operation.call.repeatable(operation.payload(values))
-        result = retry_once(call) if again else call()
-        if ids and (result is None or getattr(result, "answer", result) is Answer.NOT_FOUND):
+        is_repeatable_change = operation.call.changes and operation.call.repeatable(operation.payload(values))
+        if is_repeatable_change:
+            result = retry_once(call)
+        else:
+            result = call()
+        if not ids:
+            return Reply(reply(result, ""))
+        if _is_not_found(result):
             _, what = route.ids[route.parameters[0]]
             raise Problem(NOT_FOUND, f"there is no {what} {ids[0]!r}")
-        return Reply(reply(result, ids[0] if ids else ""))
+        return Reply(reply(result, ids[0]))
 
     options.setdefault("named", to_camel(operation.name))
     options.setdefault("about", operation.about)
@@ -68,9 +74,19 @@ def plain_route(
     return route
 
 
+def _is_not_found(result: object) -> bool:
+    """Return whether an operation has returned None or NOT_FOUND, or an object whose `answer` is NOT_FOUND."""
+    return result is None or getattr(result, "answer", result) is Answer.NOT_FOUND
+
+
 def page_of(name: str) -> Callable[[tuple[list[Document], str], str], Document]:
     """Return the `reply` for an operation that returns a page and the next cursor.
 
     `name` is the field of the response that holds the page's items.
     """
-    return lambda page, _: {name: page[0], "nextCursor": page[1] or None}
+
+    def reply(page: tuple[list[Document], str], _id: str) -> Document:
+        items, next_cursor = page
+        return {name: items, "nextCursor": next_cursor or None}
+
+    return reply

@@ -22,14 +22,17 @@ from stage4_api.api.access import Logins
 from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import BAD_HEADER, CORRUPT_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem
-from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route, encode_json
+from stage4_api.api.routes import Context, Handler, Reply, Request, ResponseSpec, Route, encode_json
 from stage4_api.api.task_watcher import OutputWatch
 
 log = logging.getLogger("dts.api")
 
 PIECE = 65_536
-FIRST_REST, LONGEST_REST = 0.1, 1.0
-"""Seconds between two reads without hints. The pause grows from the first value to the second while no output comes."""
+"""How many bytes of output a stream reads at once."""
+FIRST_REST = 0.1
+"""Seconds between two reads after new output. The pause grows while no output comes."""
+LONGEST_REST = 1.0
+"""The longest pause between two reads without hints, in seconds."""
 WITH_HINTS = 5.0
 """Seconds between two reads while hints announce new output."""
 LATE = 10.0
@@ -56,46 +59,62 @@ def read_tail(context: Context, request: Request) -> Reply:
 
 
 def _read_part(context: Context, request: Request, read: Read) -> Reply:
-    task_id, wanted, waited = request.path["taskId"], request.query, preferred_wait(request)
+    task_id = request.path["taskId"]
+    wanted = request.query
+    seconds = preferred_wait(request)
     progress = context.progress(task_id)
-    if waited:
-        progress = _wait_for_output(context, task_id, wanted, waited, read)
-    attempt = _attempt(progress, wanted.attempt)
+    headers = {}
+    if seconds:
+        progress = _wait_for_output(context, task_id, wanted, seconds, read)
+        headers["Preference-Applied"] = f"wait={seconds}"
+    attempt = _choose_attempt(progress, wanted.attempt)
     page = read(task_id, attempt, wanted.offset, wanted.limit).read_as(wanted.encoding)
-    over = progress.status.final or progress.attempt > attempt
-    return Reply(
-        {
-            "taskId": task_id,
-            "attempt": attempt,
-            "text": page.text,
-            "base64": None if page.raw is None else b64encode(page.raw).decode(),
-            "offset": page.offset,
-            "nextOffset": page.next_offset,
-            "complete": (over and page.next_offset == page.offset) if page.complete is None else page.complete,
-            "lostBytes": page.lost,
-            **({} if page.tail is None else {"tail": page.tail}),
-        },
-        headers={"Preference-Applied": f"wait={waited}"} if waited else {},
-    )
+    complete = page.complete
+    if complete is None:
+        # Older task-managers don't report this.
+        complete = _has_ended(attempt, progress) and page.next_offset == page.offset
+    document = {
+        "taskId": task_id,
+        "attempt": attempt,
+        "text": page.text,
+        "base64": None,
+        "offset": page.offset,
+        "nextOffset": page.next_offset,
+        "complete": complete,
+        "lostBytes": page.lost,
+    }
+    if page.raw is not None:
+        document["base64"] = b64encode(page.raw).decode()
+    if page.tail is not None:
+        document["tail"] = page.tail
+    return Reply(document, headers=headers)
+
+
+def _has_ended(attempt: int, progress: Progress) -> bool:
+    """Return whether an attempt has ended: either its task has ended, or a later attempt exists."""
+    return progress.status.final or progress.attempt > attempt
 
 
 def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, seconds: float, read: Read) -> Progress:
     """Wait up to `seconds` until the wanted output exists, or no more can follow. Returns the task's progress."""
-    deadline, rest = context.clock.monotonic() + seconds, FIRST_REST
+    deadline = context.clock.monotonic() + seconds
+    rest = FIRST_REST
     with context.follower.following(task_id) as watch:
         while True:
             hinted = watch.renew()
             progress = context.progress(task_id)
-            attempt, left = wanted.attempt or progress.attempt, deadline - context.clock.monotonic()
-            if progress.status.final or progress.attempt > attempt or left <= 0 or context.stopping.is_set():
+            attempt = wanted.attempt or progress.attempt
+            left = deadline - context.clock.monotonic()
+            if _has_ended(attempt, progress) or left <= 0 or context.stopping.is_set():
                 return progress
-            if 0 < attempt <= progress.attempt:
+            attempt_exists = 0 < attempt <= progress.attempt
+            if attempt_exists:
                 page = read(task_id, attempt, wanted.offset, 64).read_as(wanted.encoding)
                 if page.next_offset > page.offset:
                     return progress
             rest = min(_next_rest(rest, hinted=hinted), context.longest_rest)
-            with context.resting() as rests:
-                if not rests:
+            with context.resting() as may_wait:
+                if not may_wait:
                     return progress
                 watch.wait(progress, min(rest, left))
 
@@ -105,7 +124,9 @@ def _next_rest(rest: float, *, hinted: bool) -> float:
 
     The pause grows up to a limit. It is limited even with hints, because hints can be lost.
     """
-    return min(2 * rest, WITH_HINTS) if hinted else min(1.5 * rest, LONGEST_REST)
+    if hinted:
+        return min(2 * rest, WITH_HINTS)
+    return min(1.5 * rest, LONGEST_REST)
 
 
 def raw_log(context: Context, request: Request) -> Response:
@@ -113,32 +134,43 @@ def raw_log(context: Context, request: Request) -> Response:
     Dts-Lost-Bytes says how much is missing in the middle.
     """
     task_id = request.path["taskId"]
-    attempt = _attempt(context.progress(task_id), request.query.attempt)
+    attempt = _choose_attempt(context.progress(task_id), request.query.attempt)
     end = context.service.read_log(task_id, attempt, -1, 4)
     # The live tail is read first, because the header needs the size of its gap.
     newest = None
     if end.tail and end.tail > end.next_offset:
         newest = context.service.read_tail(task_id, attempt, end.next_offset, PIECE * 8)
-    lost = newest.offset - end.next_offset if newest else end.lost
-
-    def pieces() -> Iterator[bytes]:
-        offset = 0
-        while (page := context.service.read_log(task_id, attempt, offset, PIECE * 8)).next_offset > offset:
-            yield page.data
-            offset = page.next_offset
-
-    body = _with_tail(partial(context.service.read_tail, task_id, attempt), end, newest) if newest else pieces()
+    if newest:
+        lost = newest.offset - end.next_offset
+        body = _with_tail(partial(context.service.read_tail, task_id, attempt), end, newest)
+    else:
+        lost = end.lost
+        body = _stored_output(partial(context.service.read_log, task_id, attempt))
     response = Response(body, content_type=f"text/plain; charset={end.encoding or 'utf-8'}")
     if lost:
         response.headers["Dts-Lost-Bytes"] = str(lost)
     return response
 
 
+def _stored_output(read: Callable[[int, int], LogPage]) -> Iterator[bytes]:
+    """Yield the stored log of an attempt, page by page."""
+    offset = 0
+    while True:
+        page = read(offset, PIECE * 8)
+        if page.next_offset <= offset:
+            return
+        yield page.data
+        offset = page.next_offset
+
+
 def _with_tail(read: Callable[[int, int], LogPage], head_end: LogPage, newest: LogPage) -> Iterator[bytes]:
     """Yield the output of a running attempt with a mark for each gap. `newest` is the page after its head."""
     position = 0
     while position < (head_end.tail or 0):
-        page = newest if position == head_end.next_offset else read(position, PIECE * 8)
+        if position == head_end.next_offset:
+            page = newest
+        else:
+            page = read(position, PIECE * 8)
         if page.next_offset <= position:
             return
         yield gap_marker(position, page.offset, page.encoding) + page.data
@@ -155,14 +187,15 @@ def stream_log(
     """
     task_id = request.path["taskId"]
     progress = context.progress(task_id)
-    position = _position(request, progress)
+    position = _start_position(request, progress)
     if progress.status.final and position.attempt:
         # Read once now, so that an unreadable log is answered with an error. A stream that has begun could only wait
         # for the output, and could not report why.
         context.service.read_log(task_id, position.attempt, position.offset, 4)
     if not context.streams.acquire(blocking=False):
         raise Problem(TOO_MANY_STREAMS, "read the log in parts, or try again later")
-    events = _Stream(context, task_id, position, request.query, form or _as_text).events(by_position=by_position)
+    stream = _Stream(context, task_id, position, request.query, form or _as_text)
+    events = stream.events(by_position=by_position)
     response = Response(events, content_type="text/event-stream")
     response.headers.update({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
     response.call_on_close(context.streams.release)
@@ -201,8 +234,9 @@ class Position:
     """
 
     def __str__(self) -> str:
-        place = f"{self.attempt}:{self.offset}"
-        return f"{place}:tail" if self.in_tail else place
+        if self.in_tail:
+            return f"{self.attempt}:{self.offset}:tail"
+        return f"{self.attempt}:{self.offset}"
 
 
 Form = Callable[[Position, LogPage], tuple[Position, Mapping[str, Any]]]
@@ -220,18 +254,33 @@ def _as_text(at: Position, page: LogPage) -> tuple[Position, Mapping[str, Any]]:
 
 
 class _Stream:
+    """Produces the server-sent events for one client, through all further attempts of a task."""
+
     def __init__(
         self, context: Context, task_id: str, position: Position, query: requests.StreamLog, form: "Form"
     ) -> None:
-        self._context, self._task_id, self._position = context, task_id, position
-        self._encoding, self._form = query.encoding, form
+        self._context = context
+        self._task_id = task_id
+        self._position = position
+        self._encoding = query.encoding
+        self._form = form
         self._wants_tail = query.tail or position.in_tail
-        self._complete, self._late = True, 0.0
-        """Whether the attempt's output was complete at the last read, and for how many seconds its rest is overdue."""
-        self._rest, self._silent, self._hinted = FIRST_REST, 0.0, False
+        self._complete = True
+        """Whether the attempt's output was complete at the last read."""
+        self._overdue = 0.0
+        """For how many seconds the last output of an ended attempt has been missing."""
+        self._rest = FIRST_REST
+        """The current pause between two reads, in seconds."""
+        self._silent = 0.0
+        """For how many seconds nothing was sent to the client."""
+        self._hinted = False
+        """Whether a hint will announce the next output."""
 
     def events(self, *, by_position: bool) -> Generator[bytes, None, None]:
-        """With `by_position`, each attempt is read with `read_tail` from its beginning, so no page has a mark."""
+        """Yield the events, until the task has ended or the API stops.
+
+        With `by_position`, each attempt is read with `read_tail` from its beginning, so no page has a gap marker.
+        """
         self._position = replace(self._position, in_tail=self._position.in_tail or by_position)
         yield b": output follows\n\n"
         with self._context.follower.following(self._task_id) as watch:
@@ -243,37 +292,40 @@ class _Stream:
             try:
                 # Read the task before its log: if the attempt has ended by then, the log is complete.
                 progress = self._context.progress(self._task_id)
-                news = False
-                for event in self._pieces():
-                    news = True
+                had_output = False
+                for event in self._send_new_output():
+                    had_output = True
                     yield event
             except Unavailable as error:
                 # Keep the stream open: only a client that knows another API can do better than wait.
                 log.debug("a stream waits: %s", error)
                 yield b": unavailable\n\n"
-                yield from self._wait(watch, None, news=False)
+                yield from self._wait(watch, None, had_output=False)
                 continue
             except (Problem, DtsError) as error:
                 log.debug("a stream ends: %s", error)
                 return
-            over = progress.status.final or progress.attempt > self._position.attempt
-            if over and not self._complete and self._late < LATE:
+            is_overdue = _has_ended(self._position.attempt, progress) and not self._complete
+            if is_overdue and self._overdue < LATE:
                 # The attempt has ended, but its last output has not arrived in the store yet.
-                self._late = 0.0 if news else self._late + FIRST_REST
-                self._context.clock.wait(self._context.stopping, FIRST_REST)
+                self._wait_for_last_output(had_output=had_output)
             elif progress.attempt > self._position.attempt:
-                self._position, self._late = Position(self._position.attempt + 1, 0, by_position), 0.0
+                self._position = Position(self._position.attempt + 1, 0, by_position)
+                self._overdue = 0.0
             elif progress.status.final:
-                yield _event("end", self._position, {"taskId": self._task_id, **_end(progress)})
+                data = {"taskId": self._task_id, "status": progress.status, "attempt": progress.attempt}
+                yield _encode_event("end", self._position, data)
                 return
             else:
-                yield from self._wait(watch, progress, news=news)
+                yield from self._wait(watch, progress, had_output=had_output)
 
-    def _pieces(self) -> Iterator[bytes]:
+    def _send_new_output(self) -> Iterator[bytes]:
+        """Yield an event for each page of the current attempt that has not been sent, and advance the position."""
         self._complete = True
         while self._position.attempt and not self._context.stopping.is_set():
             at = self._position
-            read = self._context.service.read_tail if at.in_tail else self._context.service.read_log
+            service = self._context.service
+            read = service.read_tail if at.in_tail else service.read_log
             page = read(self._task_id, at.attempt, at.offset, PIECE).read_as(self._encoding)
             self._complete = page.complete is not False
             in_tail = at.in_tail or (self._wants_tail and page.tail is not None)
@@ -281,11 +333,25 @@ class _Stream:
             if self._position == at:
                 return
             if page.next_offset > at.offset:
-                yield _event("tail" if at.in_tail else "log", *self._form(at, page))
+                name = "tail" if at.in_tail else "log"
+                next_position, data = self._form(at, page)
+                yield _encode_event(name, next_position, data)
 
-    def _wait(self, watch: OutputWatch, progress: Progress | None, *, news: bool) -> Iterator[bytes]:
-        self._rest = FIRST_REST if news else _next_rest(self._rest, hinted=self._hinted)
-        self._silent = 0.0 if news else self._silent + self._rest
+    def _wait_for_last_output(self, *, had_output: bool) -> None:
+        if had_output:
+            self._overdue = 0.0
+        else:
+            self._overdue += FIRST_REST
+        self._context.clock.wait(self._context.stopping, FIRST_REST)
+
+    def _wait(self, watch: OutputWatch, progress: Progress | None, *, had_output: bool) -> Iterator[bytes]:
+        """Pause before the next read. Yields a keep-alive comment if nothing was sent for long."""
+        if had_output:
+            self._rest = FIRST_REST
+            self._silent = 0.0
+        else:
+            self._rest = _next_rest(self._rest, hinted=self._hinted)
+            self._silent += self._rest
         if self._silent >= KEEPALIVE_EVERY:
             self._silent = 0.0
             yield b": still running\n\n"
@@ -295,49 +361,46 @@ class _Stream:
             watch.wait(progress, min(self._rest, self._context.longest_rest))
 
 
-def _event(name: str, position: Position, data: Mapping[str, Any]) -> bytes:
+def _encode_event(name: str, position: Position, data: Mapping[str, Any]) -> bytes:
     return f"event: {name}\nid: {position}\ndata: ".encode() + encode_json(data) + b"\n\n"
 
 
-def _end(progress: Progress) -> dict[str, object]:
-    return {"status": progress.status, "attempt": progress.attempt}
-
-
-def _position(request: Request, progress: Progress) -> Position:
+def _start_position(request: Request, progress: Progress) -> Position:
     """Return where the stream begins: after the last event that the client has received, if any."""
     last = request.headers.get("Last-Event-ID", "")
     if not last:
-        attempt = _attempt(progress, request.query.attempt)
+        attempt = _choose_attempt(progress, request.query.attempt)
         if request.query.position:
             return Position(attempt, request.query.position, in_tail=True)
         return Position(attempt, request.query.offset)
     found = re.fullmatch(r"([0-9]{1,9}):([0-9]{1,15})(:tail)?", last, re.ASCII)
     if not found:
         raise Problem(BAD_HEADER, f"Last-Event-ID: {last[:50]!r} is not an id of this stream", header="Last-Event-ID")
-    return Position(_attempt(progress, int(found[1])), int(found[2]), in_tail=bool(found[3]))
+    attempt = _choose_attempt(progress, int(found[1]))
+    return Position(attempt, offset=int(found[2]), in_tail=bool(found[3]))
 
 
-def _attempt(progress: Progress, wanted: int) -> int:
+def _choose_attempt(progress: Progress, wanted: int) -> int:
+    """Return the wanted attempt, or the latest one for 0. Raises Problem if it does not exist yet."""
     if wanted > progress.attempt:
         raise Problem(NOT_FOUND, f"there is no attempt {wanted}; it has had {progress.attempt} so far")
     return wanted or progress.attempt
 
 
+def _part_route(operation: Callable[..., LogPage], handler: Handler, query: type[requests.ReadLog]) -> Route:
+    return route_for(
+        operation,
+        handler,
+        query=query,
+        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for output"},
+        answers={200: ResponseSpec("The part.", models.LogPart)},
+        problems=(NOT_FOUND, CORRUPT_TASK),
+    )
+
+
 ROUTES = [
-    *(
-        route_for(
-            operation,
-            handler,
-            query=query,
-            headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for output"},
-            answers={200: ResponseSpec("The part.", models.LogPart)},
-            problems=(NOT_FOUND, CORRUPT_TASK),
-        )
-        for operation, handler, query in (
-            (StoreService.read_log, read_log, requests.ReadLog),
-            (StoreService.read_tail, read_tail, requests.ReadTail),
-        )
-    ),
+    _part_route(StoreService.read_log, read_log, requests.ReadLog),
+    _part_route(StoreService.read_tail, read_tail, requests.ReadTail),
     Route(
         method="GET",
         path="/api/v1/tasks/{taskId}/log/raw",

@@ -128,8 +128,12 @@ class Problem(Exception):
 
     def __init__(self, kind: ProblemType, detail: str, *, retry_after: float | None = None, **more: Any) -> None:
         super().__init__(detail)
-        self.kind, self.detail, self.more = kind, detail, more
-        self.retry_after = RETRY_AFTER.get(kind) if retry_after is None else retry_after
+        self.kind = kind
+        self.detail = detail
+        self.more = more
+        if retry_after is None:
+            retry_after = RETRY_AFTER.get(kind)
+        self.retry_after = retry_after
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,7 +184,7 @@ _REFUSALS: Mapping[type[DtsError], ProblemType] = {
 
 def task_not_found(task_id: str) -> Problem:
     """Return the problem for a task that does not exist."""
-    return Problem(NOT_FOUND, f"there is no task {_brief(task_id)!r}")
+    return Problem(NOT_FOUND, f"there is no task {_shorten(task_id)!r}")
 
 
 def problem_from_error(error: DtsError) -> Problem:
@@ -200,13 +204,17 @@ def problem_from_error(error: DtsError) -> Problem:
 def document(problem: Problem, request_id: str) -> dict[str, Any]:
     """Return the problem document."""
     kind = problem.kind
-    known = {"type": kind.type, "title": kind.title, "status": kind.status, "code": kind.code}
-    instance = {"instance": f"urn:dts:request:{request_id}"} if request_id else {}
+    fields = {"type": kind.type, "title": kind.title, "status": kind.status, "code": kind.code}
     if kind is FORBIDDEN and id_of(problem.detail).startswith(("project.", "manage.")):
         # The refusals of projects say what to do, so that clients need not add advice.
-        known["advised"] = True
-    return known | {"detail": _brief(problem.detail, 2000)} | instance | problem.more
+        fields["advised"] = True
+    fields["detail"] = _shorten(problem.detail, 2000)
+    if request_id:
+        fields["instance"] = f"urn:dts:request:{request_id}"
+    return fields | problem.more
 
 
-def _brief(text: str, longest: int = 130) -> str:
-    return text if len(text) <= longest else f"{text[: longest - 1]}…"
+def _shorten(text: str, longest: int = 130) -> str:
+    if len(text) <= longest:
+        return text
+    return f"{text[: longest - 1]}…"

@@ -14,7 +14,7 @@ log = logging.getLogger("dts.api")
 
 
 class ApiProcess(RegisteredProcess):
-    """A process that keeps serving while load balancers turn away from it; see running.Drainable."""
+    """A process that keeps serving until load balancers have stopped using it; see running.Drainable."""
 
     def __init__(self, resources: Resources, server: ApiServer, *first: Service) -> None:
         """The services in `first` are started before the server and stopped after it."""

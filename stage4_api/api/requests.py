@@ -3,7 +3,7 @@
 import re
 import zlib
 from codecs import BOM_UTF8
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from functools import cache, partial
 from typing import Annotated, Any, Literal, Self, get_origin
@@ -52,23 +52,21 @@ def parse_path(values: Mapping[str, str], ids: Mapping[str, tuple[str, str]] = I
 
 def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
     """Validate the query parameters, and return them as a `model`. Unknown, repeated and invalid ones raise Problem."""
-    known = _parameters(model)
+    is_repeatable = _parameters(model)
     values: dict[str, str | tuple[str, ...]] = {}
     for name, texts in given.lists():
-        if name == "project" and name not in known:
-            continue
-        if name not in known:
-            near = get_close_matches(name, known, n=1)
-            hint = phrase("filter.near", "; did you mean {}?", repr(near[0])) if near else ""
-            why = phrase("filter.unknown", "unknown parameter {}{}", repr(name[:100]), hint)
-            raise Problem(problems.BAD_QUERY, why, parameter=name[:100])
-        if len(texts) > 1 and not known[name]:
-            raise Problem(
-                problems.BAD_QUERY,
-                phrase("filter.twice", "the parameter {} is given more than once", repr(name)),
-                parameter=name,
-            )
-        values[name] = tuple(texts) if known[name] else texts[0]
+        if name not in is_repeatable:
+            if name == "project":
+                # Every route accepts it; see `chosen_project`.
+                continue
+            raise _unknown_parameter(name, is_repeatable.keys())
+        if is_repeatable[name]:
+            values[name] = tuple(texts)
+        elif len(texts) > 1:
+            why = phrase("filter.twice", "the parameter {} is given more than once", repr(name))
+            raise Problem(problems.BAD_QUERY, why, parameter=name)
+        else:
+            values[name] = texts[0]
     try:
         return model.model_validate(values, by_alias=True, by_name=False)
     except ValidationError as error:
@@ -89,15 +87,15 @@ def chosen_project(given: MultiDict[str, str]) -> str:
 
 def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
     """Read and decompress the body, up to `largest` bytes."""
-    if (body is None or body.optional) and not request.content_length and "Transfer-Encoding" not in request.headers:
-        return b"{}" if body else b""
+    announces_body = request.content_length or "Transfer-Encoding" in request.headers
+    if not announces_body and body is None:
+        return b""
+    if not announces_body and body and body.optional:
+        return b"{}"
     # Allow one byte more than the limit. Otherwise a body without a Content-Length would silently be cut at the limit.
     request.max_content_length = largest + 1
-    as_sent = body is not None and body.raw
-    if as_sent and request.headers.get("Content-Encoding", "identity").lower() != "identity":
-        raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the body uncompressed")
-    if body and not as_sent and request.mimetype != "application/json":
-        raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the header `Content-Type: application/json`")
+    if body:
+        _check_media_type(request, body)
     try:
         raw = request.get_data(cache=False)
     except ClientDisconnected:
@@ -113,7 +111,9 @@ def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
 
 def parse_body(body: Body | None, raw: bytes) -> Any:
     """Parse and validate the body. Raises Problem, or an error of the body's model, such as InvalidTask."""
-    raw = raw if body and body.raw else raw.removeprefix(BOM_UTF8)
+    needs_exact_bytes = body and body.raw
+    if not needs_exact_bytes:
+        raw = raw.removeprefix(BOM_UTF8)
     if body is None:
         # Accept an empty object, because some clients always send JSON.
         if raw.strip() not in (b"", b"{}"):
@@ -126,7 +126,8 @@ def parse_body(body: Body | None, raw: bytes) -> Any:
         raise
     except ValidationError as error:
         _check_json(raw)
-        raise Problem(problems.INVALID_BODY, "; ".join(map(_error_message, error.errors()[:10]))) from None
+        messages = map(_error_message, error.errors()[:10])
+        raise Problem(problems.INVALID_BODY, "; ".join(messages)) from None
     except DuplicateKey as error:
         raise Problem(problems.INVALID_BODY, str(error)) from None
     except (BadSyntax, UnicodeError, RecursionError) as error:
@@ -143,6 +144,23 @@ def json_body(model: type[BaseModel], largest: int | None = None, *, optional: b
 def _parameters(model: type[BaseModel]) -> Mapping[str, bool]:
     """Return the names of a query's parameters, and whether each can be repeated."""
     return {info.alias or name: get_origin(info.annotation) is tuple for name, info in model.model_fields.items()}
+
+
+def _unknown_parameter(name: str, known: Iterable[str]) -> Problem:
+    hint = ""
+    if similar := get_close_matches(name, known, n=1):
+        hint = phrase("filter.near", "; did you mean {}?", repr(similar[0]))
+    why = phrase("filter.unknown", "unknown parameter {}{}", repr(name[:100]), hint)
+    return Problem(problems.BAD_QUERY, why, parameter=name[:100])
+
+
+def _check_media_type(request: flask.Request, body: Body) -> None:
+    """Raise a Problem unless the body is JSON or, for a route that needs the exact bytes, uncompressed."""
+    if body.raw:
+        if request.headers.get("Content-Encoding", "identity").lower() != "identity":
+            raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the body uncompressed")
+    elif request.mimetype != "application/json":
+        raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the header `Content-Type: application/json`")
 
 
 def _decompressed(raw: bytes, encoding: str, largest: int) -> bytes:
@@ -184,19 +202,26 @@ def _error_message(detail: ErrorDetails) -> str:
     message = error_message(detail)
     if len(message) > 200:
         message = message[:200]
-    return phrase("in-field", "{}: {}", where, message) if where else message
+    if not where:
+        return message
+    return phrase("in-field", "{}: {}", where, message)
 
 
-def _number(text: Any) -> Any:
-    if isinstance(text, str):
-        if not (text.isascii() and text.isdigit() and len(text) <= 12):
-            raise ValueError(phrase("filter.digits", "must be a number, in digits"))
-        return int(text)
-    return text
+def _parse_digits(text: Any) -> Any:
+    if not isinstance(text, str):
+        return text
+    is_number = text.isascii() and text.isdigit() and len(text) <= 12
+    if not is_number:
+        raise ValueError(phrase("filter.digits", "must be a number, in digits"))
+    return int(text)
 
 
-IN_DIGITS = BeforeValidator(_number)
-IN_CAPITALS = BeforeValidator(lambda text: text.upper() if isinstance(text, str) else text)
+def _to_capitals(text: Any) -> Any:
+    return text.upper() if isinstance(text, str) else text
+
+
+IN_DIGITS = BeforeValidator(_parse_digits)
+IN_CAPITALS = BeforeValidator(_to_capitals)
 """Statuses and types are stored in capitals."""
 
 
@@ -225,9 +250,20 @@ class Listing(BaseModel):
     def query(self) -> Query:
         """Return these parameters as a query for the service."""
         tags = dict(tag.split(":", 1) for tag in self.tag)
-        since, until = (to_seconds(one) if one else None for one in (self.since, self.until))
-        oldest = self.order == "oldest"
-        return Query(self.status, self.type, self.name, self.agent, tags, oldest, self.search, since, until, self.job)
+        since = to_seconds(self.since) if self.since else None
+        until = to_seconds(self.until) if self.until else None
+        return Query(
+            statuses=self.status,
+            types=self.type,
+            name=self.name,
+            agents=self.agent,
+            tags=tags,
+            oldest_first=self.order == "oldest",
+            search=self.search,
+            since=since,
+            until=until,
+            jobs=self.job,
+        )
 
 
 class Filter(ApiModel):
@@ -246,7 +282,16 @@ class Filter(ApiModel):
         return Query(tuple(self.status), tuple(self.type), self.name, tuple(self.agent), self.tags, oldest_first=True)
 
 
-Encoding = Annotated[str, Field(max_length=50), AfterValidator(lambda name: text_encoding(name) or (name and "utf-8"))]
+def _normalize_encoding(name: str) -> str:
+    """Return the standard name of an encoding, or '' if none is given."""
+    encoding = text_encoding(name)
+    if name and not encoding:
+        # `text_encoding` returns '' for UTF-8. Here, '' would select the task's own outputEncoding.
+        return "utf-8"
+    return encoding
+
+
+Encoding = Annotated[str, Field(max_length=50), AfterValidator(_normalize_encoding)]
 
 
 class ReadTask(BaseModel):
@@ -331,8 +376,9 @@ class Batch(ApiModel):
             if isinstance(values, dict):
                 values = {key: value for key, value in values.items() if not key.startswith(EXTENSION)}
             validate_json(cls, values)
-        parts = split_json(raw.decode())
-        lists = [value for key, value in zip(parts[::2], parts[1::2], strict=True) if load_json(key) == "tasks"]
+        keys_and_values = split_json(raw.decode())
+        fields = zip(keys_and_values[::2], keys_and_values[1::2], strict=True)
+        lists = [value for key, value in fields if load_json(key) == "tasks"]
         if len(lists) > 1:
             raise Problem(problems.INVALID_BODY, "the key 'tasks' occurs twice; put all tasks into one list")
         return cls(tasks=split_json(lists[0]))

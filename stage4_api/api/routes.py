@@ -57,7 +57,7 @@ IN_PATH = {
 WORKER_WITHIN = 10.0
 """How many seconds a request waits for its turn before it is refused."""
 SHORT_WAIT = 1.0
-"""After so many of these seconds it counts against the limit of waiting requests."""
+"""A request that has waited so many seconds for its turn counts against the limit of waiting requests."""
 BUSY = phrase("access.busy", "the server is handling too many requests; try again in a moment")
 
 
@@ -116,13 +116,18 @@ class Context:
         """Return `warning` and `warnings` for the answer to a submitted task, if it has any. Internal."""
         # Older clients read only `warning`.
         warning = self.warning(task) or strategy_warning(task)
-        return with_warnings({"warning": warning} if warning else {}, mistakes)
+        fields: dict[str, Any] = {}
+        if warning:
+            fields["warning"] = warning
+        return with_warnings(fields, mistakes)
 
     def receiver_warnings(self, *definitions: Mapping[str, Any]) -> list[str]:
         """Return a warning for each receiver of these jobs or schedules that is known to be refused. Internal."""
         urls = sorted({url for definition in definitions for url in receiver_urls(definition)})
+        if not urls:
+            return []
         try:
-            return stage5.operations(self.service).receiver_warnings(urls) if urls else []
+            return stage5.operations(self.service).receiver_warnings(urls)
         except DtsError:
             # Task-managers before 0.9.0 lack the operation.
             return []
@@ -131,7 +136,9 @@ class Context:
     def worker(self) -> Iterator[None]:
         """Hold `working` for this request. Raises Problem if that takes too long, or the client has left. Internal."""
         began = self.clock.monotonic()
-        acquired = self.working.acquire(timeout=SHORT_WAIT) or self._wait_longer()
+        acquired = self.working.acquire(timeout=SHORT_WAIT)
+        if not acquired:
+            acquired = self._wait_longer()
         waited = self.clock.monotonic() - began
         self.record_wait(waited)
         if not acquired:
@@ -144,6 +151,7 @@ class Context:
             self.working.release()
 
     def _wait_longer(self) -> bool:
+        """Keep waiting for `working`, and return whether it was acquired. This uses a slot for waiting requests."""
         if not self.streams.acquire(blocking=False):
             return False
         try:
@@ -172,10 +180,10 @@ class Context:
         left = deadline - self.clock.monotonic()
         if left <= 0 or self.stopping.is_set():
             return False
-        with self.resting() as rests:
-            if rests:
+        with self.resting() as may_wait:
+            if may_wait:
                 self.follower.wait_for_end(task_id, min(left, self.longest_rest))
-            return rests
+            return may_wait
 
 
 class ApiModel(BaseModel):
@@ -316,7 +324,8 @@ def encode_json(document: Any) -> bytes:
     """
     text = _as_json(document)
     if hides_urls.get() and _HAS_RECEIVERS.search(text):
-        return _as_json(hide_urls(json.loads(text), shows_urls_of.get()))
+        without_urls = hide_urls(json.loads(text), shows_urls_of.get())
+        return _as_json(without_urls)
     return text
 
 
@@ -361,18 +370,18 @@ def register_error_handlers(app: Flask) -> None:
     """Answer all errors with a problem document."""
 
     @app.errorhandler(Problem)
-    def refuse(problem: Problem) -> Response:
+    def handle_problem(problem: Problem) -> Response:
         return problem_response(problem)
 
     @app.errorhandler(DtsError)
-    def trouble(error: DtsError) -> Response:
+    def handle_dts_error(error: DtsError) -> Response:
         if isinstance(error, Unanswered) and request.method == "GET":
             # A read changes nothing, so it needs no warning that it may have been carried out.
             return problem_response(Problem(UNANSWERED, str(error)))
         return problem_response(problem_from_error(error))
 
     @app.errorhandler(HTTPException)
-    def library(error: HTTPException) -> Response:
+    def handle_flask_error(error: HTTPException) -> Response:
         kind = problems.BY_STATUS.get(error.code or 500, problems.BAD_REQUEST)
         response = problem_response(Problem(kind, error.description or kind.title))
         allowed = getattr(error, "valid_methods", None)
@@ -381,7 +390,7 @@ def register_error_handlers(app: Flask) -> None:
         return response
 
     @app.errorhandler(Exception)
-    def bug(error: Exception) -> Response:
+    def handle_bug(error: Exception) -> Response:
         log.error("request %s failed with an unexpected error", g.request_id, exc_info=error)
         return problem_response(Problem(problems.INTERNAL, f"see the log of this process for request {g.request_id}"))
 
@@ -396,6 +405,6 @@ def client_has_left(environ: Mapping[str, Any]) -> bool:
     connection = environ.get("gunicorn.socket")
     if connection is None:
         return False
-    closed = select.poll()
-    closed.register(connection, select.POLLRDHUP)
-    return bool(closed.poll(0))
+    poller = select.poll()
+    poller.register(connection, select.POLLRDHUP)
+    return bool(poller.poll(0))

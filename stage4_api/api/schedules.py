@@ -25,7 +25,9 @@ PREFER_EFFECTIVE = {"Prefer": "`effective` adds that field to the answer"}
 def preferred_fields(request: Request, changed: ChangeResult) -> Document:
     """Return `effective` only if the request asks for it, because programs compare answers to PUT and GET. Internal."""
     is_wanted = "effective" in request.headers.get("Prefer", "").lower()
-    return {"effective": changed.effective} if is_wanted else {}
+    if not is_wanted:
+        return {}
+    return {"effective": changed.effective}
 
 
 def put_schedule(context: Context, request: Request) -> Reply:
@@ -36,9 +38,11 @@ def put_schedule(context: Context, request: Request) -> Reply:
     changed = retry_once(
         lambda: context.service.put_schedule(schedule_id, request.body, request.by, request.query.revision)
     )
-    document = with_warnings(_document(changed, schedule_id), context.receiver_warnings(request.body.document()))
+    document = _document_after_change(changed, schedule_id)
+    document = with_warnings(document, context.receiver_warnings(request.body.document()))
     document |= preferred_fields(request, changed)
-    return Reply(document, 201 if changed.created else 200, {"Location": f"/api/v1/schedules/{schedule_id}"})
+    status = 201 if changed.created else 200
+    return Reply(document, status, {"Location": f"/api/v1/schedules/{schedule_id}"})
 
 
 def put_schedules(context: Context, request: Request) -> Reply:
@@ -62,45 +66,58 @@ def delete_schedules(context: Context, request: Request) -> Reply:
 
 def preview_schedule(context: Context, request: Request) -> Reply:
     """Show when a schedule would run, without creating it."""
-    after = parse_time(request.body.after) if request.body.after else int(context.clock.time())
-    found = preview_of(context.service, request.body, after, request.body.count)
-    return Reply(with_warnings(found, as_warnings(mistakes_of_schedule(request.body))))
+    schedule = request.body
+    if schedule.after:
+        after = parse_time(schedule.after)
+    else:
+        after = int(context.clock.time())
+    preview = preview_of(context.service, schedule, after, schedule.count)
+    warnings = as_warnings(mistakes_of_schedule(schedule))
+    return Reply(with_warnings(preview, warnings))
 
 
 def run_schedule(context: Context, request: Request) -> Reply:
     """Start an additional run now, by the same rules: the schedule's overlap applies."""
-    schedule_id, at = request.path["scheduleId"], context.clock.time()
+    schedule_id = request.path["scheduleId"]
+    at = context.clock.time()
     changed = retry_once(lambda: context.service.run_schedule(schedule_id, request.by, at))
     if changed.answer is Answer.CONFLICT:
-        running = ", ".join((changed.document or {}).get("running", ())) or "another one"
+        schedule = changed.document or {}
+        running = ", ".join(schedule.get("running", ())) or "another one"
         raise Problem(
             RUN_UNDER_WAY, f"nothing was started: the previous run has not ended ({running}), and overlap is `skip`"
         )
-    document = _document(changed, schedule_id)
-    place = f"workflows/{document['workflowId']}" if "workflowId" in document else f"tasks/{document['taskId']}"
-    return Reply(document, 202 if document["waits"] else 201, {"Location": f"/api/v1/{place}"})
+    document = _document_after_change(changed, schedule_id)
+    if "workflowId" in document:
+        location = f"/api/v1/workflows/{document['workflowId']}"
+    else:
+        location = f"/api/v1/tasks/{document['taskId']}"
+    status = 202 if document["waits"] else 201
+    return Reply(document, status, {"Location": location})
 
 
 def backfill_schedule(context: Context, request: Request) -> Reply:
     """Create the missing runs between two times, at most 1,000. They start one after the other or, if the schedule's
     overlap is `allow`, all at once.
     """
-    schedule_id, span = request.path["scheduleId"], request.body
-    fill = context.service.backfill_schedule
-    return Reply(_document(retry_once(lambda: fill(schedule_id, span.start, span.end, request.by)), schedule_id))
+    schedule_id = request.path["scheduleId"]
+    span = request.body
+    changed = retry_once(lambda: context.service.backfill_schedule(schedule_id, span.start, span.end, request.by))
+    return Reply(_document_after_change(changed, schedule_id))
 
 
-def _document(changed: ChangeResult, schedule_id: str) -> Document:
+def _document_after_change(changed: ChangeResult, schedule_id: str) -> Document:
     """Return the schedule after a change. Raises Problem if the change was refused."""
     if changed.answer is Answer.NOT_FOUND or changed.document is None:
-        raise _none(schedule_id)
+        raise _schedule_not_found(schedule_id)
     if not changed.answer.done:
-        now = changed.document.get("revision", "")
-        raise Problem(SCHEDULE_CHANGED, f"it has revision {now} now; read it again before you change it", revision=now)
+        revision = changed.document.get("revision", "")
+        detail = f"it has revision {revision} now; read it again before you change it"
+        raise Problem(SCHEDULE_CHANGED, detail, revision=revision)
     return changed.document
 
 
-def _none(schedule_id: str) -> Problem:
+def _schedule_not_found(schedule_id: str) -> Problem:
     return Problem(NOT_FOUND, f"there is no schedule {schedule_id!r}")
 
 
@@ -129,11 +146,11 @@ delete_schedule = plain_route(
 pause_schedule = plain_route(
     StoreService.pause_schedule,
     _SHOWN,
-    _document,
+    _document_after_change,
     body=json_body(models.Pause, optional=True),
     problems=(*_REFUSALS, INVALID_BODY),
 )
-resume_schedule = plain_route(StoreService.resume_schedule, _SHOWN, _document, problems=_REFUSALS)
+resume_schedule = plain_route(StoreService.resume_schedule, _SHOWN, _document_after_change, problems=_REFUSALS)
 ROUTES = [
     route_for(
         StoreService.put_schedule,

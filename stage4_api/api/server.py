@@ -75,7 +75,8 @@ class ApiServer(Service):
     def url(self) -> str:
         """The server's address on this machine."""
         host = f"[{self.host}]" if ":" in self.host else self.host
-        return f"{'https' if self._certificate else 'http'}://{host}:{self.port}"
+        scheme = "https" if self._certificate else "http"
+        return f"{scheme}://{host}:{self.port}"
 
     def step(self) -> float:
         """Start the worker, or restart it if it has ended. Also reload the certificate if its files have changed."""
@@ -155,59 +156,73 @@ class Connection(socket.socket):
     thread.
     """
 
-    _limit: float | None = 0.0
+    _timeout: float | None = 0.0
     """The timeout for reads, as in socket.settimeout."""
-    _until = float("inf")
+    _deadline = float("inf")
     """The monotonic time by which the current request must have arrived."""
 
     def setblocking(self, flag: bool, /) -> None:
         # The worker calls this at the beginning of each request.
-        self._limit = None if flag else 0.0
-        self._until = time.monotonic() + RECEIVE_WITHIN if flag else float("inf")
+        if flag:
+            self._timeout = None
+            self._deadline = time.monotonic() + RECEIVE_WITHIN
+        else:
+            self._timeout = 0.0
+            self._deadline = float("inf")
 
     def settimeout(self, value: float | None, /) -> None:
         # The caller has its own time limit.
-        self._limit, self._until = value, float("inf")
+        self._timeout = value
+        self._deadline = float("inf")
 
     def gettimeout(self) -> float | None:
-        return self._limit
+        return self._timeout
 
     def recv(self, bufsize: int, flags: int = 0, /) -> bytes:
         while True:
             try:
                 return super().recv(bufsize, flags)
             except BlockingIOError:
-                if self._limit == 0.0:
+                if self._timeout == 0.0:
                     raise
-            if self._limit is not None and not _is_ready(self, select.POLLIN, self._limit):
+            if self._timeout is None:
+                seconds_left = self._deadline - time.monotonic()
+                if not _is_ready(self, select.POLLIN, seconds_left):
+                    raise _client_too_slow()
+            elif not _is_ready(self, select.POLLIN, self._timeout):
                 raise TimeoutError("timed out")
-            if self._limit is None and not _is_ready(self, select.POLLIN, self._until - time.monotonic()):
-                raise _cut()
 
     def sendall(self, data: Any, flags: int = 0, /) -> None:
         rest = memoryview(data)
         while rest:
             try:
-                rest = rest[super().send(rest, flags) :]
+                sent = super().send(rest, flags)
+                rest = rest[sent:]
             except BlockingIOError:
-                if self._limit == 0.0 or not _is_ready(self, select.POLLOUT, SEND_WITHIN):
-                    raise _cut() from None
+                if self._timeout == 0.0 or not _is_ready(self, select.POLLOUT, SEND_WITHIN):
+                    raise _client_too_slow() from None
 
 
-def _is_ready(connection: socket.socket, what: int, seconds: float) -> bool:
-    there = select.poll()
-    there.register(connection, what)
-    return bool(there.poll(None if seconds == float("inf") else max(0.0, seconds) * 1000))
+def _is_ready(connection: socket.socket, event: int, seconds: float) -> bool:
+    """Wait up to `seconds` for POLLIN or POLLOUT, and return whether the event has occurred."""
+    poller = select.poll()
+    poller.register(connection, event)
+    if seconds == float("inf"):
+        return bool(poller.poll())
+    milliseconds = max(0.0, seconds) * 1000
+    return bool(poller.poll(milliseconds))
 
 
-def _cut() -> OSError:
+def _client_too_slow() -> OSError:
     return ConnectionResetError(errno.ECONNRESET, "the client is too slow")
 
 
 def _umask() -> int:
     """Return the umask of this process without changing it, or a strict one if it is unknown."""
     try:
-        return int(Path("/proc/self/status").read_bytes().partition(b"\nUmask:")[2].split()[0], 8)
+        status = Path("/proc/self/status").read_bytes()
+        after_label = status.partition(b"\nUmask:")[2]
+        return int(after_label.split()[0], 8)
     except (OSError, IndexError):
         return 0o077
 
@@ -237,7 +252,8 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         config.set("umask", _umask())
         config.set("graceful_timeout", int(stop_within))
         super().__init__(0, os.getppid(), [listener], _Served(app), 0, config, _Logger(config))
-        self._refused, self._ended = threading.Event(), threading.Event()
+        self._refused = threading.Event()
+        self._ended = threading.Event()
 
     def run(self) -> None:
         try:
@@ -247,15 +263,16 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             self._close_what_is_left()
 
     def _close_what_is_left(self) -> None:
-        ended: Any = self.method_queue
+        callbacks: Any = self.method_queue
         self.method_queue: Any = _NoLoop()
         with contextlib.suppress(queue.Empty):
             while True:
                 # Each callback handles the connection of a request that has just ended. It closes that connection,
                 # because the loop has ended too.
-                ended._queue.get_nowait()()  # noqa: SLF001  gunicorn has no public method for it
-        for left in (*self.pending_conns, *self.keepalived_conns):
-            left.close()
+                callback = callbacks._queue.get_nowait()  # noqa: SLF001  gunicorn has no public method for it
+                callback()
+        for connection in (*self.pending_conns, *self.keepalived_conns):
+            connection.close()
         self.tmp.close()
         # gunicorn leaves this pipe open, because its workers are processes that exit now.
         for end in self.PIPE:
@@ -293,8 +310,12 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             self._ended.wait(REST_WHEN_FULL)
 
     def handle(self, conn: Any) -> Any:
+        """Serve the requests of a connection. Returns whether it stays open, or _DEFER if no request has arrived."""
         while True:
-            keep_alive = self._handle_https(conn) if self._certificate else super().handle(conn)
+            if self._certificate:
+                keep_alive = self._handle_https(conn)
+            else:
+                keep_alive = super().handle(conn)
             if keep_alive is not True or not self._sends_more(conn):
                 break
         if keep_alive is not _DEFER and not keep_alive:
@@ -308,7 +329,11 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
 
         Returns False at once if another connection may need this thread.
         """
-        if not self.alive or self.nr_conns >= self.cfg.threads or conn.parser.unreader.buf.getvalue():
+        threads_are_scarce = self.nr_conns >= self.cfg.threads
+        if not self.alive or threads_are_scarce:
+            return False
+        has_buffered_bytes = conn.parser.unreader.buf.getvalue()
+        if has_buffered_bytes:
             return False
         return _is_ready(conn.sock, select.POLLIN, LINGER)
 
@@ -325,8 +350,9 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             if not conn.initialized and not conn.sock.poll():
                 return _DEFER
             # The loop watches the socket, so it would miss a further request that was already read from it.
-            while (keep_alive := super().handle(conn)) and conn.sock.poll():
-                pass
+            keep_alive = super().handle(conn)
+            while keep_alive and conn.sock.poll():
+                keep_alive = super().handle(conn)
             return keep_alive
         except ParseException as error:
             self.handle_error(None, conn.sock.plain, conn.client, error)
@@ -340,7 +366,10 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         kind = BY_STATUS.get(status, INTERNAL)
         if kind is INTERNAL:
             log.error("a request failed with an unexpected error", exc_info=exc)
-        text = encode_json(document(Problem(kind, kind.title if kind is INTERNAL else str(exc)), ""))
+            problem = Problem(kind, kind.title)
+        else:
+            problem = Problem(kind, str(exc))
+        text = encode_json(document(problem, request_id=""))
         head = f"HTTP/1.1 {kind.status} {kind.code}\r\nConnection: close\r\nContent-Type: {CONTENT_TYPE}\r\n"
         try:
             client.sendall(f"{head}Content-Length: {len(text)}\r\n\r\n".encode() + text)
@@ -349,8 +378,10 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
 
 
 def _status_of(error: Exception) -> int:
+    if not isinstance(error, ParseException):
+        return 500
     known = {LimitRequestLine: 414, LimitRequestHeaders: 431}
-    return known.get(type(error), 400) if isinstance(error, ParseException) else 500
+    return known.get(type(error), 400)
 
 
 class _NoLoop:
@@ -364,6 +395,8 @@ class _NoLoop:
 
 
 class _Served:
+    """The application in the form that gunicorn's worker expects. It sends small responses in one system call."""
+
     def __init__(self, app: Flask) -> None:
         self._app = app
 
@@ -372,8 +405,10 @@ class _Served:
 
     def _serve(self, environ: dict[str, Any], start_response: Any) -> Any:
         prepare_environ(environ)
-        body, response = self._app(environ, start_response), start_response.__self__
-        if not 0 < (response.response_length or 0) <= SMALL:
+        body = self._app(environ, start_response)
+        response = start_response.__self__
+        is_small = 0 < (response.response_length or 0) <= SMALL
+        if not is_small:
             return body
         try:
             send_whole(response, b"".join(body))
@@ -393,13 +428,17 @@ def prepare_environ(environ: dict[str, Any]) -> None:
 def send_whole(response: Any, body: bytes) -> None:
     """Send headers and body with one system call. gunicorn would use two. Internal."""
     parts: list[bytes] = []
-    connection, response.sock = response.sock, SimpleNamespace(sendall=parts.append)
+    connection = response.sock
+    # Collect what gunicorn would send.
+    response.sock = SimpleNamespace(sendall=parts.append)
     response.write(body)
     response.sock = connection
     connection.sendall(b"".join(parts))
 
 
 class _Body:
+    """The body of a request, which raises ValueError where gunicorn would raise its own ParseException."""
+
     def __init__(self, body: Any) -> None:
         self._body = body
 

@@ -14,8 +14,9 @@ def healthz(_context: Context, _request: Request) -> Reply:
 
 def readyz(context: Context, _request: Request) -> Reply:
     """Check whether this process can serve requests now. If not, use another one."""
-    why = "it is stopping" if context.leaving.is_set() or context.stopping.is_set() else context.ready()
-    if why:
+    if context.leaving.is_set() or context.stopping.is_set():
+        raise Problem(NOT_READY, "it is stopping")
+    if why := context.ready():
         raise Problem(NOT_READY, why)
     return Reply({"status": "ok"})
 

@@ -23,8 +23,12 @@ T = TypeVar("T")
 
 log = logging.getLogger("dts.api")
 
-EVERY, AFTER_TROUBLE, WITH_HINTS = 0.1, 1.0, 1.0
-"""Seconds between two checks: without hints, after an error, and while hints work."""
+EVERY = 0.1
+"""Seconds between two checks without hints."""
+AFTER_TROUBLE = 1.0
+"""Seconds to wait after a check has failed."""
+WITH_HINTS = 1.0
+"""Seconds between two checks while hints work."""
 BATCH_SIZE = 1000
 """The most tasks in one call."""
 
@@ -36,7 +40,8 @@ class Waiter(Generic[T]):
 
     def __init__(self, known: T, is_news: Callable[[T], bool] | None = None) -> None:
         """`is_news` returns whether a progress wakes the thread. By default, any progress other than `known` does."""
-        self.known = self.newest = known
+        self.known = known
+        self.newest = known
         self.is_news = is_news or (lambda progress: progress != self.known)
         self.woken = threading.Event()
 
@@ -46,7 +51,9 @@ class TaskWatcher(Generic[T]):
 
     def __init__(self, read: Callable[[Sequence[str]], list[T]], clock: Clock, every: float = EVERY) -> None:
         """`read` returns the progress of each given task. `every` is the pause between two checks, in seconds."""
-        self._read, self._clock, self._every = read, clock, every
+        self._read = read
+        self._clock = clock
+        self._every = every
         self._changed = threading.Condition()
         self._waiting: dict[str, set[Waiter[T]]] = {}
         self._stopped = threading.Event()
@@ -93,7 +100,7 @@ class TaskWatcher(Generic[T]):
                 if not self._waiting[task_id]:
                     del self._waiting[task_id]
 
-    def _rest(self) -> float:
+    def _interval(self) -> float:
         """Return the seconds between two checks. The polling thread also calls this during a pause, to end it early."""
         return self._every
 
@@ -101,26 +108,37 @@ class TaskWatcher(Generic[T]):
         while not self._stopped.is_set():
             with self._changed:
                 self._changed.wait_for(lambda: self._waiting or self._stopped.is_set())
-            # A waiter has just read its task, so the first check comes after a rest, too.
-            rested = 0.0
-            while rested < self._rest() and not self._clock.wait(self._stopped, self._every):
-                rested += self._every
-            if not self._stopped.is_set() and not self._check():
+            # A waiter has just read its task, so the first check comes after a pause, too.
+            self._pause()
+            if self._stopped.is_set():
+                return
+            succeeded = self._check()
+            if not succeeded:
                 self._clock.wait(self._stopped, AFTER_TROUBLE)
 
+    def _pause(self) -> None:
+        """Wait until the next check is due. It waits in short steps, because the interval can shrink meanwhile."""
+        waited = 0.0
+        while waited < self._interval():
+            stopped = self._clock.wait(self._stopped, self._every)
+            if stopped:
+                return
+            waited += self._every
+
     def _check(self) -> bool:
+        """Read all awaited tasks, and wake the waiters of those that have changed. Returns False after an error."""
         with self._changed:
             task_ids = list(self._waiting)
         try:
             for batch in batches(task_ids, BATCH_SIZE):
-                self._note(batch)
+                self._check_batch(batch)
         except DtsError as error:
             # Waiting requests read their task themselves when their time is over.
             log.debug("can't check the tasks that requests wait for: %s", error)
             return False
         return True
 
-    def _note(self, task_ids: Sequence[str]) -> None:
+    def _check_batch(self, task_ids: Sequence[str]) -> None:
         found = self._read(task_ids)
         with self._changed:
             for task_id, progress in zip(task_ids, found, strict=True):
@@ -142,7 +160,7 @@ class HintedWatcher(TaskWatcher[Progress | None]):
 
     def wait_for_end(self, task_id: str, seconds: float) -> None:
         """Block until the task has probably ended or is gone, until `seconds` have passed, or until `stop`."""
-        self._wait(task_id, END, Waiter(None, lambda progress: progress is None or progress.status.final), seconds)
+        self._wait(task_id, END, Waiter(None, _is_gone_or_final), seconds)
 
     @contextmanager
     def following(self, task_id: str) -> Iterator["OutputWatch"]:
@@ -160,8 +178,12 @@ class HintedWatcher(TaskWatcher[Progress | None]):
             waiter.woken.wait(seconds)
         return waiter.newest
 
-    def _rest(self) -> float:
+    def _interval(self) -> float:
         return WITH_HINTS if self.hints.working else self._every
+
+
+def _is_gone_or_final(progress: Progress | None) -> bool:
+    return progress is None or progress.status.final
 
 
 class OutputWatch:
@@ -174,7 +196,10 @@ class OutputWatch:
     def __init__(
         self, task_id: str, waiter: Waiter[Progress | None], hints: HintListener, stopped: threading.Event
     ) -> None:
-        self._task_id, self._waiter, self._hints, self._stopped = task_id, waiter, hints, stopped
+        self._task_id = task_id
+        self._waiter = waiter
+        self._hints = hints
+        self._stopped = stopped
 
     def renew(self) -> bool:
         """Ask for the next hint. Returns whether a hint can be expected."""

@@ -50,24 +50,23 @@ def submit_task(context: Context, request: Request) -> Reply:
     try:
         (submitted,) = retry_once(lambda: context.service.submit_all([submission], request.by))
     except Unanswered as error:
-        advice = f": submit it again with the taskId {task_id}"
-        if submission.request_id:
-            # An earlier request with this requestId may have created the task, under another id.
-            advice = f", as {task_id} or under an earlier id: submit it again with the same requestId"
-        raise Problem(UNANSWERED, f"{error}. The task may exist{advice}", taskId=task_id) from error
+        raise _unanswered(error, submission) from error
     log_outcomes("submitted", request, [(submitted.answer, submitted.task_id)])
     if submitted.answer not in (Answer.OK, Answer.SAME):
         raise REFUSED["submit", submitted.answer].problem(submitted.reason, taskId=submitted.task_id)
-    new = submitted.answer is Answer.OK or (submitted.task_id == task_id and request.body.task_id is None)
-    status = Status.PENDING if new else context.progress(submitted.task_id).status
-    location = {"Location": f"/api/v1/tasks/{submitted.task_id}"}
-    warnings = (
-        context.warning_fields(submission, as_warnings(mistakes_of_task(submission, around=context.inherited)))
-        if status is Status.PENDING
-        else {}
-    )
-    document = {"taskId": submitted.task_id, "status": status} | warnings
-    return Reply(document, 201 if new else 200, location)
+    # If the id was created in this request, the task is new to the client, even if a repeated call answers SAME.
+    has_generated_id = request.body.task_id is None and submitted.task_id == task_id
+    if submitted.answer is Answer.OK or has_generated_id:
+        http_status = 201
+        status = Status.PENDING
+    else:
+        http_status = 200
+        status = context.progress(submitted.task_id).status
+    document: dict[str, Any] = {"taskId": submitted.task_id, "status": status}
+    if status is Status.PENDING:
+        mistakes = mistakes_of_task(submission, around=context.inherited)
+        document |= context.warning_fields(submission, as_warnings(mistakes))
+    return Reply(document, http_status, {"Location": f"/api/v1/tasks/{submitted.task_id}"})
 
 
 def get_task(context: Context, request: Request) -> Reply:
@@ -76,11 +75,11 @@ def get_task(context: Context, request: Request) -> Reply:
     """
     read = partial(read_task, context, request.path["taskId"], request.query.logs)
     task = read()
-    waited = preferred_wait(request)
-    if not waited:
+    seconds = preferred_wait(request)
+    if not seconds:
         return Reply(task)
-    task = awaited_task(context, request, task, waited, read)
-    return Reply(task, headers={"Preference-Applied": f"wait={waited}"})
+    task = awaited_task(context, request, task, seconds, read)
+    return Reply(task, headers={"Preference-Applied": f"wait={seconds}"})
 
 
 def cancel_task(context: Context, request: Request) -> Reply:
@@ -112,7 +111,20 @@ def list_tasks(context: Context, request: Request) -> Reply:
 
 def with_task_id(submission: Submission, context: Context) -> Submission:
     """Return the submission with an id, so that it can be repeated if its answer is lost."""
-    return submission if submission.task_id else submission.model_copy(update={"task_id": context.ids.new()})
+    if submission.task_id:
+        return submission
+    return submission.model_copy(update={"task_id": context.ids.new()})
+
+
+def _unanswered(error: Unanswered, submission: Submission) -> Problem:
+    """Return the problem for a submission whose answer was lost. It says how to repeat the request safely."""
+    task_id = str(submission.task_id)
+    if submission.request_id:
+        # An earlier request with this requestId may have created the task, under another id.
+        advice = f", as {task_id} or under an earlier id: submit it again with the same requestId"
+    else:
+        advice = f": submit it again with the taskId {task_id}"
+    return Problem(UNANSWERED, f"{error}. The task may exist{advice}", taskId=task_id)
 
 
 def cancel_response(context: Context, task_id: str, answer: Answer) -> tuple[int, TaskChange]:
@@ -121,12 +133,16 @@ def cancel_response(context: Context, task_id: str, answer: Answer) -> tuple[int
         raise task_not_found(task_id)
     if answer is Answer.TERMINAL:
         raise REFUSED["cancel", answer].problem(taskId=task_id)
-    status = Status.CANCELLED if answer is Answer.OK else context.progress(task_id).status
+    if answer is Answer.OK:
+        status = Status.CANCELLED
+    else:
+        status = context.progress(task_id).status
     # If the task has ended by itself, the request is for its descendants.
     if answer is Answer.REQUESTED and status not in (Status.SUCCESS, Status.FAILED):
         status = Status.RUNNING
-    done = status is Status.CANCELLED
-    return 200 if done else 202, {"taskId": task_id, "status": status, "cancelRequested": not done}
+    if status is Status.CANCELLED:
+        return 200, {"taskId": task_id, "status": status, "cancelRequested": False}
+    return 202, {"taskId": task_id, "status": status, "cancelRequested": True}
 
 
 def retry_response(task_id: str, answer: Answer) -> TaskChange:
@@ -156,7 +172,8 @@ def read_task(context: Context, task_id: str, log_bytes: int = 0) -> TaskDocumen
         logs |= {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
         if page.tail and page.tail > page.next_offset:
             position = max(page.next_offset, page.tail - log_bytes)
-            logs["newest"] = context.service.read_tail(task_id, task["attempt"], position, log_bytes).read_as().text
+            newest = context.service.read_tail(task_id, task["attempt"], position, log_bytes)
+            logs["newest"] = newest.read_as().text
     first: Any = dict.fromkeys(("taskId", "status", "result", "error"))  # Only sets the order of the keys.
     return {**first, "logs": logs, **task}
 

@@ -43,7 +43,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
         raise _unanswered(error, workflow_id) from error
     if submitted.answer is Answer.CONFLICT:
         kind = "workflow" if submitted.task_id == workflow_id else "task"
-        raise Problem(ID_TAKEN, f"there is a {kind} {submitted.task_id!r} that says something else")
+        raise Problem(ID_TAKEN, f"there is a {kind} {submitted.task_id!r} with another definition")
     if not submitted.answer.done:
         raise REFUSED["submit", submitted.answer].problem(submitted.reason)
     # If the id was created in this request, the workflow is new to the client, even if the store answers SAME.
@@ -51,7 +51,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
     document: Document = {"workflowId": workflow_id, "status": Status.PENDING}
     if not new or any(task.on_each for task in workflow.tasks.values()):
         try:
-            shown = _summary(context, workflow_id)
+            shown = _read_summary(context, workflow_id)
         except Unavailable as error:
             # The workflow is stored, so the answer must not be "nothing was done".
             raise _unanswered(error, workflow_id) from error
@@ -60,7 +60,8 @@ def submit_workflow(context: Context, request: Request) -> Reply:
         document["existed"] = True
     if warnings := as_warnings(mistakes_of_workflow(workflow, context.inherited)):
         document["warnings"] = warnings
-    return Reply(document, 201 if new else 200, {"Location": f"/api/v1/workflows/{workflow_id}"})
+    http_status = 201 if new else 200
+    return Reply(document, http_status, {"Location": f"/api/v1/workflows/{workflow_id}"})
 
 
 def get_workflow(context: Context, request: Request) -> Reply:
@@ -68,13 +69,17 @@ def get_workflow(context: Context, request: Request) -> Reply:
     seconds until the workflow has ended. With `Prefer: return=minimal`, `tasks` is empty while the workflow runs, and
     also if it has more than 1,000 tasks.
     """
-    workflow_id, waited = request.path["workflowId"], preferred_wait(request)
-    headers = {"Preference-Applied": f"wait={waited}"} if waited else {}
+    workflow_id = request.path["workflowId"]
+    seconds = preferred_wait(request)
+    headers = {}
+    if seconds:
+        headers["Preference-Applied"] = f"wait={seconds}"
     if "return=minimal" not in request.headers.get("Prefer", ""):
-        return Reply(wait_for_workflow(context, workflow_id, waited), headers=headers)
-    workflow = wait_for_steps(context, workflow_id, waited)
-    whole = Status(workflow["status"]).final and not _is_large(workflow)
-    return Reply(_shown(context, workflow_id) if whole else _without_tasks(workflow), headers=headers)
+        return Reply(wait_for_workflow(context, workflow_id, seconds), headers=headers)
+    workflow = wait_for_steps(context, workflow_id, seconds)
+    if Status(workflow["status"]).final and not _is_large(workflow):
+        return Reply(_read_with_tasks(context, workflow_id), headers=headers)
+    return Reply(_without_tasks(workflow), headers=headers)
 
 
 def get_workflow_steps(context: Context, request: Request) -> Reply:
@@ -90,14 +95,15 @@ def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, t
     If `task` names a task of a fan-out, that step shows the page with this task. Raises Problem if the workflow or the
     wanted step does not exist.
     """
-    part = (task or wanted.step, wanted.page, wanted.since)
+    step_or_task = task or wanted.step
+    with_values = wanted.values == "true"
     try:
-        found = context.service.workflow_steps(workflow_id, *part, wanted.values == "true")
+        found = context.service.workflow_steps(workflow_id, step_or_task, wanted.page, wanted.since, with_values)
     except UnknownMethod:
         # Task-managers before 0.7.0 lack this operation, so the steps are computed here.
-        found = with_steps(_shown(context, workflow_id), *part)
+        found = with_steps(_read_with_tasks(context, workflow_id), step_or_task, wanted.page, wanted.since)
     if found is None:
-        raise _none(workflow_id)
+        raise _workflow_not_found(workflow_id)
     if wanted.step and all(step["name"] != wanted.step for step in found["steps"]):
         raise Problem(NOT_FOUND, phrase("page.no-step", "this workflow has no step {}", repr(wanted.step)))
     return found
@@ -107,7 +113,7 @@ def wait_for_workflow(context: Context, workflow_id: str, seconds: float) -> Wor
     """Wait up to `seconds` until the workflow has ended, and return it. Raises Problem if it does not exist."""
     if seconds:
         wait_for_steps(context, workflow_id, seconds)
-    return _shown(context, workflow_id)
+    return _read_with_tasks(context, workflow_id)
 
 
 def wait_for_steps(context: Context, workflow_id: str, seconds: float) -> WorkflowDocument:
@@ -116,7 +122,10 @@ def wait_for_steps(context: Context, workflow_id: str, seconds: float) -> Workfl
     while True:
         workflow = read_steps(context, workflow_id, models.StepListing())
         awaited = last_to_end(workflow["steps"])
-        if not awaited or not context.wait_for_end(awaited, deadline):
+        if not awaited:
+            return workflow
+        waited = context.wait_for_end(awaited, deadline)
+        if not waited:
             return workflow
 
 
@@ -124,16 +133,22 @@ def cancel_workflow(context: Context, request: Request) -> Reply:
     """Cancel a workflow: its waiting tasks at once, running ones through their agents. Tasks with `when: always` still
     run; cancelling again ends those too. In the answer, `tasks` is empty if there are more than 1,000.
     """
-    workflow_id, always = request.path["workflowId"], request.query.always
-    # Decide this once, before the call: a repeated call to the store must not count as a second cancel.
-    everything = _summary(context, workflow_id)["cancelled"] if always is None else always == "true"
-    spared = "" if everything else "always"
+    workflow_id = request.path["workflowId"]
+    always = request.query.always
+    if always is None:
+        # Decide this once, before the call: a repeated call to the store must not count as a second cancel.
+        cancel_all = _read_summary(context, workflow_id)["cancelled"]
+    else:
+        cancel_all = always == "true"
+    spared = "" if cancel_all else "always"
     answer = retry_once(lambda: context.service.cancel_workflow(workflow_id, request.by, spared))
     if answer is Answer.NOT_FOUND:
-        raise _none(workflow_id)
-    summary = _summary(context, workflow_id)
-    shown = summary if _is_large(summary) else _shown(context, workflow_id)
-    return Reply(shown, 202 if answer is Answer.REQUESTED else 200)
+        raise _workflow_not_found(workflow_id)
+    document = _read_summary(context, workflow_id)
+    if not _is_large(document):
+        document = _read_with_tasks(context, workflow_id)
+    http_status = 202 if answer is Answer.REQUESTED else 200
+    return Reply(document, http_status)
 
 
 def retry_workflow(context: Context, request: Request) -> Reply:
@@ -145,29 +160,29 @@ def retry_workflow(context: Context, request: Request) -> Reply:
     if request.body.all:
         new_id = context.service.repeat_workflow(workflow_id, request.by)
         if not new_id:
-            raise _none(workflow_id)
+            raise _workflow_not_found(workflow_id)
         location = {"Location": f"/api/v1/workflows/{new_id}"}
         return Reply({"workflowId": new_id, "status": Status.PENDING}, 201, location)
     answer = context.service.retry_workflow(workflow_id, request.by)
     if answer is Answer.NOT_FOUND:
-        raise _none(workflow_id)
+        raise _workflow_not_found(workflow_id)
     if answer is Answer.TERMINAL:
         raise Problem(SUCCEEDED, "it succeeded; with `all` the same workflow is submitted again under a new id")
     if not answer.done:
-        raise Problem(
-            NOT_FINAL,
-            why_retry_waits(context.service.workflow(workflow_id))
-            or "none of its tasks has failed or was cancelled so far, or a task that needs one is ready or running",
-        )
+        why = why_retry_waits(context.service.workflow(workflow_id))
+        if not why:
+            why = "none of its tasks has failed or was cancelled so far, or a task that needs one is ready or running"
+        raise Problem(NOT_FINAL, why)
     try:
-        return Reply({"workflowId": workflow_id, "status": _summary(context, workflow_id)["status"]})
+        status = _read_summary(context, workflow_id)["status"]
     except Unavailable:
         # The retry is stored, so the answer must not be "nothing was done".
-        return Reply({"workflowId": workflow_id, "status": Status.PENDING})
+        status = Status.PENDING
+    return Reply({"workflowId": workflow_id, "status": status})
 
 
-def _summary(context: Context, workflow_id: str) -> WorkflowDocument:
-    """Return the workflow without its tasks. Unlike `_shown`, this is quick even with 10,000 items."""
+def _read_summary(context: Context, workflow_id: str) -> WorkflowDocument:
+    """Return the workflow without its tasks. Unlike `_read_with_tasks`, this is quick even with 10,000 items."""
     return _without_tasks(read_steps(context, workflow_id, models.StepListing()))
 
 
@@ -181,10 +196,11 @@ def _is_large(workflow: WorkflowDocument) -> bool:
     return bool(sum(workflow["counts"].values()) > MAX_TASKS)
 
 
-def _shown(context: Context, workflow_id: str) -> WorkflowDocument:
+def _read_with_tasks(context: Context, workflow_id: str) -> WorkflowDocument:
+    """Return the workflow with all its tasks. Raises Problem if it does not exist."""
     found = context.service.workflow(workflow_id)
     if found is None:
-        raise _none(workflow_id)
+        raise _workflow_not_found(workflow_id)
     return found
 
 
@@ -193,7 +209,7 @@ def _unanswered(error: Unavailable, workflow_id: str) -> Problem:
     return Problem(UNANSWERED, detail, workflowId=workflow_id)
 
 
-def _none(workflow_id: str) -> Problem:
+def _workflow_not_found(workflow_id: str) -> Problem:
     return Problem(NOT_FOUND, phrase("page.no-workflow", "there is no workflow {}", repr(workflow_id)))
 
 

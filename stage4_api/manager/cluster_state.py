@@ -3,7 +3,6 @@
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from itertools import starmap
 from math import inf
 from typing import Any
 
@@ -44,8 +43,9 @@ class Sources:
     @property
     def kinds(self) -> Mapping[str, str]:
         """The products that are used as registry and bus."""
-        known = self.settings
-        return {"registry": "ZooKeeper" if known.zookeeper else "Redis", "bus": "Kafka" if known.kafka else "Redis"}
+        registry = "ZooKeeper" if self.settings.zookeeper else "Redis"
+        bus = "Kafka" if self.settings.kafka else "Redis"
+        return {"registry": registry, "bus": bus}
 
 
 class ClusterState:
@@ -57,10 +57,10 @@ class ClusterState:
     def __init__(self, sources: Sources, clock: Clock) -> None:
         self._sources = sources
         self._beats: Beats | None = None
-        self._registry = Poller("registry", self._members, clock)
-        self._bus = Poller("bus", self._traffic, clock)
-        self._loads = Poller("heartbeats", self._heartbeats, clock)
-        self._letters = Poller("letters", self._dead_letters, clock, 2.0)
+        self._registry = Poller("registry", self._read_members, clock)
+        self._bus = Poller("bus", self._read_traffic, clock)
+        self._loads = Poller("heartbeats", self._read_heartbeats, clock)
+        self._letters = Poller("letters", self._read_dead_letters, clock, 2.0)
 
     @property
     def pollers(self) -> Sequence[Service]:
@@ -81,10 +81,13 @@ class ClusterState:
         return self._state(MAX_AGE, with_bus=bool(self._sources.settings.kafka))
 
     def _state(self, max_age: float, *, with_bus: bool) -> Cluster:
-        found, registry = self._registry.latest(max_age)
-        traffic, bus = self._bus.latest(max_age) if with_bus else (None, None)
+        found, registry_health = self._registry.latest(max_age)
+        servers = [registry_health]
+        traffic = None
+        if with_bus:
+            traffic, bus_health = self._bus.latest(max_age)
+            servers.append(bus_health)
         loads, _ = self._loads.latest(max_age)
-        servers = [registry, bus] if bus else [registry]
         leader, members = found or (None, {})
         return {
             "leader": leader,
@@ -97,41 +100,52 @@ class ClusterState:
             "health": [{**health, "kind": self._sources.kinds[health["name"]]} for health in servers],
         }
 
-    def _members(self) -> tuple[Leader | None, dict[str, list[Member]]]:
+    def _read_members(self) -> tuple[Leader | None, dict[str, list[Member]]]:
         registry = self._sources.registry
         leader = registry.leader(OFFICE)
-        found = {name: list(starmap(_member, sorted(registry.members(one).items()))) for name, one in GROUPS.items()}
+        members: dict[str, list[Member]] = {}
+        for role, group in GROUPS.items():
+            registered = sorted(registry.members(group).items())
+            members[role] = [_member_document(name, info) for name, info in registered]
         addresses = _addresses(registry.members(provider_group(TASK_MANAGER)))
-        for manager in found["managers"]:
+        for manager in members["managers"]:
             manager["address"] = addresses.get(manager["name"])
-        return {"scheduler": leader[0], "epoch": leader[1]} if leader else None, found
+        if not leader:
+            return None, members
+        return {"scheduler": leader[0], "epoch": leader[1]}, members
 
-    def _traffic(self) -> list[Destination]:
-        return [{"name": one.name, "waiting": one.waiting, "sent": one.sent} for one in self._sources.bus.traffic()]
+    def _read_traffic(self) -> list[Destination]:
+        destinations = self._sources.bus.traffic()
+        return [{"name": queue.name, "waiting": queue.waiting, "sent": queue.sent} for queue in destinations]
 
-    def _heartbeats(self) -> dict[str, Load]:
+    def _read_heartbeats(self) -> dict[str, Load]:
         if self._beats is None:
             self._beats = self._sources.bus.beats()
         beats = {**self._beats.look(0.2), **self._sources.more_heartbeats()}
         return {agent: _load(beat, age) for agent, (beat, age) in beats.items()}
 
-    def _dead_letters(self) -> list[Letter]:
+    def _read_dead_letters(self) -> list[Letter]:
+        letters: list[DeadLetter] = []
         with ExitStack() as opened:
-            lists = [opened.enter_context(closing(one)) for one in self._sources.letters()]
-            found = [letter for one in lists for letter in one.newest(LETTERS)]
-        return [_letter(one) for one in sorted(found, key=lambda letter: letter.at, reverse=True)]
+            queues = self._sources.letters()
+            for queue in queues:
+                opened.enter_context(closing(queue))
+            for queue in queues:
+                letters += queue.newest(LETTERS)
+        letters.sort(key=lambda letter: letter.at, reverse=True)
+        return [_letter_document(letter) for letter in letters]
 
 
 def _addresses(members: Mapping[str, Info]) -> dict[str, str]:
     """Return the RPC address of each task-manager, by its id."""
-    return {
-        str(info.get("manager")): address
-        for name, info in members.items()
-        for address in provider_addresses({name: info})
-    }
+    addresses = {}
+    for name, info in members.items():
+        for address in provider_addresses({name: info}):
+            addresses[str(info.get("manager"))] = address
+    return addresses
 
 
-def _member(name: str, info: Mapping[str, Any]) -> Member:
+def _member_document(name: str, info: Mapping[str, Any]) -> Member:
     return Member(name=name, boot=info.get("boot"), host=info.get("host"), pid=info.get("pid"), url=info.get("url"))
 
 
@@ -151,7 +165,18 @@ def _load(beat: Heartbeat, age: float) -> Load:
     }
 
 
-def _letter(one: DeadLetter) -> Letter:
-    body = hide_urls_in(hide_headers_in(one.body)).encode(errors="replace").decode()
-    cut = body if len(body) <= LONGEST else f"{body[:LONGEST]}…"
-    return Letter(queue=one.queue, at=one.at, reason=one.reason, id=one.id, body=cut, key=one.key, whole=one.whole)
+def _letter_document(letter: DeadLetter) -> Letter:
+    body = hide_urls_in(hide_headers_in(letter.body))
+    # Replace invalid Unicode, which can't be sent as JSON.
+    body = body.encode(errors="replace").decode()
+    if len(body) > LONGEST:
+        body = f"{body[:LONGEST]}…"
+    return Letter(
+        queue=letter.queue,
+        at=letter.at,
+        reason=letter.reason,
+        id=letter.id,
+        body=body,
+        key=letter.key,
+        whole=letter.whole,
+    )

@@ -28,13 +28,21 @@ class Poller(Service, Generic[T]):
         """`every`: seconds between two reads. `first`: how many seconds the first caller waits for a value."""
         self.name = f"poller-{name}"
         self._source = name
-        self._read, self._clock, self._every, self._first = read, clock, every, first
-        self._wanted, self._resting = threading.Event(), False
+        self._read = read
+        self._clock = clock
+        self._every = every
+        self._first = first
+        self._wanted = threading.Event()
+        self._resting = False
         self.wakeup: threading.Event = threading.Event()
         self._changed = threading.Condition()
         self._value: T | None = None
         self._why: str | None = None
-        self._at = self._asked_at = 0.0
+        """Why the last read has failed; '' if it has succeeded, and None before the first read."""
+        self._ended_at = 0.0
+        """When the last read ended, by the monotonic clock."""
+        self._began_at = 0.0
+        """When the newest read began. While it runs, this is later than `_ended_at`."""
         self._took = 0.0
 
     def step(self) -> float:
@@ -45,14 +53,20 @@ class Poller(Service, Generic[T]):
             return DEMAND_CHECK_INTERVAL
         self._resting = False
         self._wanted.clear()
-        begun = self._asked_at = self._clock.monotonic()
+        begun = self._clock.monotonic()
+        self._began_at = begun
         try:
-            value, why = self._read(), ""
+            value = self._read()
+            why = ""
         except DtsError as error:
-            value, why = None, str(error)
+            value = None
+            why = str(error)
         with self._changed:
             now = self._clock.monotonic()
-            self._value, self._why, self._at, self._took = value, why, now, now - begun
+            self._value = value
+            self._why = why
+            self._ended_at = now
+            self._took = now - begun
             self._changed.notify_all()
         return self._every
 
@@ -62,17 +76,23 @@ class Poller(Service, Generic[T]):
         Blocks for up to `first` seconds if there is no value yet, or if the poller was resting and its value is older
         than `max_age` seconds.
         """
-        outdated = self._at if self._resting and self._clock.monotonic() - self._at > max_age else None
+        outdated_read = None
+        if self._resting and self._clock.monotonic() - self._ended_at > max_age:
+            outdated_read = self._ended_at
         self._wanted.set()
         if self._resting:
             self.wakeup.set()
         with self._changed:
-            self._changed.wait_for(lambda: self._why is not None and self._at != outdated, self._first)
+            self._changed.wait_for(lambda: self._why is not None and self._ended_at != outdated_read, self._first)
             if self._why is None:
                 return None, {"name": self._source, "ok": False, "why": "no answer", "age": None, "took": None}
             now = self._clock.monotonic()
             # If a read hangs, the value may be long out of date.
-            hangs = self._asked_at > self._at and now - self._asked_at > 2 * FIRST
-            why = self._why or ("no answer" if hangs else "")
-            age, took = round(now - self._at, 3), round(self._took, 4)
+            is_reading = self._began_at > self._ended_at
+            hangs = is_reading and now - self._began_at > 2 * FIRST
+            why = self._why
+            if hangs and not why:
+                why = "no answer"
+            age = round(now - self._ended_at, 3)
+            took = round(self._took, 4)
             return self._value, {"name": self._source, "ok": not why, "why": why, "age": age, "took": took}

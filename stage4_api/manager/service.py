@@ -40,7 +40,8 @@ class ManagerClient(RpcClient):
         if not settings.rpc_secret:
             raise BadSetting("DTS_RPC_SECRET: is not set; use the same secret as the task-managers")
         self._found = Providers(registry, TASK_MANAGER)
-        within, files = settings.rpc_timeout, settings.tls("rpc")
+        within = settings.rpc_timeout
+        files = settings.tls("rpc")
         tls = files.client() if files else None
         dial = partial(RpcConnection, secret=settings.rpc_secret, service=TASK_MANAGER, patience=within, tls=tls)
         super().__init__(self._found, dial, within, clock, encrypted=tls is not None)
@@ -61,15 +62,28 @@ def methods(service: TaskService) -> Methods:
     """Return the RPC methods that a task-manager serves, by name."""
 
     def serve(method: Callable[..., Any], call: CallSpec, parameters: Parameters, payload: Mapping[str, Any]) -> Any:
-        value = call.result.write(method(*(form.read(payload[name]) for name, form in parameters)))
+        arguments = [codec.read(payload[name]) for name, codec in parameters]
+        result = call.result.write(method(*arguments))
         if call.changes:
             failpoint("call-carried-out")
-        if call.result is not LOG or payload.get(WITH_TAIL):
-            return value
-        return value[:7] if payload.get(EXACT) else value[:3]
+        if call.result is LOG:
+            return _fields_for_caller(result, payload)
+        return result
 
-    calls = {name: operation.call for name, operation in all_operations().items()}
-    return {call.name: partial(serve, getattr(service, name), call, call.parameters) for name, call in calls.items()}
+    served = {}
+    for name, operation in all_operations().items():
+        call = operation.call
+        served[call.name] = partial(serve, getattr(service, name), call, call.parameters)
+    return served
+
+
+def _fields_for_caller(log_page: list[Any], payload: Mapping[str, Any]) -> list[Any]:
+    """Return as many fields of an encoded LogPage as the version of the caller can read."""
+    if payload.get(WITH_TAIL):
+        return log_page
+    if payload.get(EXACT):
+        return log_page[:7]
+    return log_page[:3]
 
 
 class RemoteService(ServiceProxy):
@@ -89,13 +103,16 @@ class RemoteService(ServiceProxy):
             again = call.repeatable(payload)
             if call.result is LOG:
                 payload |= {EXACT: True, WITH_TAIL: True}
-            private = {"private": True} if call.private and call.private(payload) else {}
+            options = {}
+            if call.private and call.private(payload):
+                options["private"] = True
             try:
-                return call.result.read(self._caller.call(call.name, payload, again=again, **private))
+                result = self._caller.call(call.name, payload, again=again, **options)
+                return call.result.read(result)
             except UnknownMethod as error:
                 if call.result is not LOG:
                     raise
-                # Followers must outlast an upgrade, during which only some task-managers are new.
+                # Clients that follow a log must survive an upgrade, during which only some task-managers are new.
                 raise Unready("an older task-manager can't read the newest output; try again, or upgrade it") from error
 
         return ask

@@ -19,13 +19,14 @@ EVERY = 10.0
 
 def rpc_services(resources: Resources, methods: Methods) -> Sequence[Service]:
     """Return the RPC server, and the service that registers its address. Raises BadSetting."""
-    settings, files = resources.settings, resources.settings.tls("rpc")
+    settings = resources.settings
+    files = resources.settings.tls("rpc")
     tls = files.server() if files else None
     server = RpcServer(settings.rpc_listen, settings.rpc_secret, TASK_MANAGER, methods, resources.clock, tls=tls)
+    address = settings.rpc_advertise or server.address
+    registration = ProviderRegistration(resources.registry, TASK_MANAGER, address, resources.member, resources.boot)
     # The services start in this order and stop in reverse, so callers find the task-manager only while it answers.
-    return server, ProviderRegistration(
-        resources.registry, TASK_MANAGER, settings.rpc_advertise or server.address, resources.member, resources.boot
-    )
+    return server, registration
 
 
 def plugin_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
@@ -34,7 +35,10 @@ def plugin_services(resources: Resources, store: TaskStore) -> Sequence[Service]
     if not all(module.__name__.startswith("stage5_ops.") for module in modules):
         # The services of other packages may use the store from threads of their own, which name no caller.
         caller.required = False
-    return [one for module in modules for one in module.manager_services(resources, store)]
+    services: list[Service] = []
+    for module in modules:
+        services += module.manager_services(resources, store)
+    return services
 
 
 class ProviderRegistration(Service):
@@ -43,7 +47,9 @@ class ProviderRegistration(Service):
     name = "provider"
 
     def __init__(self, registry: Registry, service: str, address: str, manager: str, boot: str) -> None:
-        self._registry, self._service, self._address = registry, service, address
+        self._registry = registry
+        self._service = service
+        self._address = address
         self._info = {"boot": boot, "manager": manager, "host": socket.gethostname(), "pid": os.getpid()}
         self._registration: Registration | None = None
 

@@ -32,7 +32,7 @@ def test_waiting_cancelling_and_retrying_never_read_all_tasks_of_a_large_workflo
 ) -> None:
     monkeypatch.setattr("stage4_api.api.workflows.MAX_TASKS", 1)
     monkeypatch.setattr("dts_client.workflows.LARGE", 1)
-    monkeypatch.delattr("stage4_api.api.workflows._shown")
+    monkeypatch.delattr("stage4_api.api.workflows._read_with_tasks")
     with Client(backend.url) as dts:
         dts.submit_workflow(TASKS, "w")
         for answer in (dts.cancel_workflow("w"), dts.wait_for_workflow("w")):
