@@ -179,13 +179,17 @@ class Tokens:
                 return
             tokens, complaints = read_tokens(path)
         except OSError as error:
-            self._seen, self._known, self._unread = None, self._fixed, error.strerror or type(error).__name__
+            self._seen = None
+            self._known = self._fixed
+            self._unread = error.strerror or type(error).__name__
             self._log_problems(f"{path} can't be read by user {os.geteuid()}, so its tokens don't work: {self._unread}")
             return
         self._unread = ""
-        first, self._seen, self._known = self._seen is None, seen, [*self._fixed, *tokens]
+        is_first_read = self._seen is None
+        self._seen = seen
+        self._known = [*self._fixed, *tokens]
         self._log_problems("; ".join(f"{path}: {complaint}; the line is ignored" for complaint in complaints))
-        if not first or tokens:
+        if not is_first_read or tokens:
             log.info("%d tokens are known", len(self._known))
 
     def _log_problems(self, complaint: str) -> None:

@@ -139,11 +139,16 @@ class PageRequest:
         """
         if isinstance(project, str):
             return self.rights.allows(Role(role), project)
-        return self.rights.allows(Role(role), self._subject) if self._subject else self.may_open(role, server=False)
+        if self._subject:
+            return self.rights.allows(Role(role), self._subject)
+        return self.may_open(role, server=False)
 
     def may_open(self, role: str, *, server: bool) -> bool:
         """Return whether the user may open a page that needs this role: on the whole server, or in any project."""
-        return self.may(role, EVERYWHERE) if server else self.rights.projects(Role(role)) != frozenset()
+        if server:
+            return self.may(role, EVERYWHERE)
+        projects = self.rights.projects(Role(role))
+        return projects is None or len(projects) > 0
 
     def page(self, template: str, status: int = 200, **values: Any) -> Response:
         """Render a page in the user's language."""

@@ -213,8 +213,8 @@ GUARDS = (
         (
             "hook: a timestamp in the future is refused",
             f"{AUTOMATION}/webhooks/signatures.py",
-            "apart := abs(",
-            "apart := (",
+            "apart = abs(",
+            "apart = (",
         ),
     ),
     *tested_by(
@@ -330,8 +330,8 @@ GUARDS = (
         (
             "apply: no job of another project",
             f"{AUTOMATION}/apply/rights.py",
-            "if rights is None or in_scope(project):",
-            'if rights is None or in_scope(project) or step["kind"] == "job":',
+            "        if in_scope(project):",
+            '        if in_scope(project) or step["kind"] == "job":',
         ),
     ),
     *tested_by(

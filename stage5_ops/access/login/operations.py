@@ -44,7 +44,9 @@ class StoreSessions(Operations):
     def session_by_hash(self, digest: str) -> Session | None:
         """Return the session whose secret has this hash, or None if it has ended."""
         found = SessionStore(self._store).get([session_id(digest)])
-        return guarded(_public(found[0])) if found and hmac.compare_digest(found[0].get("digest", ""), digest) else None
+        if not found or not hmac.compare_digest(found[0].get("digest", ""), digest):
+            return None
+        return guarded(_public(found[0]))
 
     @reads(Role.VIEWER, project=From.SERVER)
     def missing_projects(self, projects: list[str]) -> list[str]:

@@ -29,11 +29,13 @@ class ApplyRights:
 
     def described(self, stored: Stored) -> Stored:
         """Return an object of the inventory with what the plan must know about its project."""
-        project, found = self.project(stored["kind"], stored["id"]), stored.copy()
+        project = self.project(stored["kind"], stored["id"])
+        found = stored.copy()
         if project != DEFAULT_PROJECT:
             found["project"] = project
         if not in_scope(project):
-            found["foreign"], found["source"] = True, ""
+            found["foreign"] = True
+            found["source"] = ""
         if self._rights and not is_admin_of(project):
             # Otherwise the plan for the admin of another project would store it again, to make it trusted.
             found.pop("trusted", None)
@@ -41,9 +43,12 @@ class ApplyRights:
 
     def caller_for(self, step: Step) -> Caller:
         """Return who makes this change. Raises Rejected unless the caller may write in its project."""
-        project, rights = self.project(step["kind"], step["id"]), self._rights
-        if rights is None or in_scope(project):
-            return self._callers[is_admin_of(project) if rights else self._admin]
+        project = self.project(step["kind"], step["id"])
+        rights = self._rights
+        if rights is None:
+            return self._callers[self._admin]
+        if in_scope(project):
+            return self._callers[is_admin_of(project)]
         if rights.allows(Role.OPERATOR, project):
             raise Rejected(
                 f"it belongs to the project {project}, but you have chosen another one. "

@@ -141,8 +141,11 @@ def checked_comment(comment: str) -> str:
 
 def _for_caller(request: RequestDocument, by: str, *, admin: bool) -> RequestDocument:
     # One list can have several projects, and the caller can have another role in each.
-    rights, project = caller.get().rights, request["project"]
-    refusal = refusals.refusal_for(request, by, admin=rights.allows(Role.ADMIN, project) if rights else admin)
+    rights = caller.get().rights
+    project = request["project"]
+    if rights:
+        admin = rights.allows(Role.ADMIN, project)
+    refusal = refusals.refusal_for(request, by, admin=admin)
     if not refusal and rights and not rights.allows(Role.OPERATOR, project):
         refusal = Refusal("FORBIDDEN", lacks_role(Role.OPERATOR, project).args[0])
     return request | {"refusal": _refused(refusal)["refusal"] if refusal else None}

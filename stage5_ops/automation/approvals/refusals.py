@@ -63,7 +63,9 @@ def refusal_for(request: RequestDocument, by: str, *, admin: bool) -> Refusal | 
         return None
     if request["role"] != "operator":
         return BY_ANSWER["ROLE"]
-    return BY_ANSWER["AUTHOR"] if caller_id(by) in map(caller_id, request["writtenBy"]) else None
+    if caller_id(by) in map(caller_id, request["writtenBy"]):
+        return BY_ANSWER["AUTHOR"]
+    return None
 
 
 def own(request: RequestDocument) -> Refusal:

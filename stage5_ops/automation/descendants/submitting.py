@@ -99,10 +99,14 @@ class StoreSubmitting(Operations):
 
     def _check_ids(self, proof: Proof, ids: Sequence[str]) -> None:
         """Refuse ids that would hide other work. The store lets a task have that of a workflow, or of an old task."""
-        tasks, workflows = self._existing("task", ids), self._existing("workflow", ids)
-        own = descends(self._store, proof.task_id, tasks, workflows) if tasks or workflows else []
-        if not all(own):
-            raise NeedsAdmin(f"the id {[*tasks, *workflows][own.index(False)]} belongs to other work; use {OWN_ID}")
+        tasks = self._existing("task", ids)
+        workflows = self._existing("workflow", ids)
+        if not tasks and not workflows:
+            return
+        is_descendant = descends(self._store, proof.task_id, tasks, workflows)
+        if not all(is_descendant):
+            foreign_id = [*tasks, *workflows][is_descendant.index(False)]
+            raise NeedsAdmin(f"the id {foreign_id} belongs to other work; use {OWN_ID}")
 
     def _existing(self, kind: Kind, ids: Sequence[str]) -> list[str]:
         try:

@@ -37,8 +37,13 @@ class Proof(NamedTuple):
     @classmethod
     def of(cls, secret: str) -> "Proof | None":
         """Return None if the secret does not have the form of an attempt's token."""
-        task_id = bytes.fromhex(found[1]).decode() if (found := _SECRET.fullmatch(secret)) else ""
-        return cls(task_id, hash_secret(secret)) if re.fullmatch(TASK_ID_PATTERN, task_id) else None
+        found = _SECRET.fullmatch(secret)
+        if not found:
+            return None
+        task_id = bytes.fromhex(found[1]).decode()
+        if not re.fullmatch(TASK_ID_PATTERN, task_id):
+            return None
+        return cls(task_id, hash_secret(secret))
 
 
 def approval_refusal(job_id: str) -> str:
@@ -66,18 +71,28 @@ class AttemptTokens:
     def holder(self, proof: Proof) -> StoredTask | None:
         """Return the task whose running attempt has this token, or None."""
         task = read_task(self._store, proof.task_id, *_OF_TASK)
-        runs = task.status == Status.RUNNING and not task.cancel_requested
-        # A restored store shows attempts as running that have long ended.
-        valid = runs and f"{task.attempt}:{proof.digest}" in task.tokens.split() and not self._store.hold()
-        return task if valid else None
+        is_running = task.status == Status.RUNNING and not task.cancel_requested
+        if not is_running:
+            return None
+        if f"{task.attempt}:{proof.digest}" not in task.tokens.split():
+            return None
+        if self._store.hold():
+            # A restored store shows attempts as running that have long ended.
+            return None
+        return task
 
     def why_needs_approval(self, task: StoredTask) -> str:
         """Return a refusal if an approval applies to the task or its first ancestor, also a later one; otherwise ''."""
-        steps = (step for step, _ in self.steps_around(task) if not step.behind_gate)
-        job_id = next((step.job_id for step in steps if step.approval_json), None)
-        if job_id is None and (runs := self.runs_behind(task)):
-            job_id = self._scripts.call("later_approval", "", [], [part for run in runs for part in run]) or None
-        return "" if job_id is None else approval_refusal(job_id)
+        for step, _ in self.steps_around(task):
+            if not step.behind_gate and step.approval_json:
+                return approval_refusal(step.job_id)
+        runs = self.runs_behind(task)
+        if not runs:
+            return ""
+        job_id = self._scripts.call("later_approval", "", [], [part for run in runs for part in run])
+        if not job_id:
+            return ""
+        return approval_refusal(job_id)
 
     def why_no_retry(self, task_id: str) -> str:
         """Like `why_needs_approval`, for the id of a task."""

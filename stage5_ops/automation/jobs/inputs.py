@@ -15,8 +15,12 @@ def decide_inputs(workflow: Workflow, is_protected: Callable[[str], bool]) -> Wo
     own_job = workflow.job_run.job_id if workflow.job_run else ""
 
     def is_guarded(task: WorkflowTaskSpec) -> bool:
-        job = task.job_run.job_id if task.job_run else ""
-        return bool(job) and (whole.trusted or job != own_job) and is_protected(job)
+        if not task.job_run or not task.job_run.job_id:
+            return False
+        job = task.job_run.job_id
+        if job == own_job and not whole.trusted:
+            return False
+        return is_protected(job)
 
     decided: dict[str, Trust] = {}
     for name in workflow.in_order():
@@ -26,7 +30,8 @@ def decide_inputs(workflow: Workflow, is_protected: Callable[[str], bool]) -> Wo
         # Whoever writes the workflow chooses what a step gets, even from trusted steps.
         withheld = untrusted if whole.trusted else task.needs
         if own.input and withheld and is_guarded(task):
-            own = Trust(own.trusted, FROM_TRUSTED if whole.trusted else NOTHING, listed(withheld))
+            allowed_input = FROM_TRUSTED if whole.trusted else NOTHING
+            own = Trust(own.trusted, allowed_input, listed(withheld))
         elif not own.trusted or (own.input and untrusted):
             own = UNTRUSTED
         decided[name] = own

@@ -32,33 +32,53 @@ class Protection:
     def why(self, job_id: str, job: Job | None) -> str:
         """Return why only an admin may store this job, or delete it for None; '' if an operator may."""
         stored = current_job(self._store, job_id)
-        for one in (job, _readable(stored)):
-            if one and one.needs_admin:
+        # Both the new and the stored version count.
+        for version in (job, _readable(stored)):
+            if not version:
+                continue
+            if version.needs_admin:
                 return needs_admin_text(job_id)
-            if one and (secret := self.receiver(job_id, one.notify)):
+            if secret := self.receiver(job_id, version.notify):
                 english = "the job {} sends to the secret {}, or would do so: only an admin may write or delete it"
                 return phrase("job.receiver", english, repr(job_id), secret)
+        return self._why_protected_by_others(job_id)
+
+    def _why_protected_by_others(self, job_id: str) -> str:
+        """Return a refusal if a protected job names this one, directly or through other jobs; otherwise ''."""
         for user, path in paths_from(job_id, self._naming).items():
-            if (outer := self._job(user)) and self._is_own(user, outer):
-                if path[1] == user and job_id in outer.step_jobs:
-                    english = "the job {} is a step of the protected job {}: only an admin may write or delete it"
-                    return phrase("job.step-of", english, repr(job_id), repr(user))
-                english = "the protected job {} depends on the job {}: only an admin may write or delete it"
-                return phrase("job.depends-on", english, repr(user), repr(job_id))
+            outer = self._job(user)
+            if not outer or not self._is_protected_itself(user, outer):
+                continue
+            is_direct_step = path[1] == user and job_id in outer.step_jobs
+            if is_direct_step:
+                english = "the job {} is a step of the protected job {}: only an admin may write or delete it"
+                return phrase("job.step-of", english, repr(job_id), repr(user))
+            english = "the protected job {} depends on the job {}: only an admin may write or delete it"
+            return phrase("job.depends-on", english, repr(user), repr(job_id))
         return ""
 
     def guard_of(self, job_id: str) -> str:
         """Return a protected job without `anyInput` that this job's values can reach: itself, a step, or ''."""
-        steps = paths_from(job_id, lambda one: job.step_jobs if (job := self._job(one)) else ())
-        strict = (one for one in (job_id, *steps) if (job := self._job(one)) and not job.any_input)
-        return next((one for one in strict if self.why(one, None)), "")
+        for name in (job_id, *paths_from(job_id, self._step_jobs)):
+            job = self._job(name)
+            if job and not job.any_input and self.why(name, None):
+                return name
+        return ""
 
     def receiver(self, job_id: str, notify: Iterable[NotifyValue]) -> str:
         """Return a secret among these receivers that not every task may use, or ''. A missing one may become such."""
         names = [name for value in notify for name in secrets_of_receivers(value)]
         own = [name for name in names if self._names.project(name) == self._names.project(job_id)]
         found = SecretStore(self._store).read(own) if own else {}
-        return next((name for name in names if name not in found or not found[name].record.any_task), "")
+        for name in names:
+            is_for_any_task = name in found and found[name].record.any_task
+            if not is_for_any_task:
+                return name
+        return ""
+
+    def _step_jobs(self, job_id: str) -> Iterable[str]:
+        job = self._job(job_id)
+        return job.step_jobs if job else ()
 
     def _job(self, job_id: str) -> Job | None:
         return _readable(self._jobs.get(job_id))
@@ -67,7 +87,7 @@ class Protection:
         users = self._users(self._names.project(job_id)).get(job_id, ())
         return [user for user in users if (job := self._job(user)) and job_id in job.named_jobs]
 
-    def _is_own(self, job_id: str, job: Job) -> bool:
+    def _is_protected_itself(self, job_id: str, job: Job) -> bool:
         return job.needs_admin or bool(self.receiver(job_id, job.notify))
 
     def _users_in(self, project: str) -> dict[str, list[str]]:
@@ -111,7 +131,8 @@ def _has_allowed_receiver(store: TaskStore, job_id: str, job: Job) -> bool:
     """Operators could name any secret as a receiver, so only one counts that an admin has allowed for this job."""
     names = [name for value in job.notify for name in secrets_of_receivers(value)]
     found = SecretStore(store).read(names) if names else {}
-    return any(not (one.record.any_task or why_refused([name], found, job_id)) for name, one in found.items())
+    restricted = [name for name, secret in found.items() if not secret.record.any_task]
+    return any(not why_refused([name], found, job_id) for name in restricted)
 
 
 def _readable(stored: StoredJob | None) -> Job | None:

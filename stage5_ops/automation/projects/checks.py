@@ -15,7 +15,11 @@ from stage5_ops.base.project_refusals import lacks_role
 
 def check_change(old: StoredProject, new: ProjectSettings) -> None:
     """Raise InvalidProject or NeedsAdmin unless the caller may give a project these settings."""
-    owner = old.id if old.exists and old.id != DEFAULT_PROJECT else EVERYWHERE
+    if old.exists and old.id != DEFAULT_PROJECT:
+        owner = old.id
+    else:
+        # Only an admin of the server adds projects, or changes `default`.
+        owner = EVERYWHERE
     if not is_admin_of(owner):
         raise lacks_role(Role.ADMIN, owner)
     before = old.settings

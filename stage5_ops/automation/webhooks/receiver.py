@@ -121,10 +121,12 @@ class HookReceiver:
         delivery = arrival.delivery
         if delivery.sender != GITEE or not delivery.timestamp:
             return ""
-        signed, digest = digest_of(f"time:{delivery.timestamp}".encode()), delivery.digest()
+        signed = digest_of(f"time:{delivery.timestamp}".encode())
+        digest = delivery.digest()
         first = self._hooks.claim(arrival.job_id, signed, arrival.request, "", digest)
-        english = "its signature has come before, with another body. Sign it again"
-        return "" if first.key == digest else phrase("hook.spent", english)
+        if first.key == digest:
+            return ""
+        return phrase("hook.spent", "its signature has come before, with another body. Sign it again")
 
     def _hook_of(self, job_id: str) -> tuple[Hook | None, Mapping[str, Parameter], int]:
         # A job that can't be read is treated as missing, because its error would tell a stranger that it exists.

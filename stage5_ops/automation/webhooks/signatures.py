@@ -32,13 +32,16 @@ def why_incomplete(delivery: Delivery) -> str:
             "Use an https:// address, and change the secret"
         )
         return phrase("hook.exposed", english)
-    # Dots separate id, timestamp and body in what is signed. With one in the id, they could be split in another way.
-    if delivery.sender == STANDARD and not (
-        re.fullmatch(r"[!-\-/-~]+", delivery.delivery_id) and re.fullmatch("[0-9]{1,12}", delivery.timestamp)
-    ):
+    if delivery.sender == STANDARD and not _has_standard_headers(delivery):
         english = "webhook-signature needs the headers webhook-id, without dots, and webhook-timestamp, in seconds"
         return phrase("hook.headers", english)
     return ""
+
+
+def _has_standard_headers(delivery: Delivery) -> bool:
+    # Dots separate id, timestamp and body in what is signed. With one in the id, they could be split in another way.
+    is_printable_without_dots = re.fullmatch(r"[!-\-/-~]+", delivery.delivery_id)
+    return bool(is_printable_without_dots and re.fullmatch("[0-9]{1,12}", delivery.timestamp))
 
 
 def verified(delivery: Delivery, name: str, secret: str) -> Delivery | str:
@@ -48,7 +51,9 @@ def verified(delivery: Delivery, name: str, secret: str) -> Delivery | str:
     """
     why = _why_not_signed(delivery, name, secret)
     if not why:
-        return replace(delivery, key="") if delivery.sender == STANDARD else replace(delivery, timestamp="")
+        if delivery.sender == STANDARD:
+            return replace(delivery, key="")
+        return replace(delivery, timestamp="")
     if delivery.sender in _SIGN_THE_BODY:
         # Gitea and Gogs sign only the JSON in their form. Only that is kept, so another encoding of it is a copy.
         unpacked = replace(delivery, body=delivery.content(), timestamp="")
@@ -56,13 +61,19 @@ def verified(delivery: Delivery, name: str, secret: str) -> Delivery | str:
     if proof := delivery.second_proof:
         second = replace(delivery, sender=GITLAB, signature=proof, second_proof="", exposed=proof == NO_TLS)
         return why_incomplete(second) or verified(second, name, secret)
-    if delivery.sender == GITEE and re.fullmatch("[0-9]{1,15}", delivery.timestamp):
-        signed = f"{delivery.timestamp}\n{secret}".encode()
-        token = b64encode(hmac.digest(secret.encode(), signed, "sha256")).decode()
-        # Gitee's manual has it escaped for a URL, but its header does not.
-        if not all(_why_not_signed(delivery, name, form) for form in (token, quote_plus(token))):
-            return delivery
+    if delivery.sender == GITEE and _has_gitee_signature(delivery, name, secret):
+        return delivery
     return why
+
+
+def _has_gitee_signature(delivery: Delivery, name: str, secret: str) -> bool:
+    """Return whether the delivery's token is the signature of its timestamp."""
+    if not re.fullmatch("[0-9]{1,15}", delivery.timestamp):
+        return False
+    signed = f"{delivery.timestamp}\n{secret}".encode()
+    token = b64encode(hmac.digest(secret.encode(), signed, "sha256")).decode()
+    # Gitee's manual has it escaped for a URL, but its header does not.
+    return any(not _why_not_signed(delivery, name, form) for form in (token, quote_plus(token)))
 
 
 def _why_not_signed(delivery: Delivery, name: str, secret: str) -> str:
@@ -95,8 +106,17 @@ def _why_not_signed(delivery: Delivery, name: str, secret: str) -> str:
 
 def why_not_now(delivery: Delivery, now: float) -> str:
     """Return why the timestamp of a verified delivery is refused, or ''."""
-    per_second, allowed = (1000, GITEE_TOLERANCE) if delivery.sender == GITEE else (1, TOLERANCE)
-    if not delivery.timestamp or (apart := abs(int(now) - int(delivery.timestamp) // per_second)) <= allowed:
+    if not delivery.timestamp:
+        return ""
+    if delivery.sender == GITEE:
+        # Gitee counts in milliseconds.
+        sent_at = int(delivery.timestamp) // 1000
+        allowed = GITEE_TOLERANCE
+    else:
+        sent_at = int(delivery.timestamp)
+        allowed = TOLERANCE
+    apart = abs(int(now) - sent_at)
+    if apart <= allowed:
         return ""
     english = (
         "its timestamp is {} s away from the server's time, and {} s are allowed. Check the clocks, and sign it again"

@@ -19,7 +19,12 @@ GUARDS = (
     *tested_by(
         "stage5/access/trust/test_holes_of_0_5.py",
         ("trust: a copy runs today's job", f"{JOBS}/resolver.py", "if run is None or revision is None:", "if True:"),
-        ("trust: a named job is protected", f"{JOBS}/protection.py", "and self._is_own(user, outer)", "and False"),
+        (
+            "trust: a named job is protected",
+            f"{JOBS}/protection.py",
+            "not self._is_protected_itself(user, outer)",
+            "True",
+        ),
         (
             "trust: results are withheld",
             "common/features/outputs/needed.py",
@@ -163,7 +168,7 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/login/test_other_providers.py",
-        ("login: an address must be verified", f"{LOGIN}/oidc/claims.py", "name == kind and not verified", "False"),
+        ("login: an address must be verified", f"{LOGIN}/oidc/claims.py", "is_groups_claim and not verified", "False"),
         ("login: two clients give one person", PROVIDER, "if is_other and ", "if False and "),
     ),
     *tested_by(

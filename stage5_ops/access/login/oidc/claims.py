@@ -30,12 +30,24 @@ def person_and_groups(config: LoginConfig, token: Claims, user_info: Callable[[]
             person,
         )
     groups = [group for group in (found if isinstance(found, list) else [found]) if isinstance(group, str)]
-    for kind in () if config.allow_unverified else _PROOFS:
+    if not config.allow_unverified:
+        _check_verified(config, person, groups, claims, sources=(token, more))
+    return person, groups
+
+
+def _check_verified(
+    config: LoginConfig, person: str, groups: list[str], claims: Claims, *, sources: tuple[Claims, ...]
+) -> None:
+    """Raise LoginRefused if a role would come from an email address or phone number that is not verified."""
+    for kind in _PROOFS:
         value = claims.get(kind)
-        verified = _is_verified(kind, value, token, more)
+        if not value:
+            continue
+        verified = _is_verified(kind, value, *sources)
+        is_groups_claim = config.groups_claim == kind
         # Another claim can repeat the address, like a user name.
         is_repeated = str(value).lower() in (group.lower() for group in groups if group in config.groups)
-        if value and ((name == kind and not verified) or (is_repeated and verified is False)):
+        if (is_groups_claim and not verified) or (is_repeated and verified is False):
             raise LoginRefused(
                 "unverified",
                 f"{printable(str(value), 100)} gives no role, because the provider did not send {kind}_verified: true. "
@@ -43,7 +55,6 @@ def person_and_groups(config: LoginConfig, token: Claims, user_info: Callable[[]
                 "write `allowUnverified: true` in the login file",
                 person,
             )
-    return person, groups
 
 
 def _more_claims(config: LoginConfig, token: Claims, user_info: Callable[[], Claims]) -> Claims:

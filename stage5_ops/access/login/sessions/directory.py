@@ -29,7 +29,11 @@ class SessionDirectory:
     def get(self, session_id: str) -> Session | None:
         """Return a session; None if it has ended, or is one that the caller may not see."""
         found = on_new_manager(lambda: self._store.get_session(session_id))
-        return found if found and (self._admin or self._is_own(found["person"])) else None
+        if not found:
+            return None
+        if self._admin or self._is_own(found["person"]):
+            return found
+        return None
 
     def end(self, session_id: str) -> Session | None:
         """End a session, and return it; None as with `get`."""
@@ -68,7 +72,8 @@ class SessionDirectory:
         return ended
 
     def _is_own(self, person: str) -> bool:
-        return person_id(person) == person_id(self._name) != ""
+        own_id = person_id(self._name)
+        return own_id != "" and person_id(person) == own_id
 
     def _only_own(self, person: str) -> str:
         if person and not self._is_own(person) and person != readable_part(self._name):
