@@ -226,8 +226,7 @@ def _add_route(app: Api, route: Route, access: AccessControl, settings: Settings
         request = _build_request(ids, query, body, token, settings.api, admin=admin)
         context = access.context_for(token, app.context, project)
         # Health checks need no role, and are answered even if the API is busy.
-        worker = context.worker() if route.role else nullcontext()
-        with worker:
+        with context.worker() if route.role else nullcontext():
             answer = _handle(app, route, request, context, token)
         if not isinstance(answer, Response):
             return make_response(answer)
