@@ -19,7 +19,12 @@ GUARDS = (
     *tested_by(
         "stage5/access/trust/test_holes_of_0_5.py",
         ("trust: a copy runs today's job", f"{JOBS}/resolver.py", "if run is None or revision is None:", "if True:"),
-        ("trust: a named job is protected", f"{JOBS}/protection.py", "and self._is_own(user, outer)", "and False"),
+        (
+            "trust: a named job is protected",
+            f"{JOBS}/protection.py",
+            "not self._is_protected_itself(user, outer)",
+            "True",
+        ),
         (
             "trust: results are withheld",
             "common/features/outputs/needed.py",
@@ -33,9 +38,9 @@ GUARDS = (
         ("trust: a waiting step gets the approval", f"{STAGE_5}/used.lua", "approvals_used == 1", "false"),
         ("trust: a removed job keeps its approval", RULES, "if not summary.approval then", "if false then"),
         ("trust: no secret for an old retry", GATE, 'stored.vouched == "0"', "False"),
-        ("trust: no secret after a long wait", GATE, "(workflow.trust.trusted or", "(True or"),
+        ("trust: no secret after a long wait", GATE, "return workflow.trust.trusted or", "return True or"),
         ("trust: an admin names only one run", APPROVALS, "    named = '0'\n", ""),
-        ("trust: a reused number is another revision", GATE, "(task.job, built_at)", "(task.job, '')"),
+        ("trust: a reused number is another revision", GATE, "created_at = built_at", "created_at = ''"),
     ),
     *tested_by(
         "stage5/access/trust/test_protected_jobs.py",
@@ -163,7 +168,7 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/login/test_other_providers.py",
-        ("login: an address must be verified", f"{LOGIN}/oidc/claims.py", "name == kind and not verified", "False"),
+        ("login: an address must be verified", f"{LOGIN}/oidc/claims.py", "is_groups_claim and not verified", "False"),
         ("login: two clients give one person", PROVIDER, "if is_other and ", "if False and "),
     ),
     *tested_by(
