@@ -75,12 +75,12 @@ local function take(task)
   elseif task.parkedIn then
     Parking.leave(task.key, task.id)
   end
-  if not Hooks.may_assign.task(task) then
+  if not Hooks.pass_or_hold.assignment(task) then
     return 'STALE_STATE'
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)
     return 'TERMINAL'
-  elseif is_paced and not Hooks.may_assign.paced_task(task, its_turn) then
+  elseif is_paced and not Hooks.pass_or_hold.paced_task(task, its_turn) then
     return 'STALE_STATE'
   elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, its_turn) then
     return 'STALE_STATE'

@@ -116,7 +116,7 @@ local function admit(schedule, time, how)
       return
     end
   end
-  Hooks.turn.due_time(schedule, how)
+  Hooks.changed.due_time(schedule, how)
   local busy = #schedule.waiting > 0 or #schedule.runs > 0
   if how ~= 'late' and busy and schedule.overlap == 'replace' then
     for _, waits in ipairs(schedule.waiting) do
@@ -129,7 +129,7 @@ local function admit(schedule, time, how)
       and because('the run before it has not ended: ' .. schedule.runs[1], 'run.overlaps', schedule.runs[1])
       or because('other runs wait already', 'run.others-wait'))
     return
-  elseif how == 'due' and schedule.overlap == 'allow' and not Hooks.may_queue.overlapping_run(schedule) then
+  elseif how == 'due' and schedule.overlap == 'allow' and not Hooks.may_start.overlapping_run(schedule) then
     note(schedule, 'skipped', time, because('it has as many runs as its limit allows; the oldest is ' .. schedule.runs[1],
       'run.at-limit', schedule.runs[1]))
     return
@@ -157,7 +157,7 @@ end
 -- Creates a run that is a single task. Answers like `NewWorkflow.create`.
 local function create_task(task, id)
   task.id = id
-  local refusal = Hooks.refuse.new_task(task) or Hooks.refuse.over_bounds(bounds, task, 1)
+  local refusal = Hooks.refuse.new_task(task) or Hooks.reserve.room(bounds, task, 1)
   if refusal then
     return refusal
   end

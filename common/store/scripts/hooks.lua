@@ -1,4 +1,5 @@
 -- The moments at which the core asks the features of stage 5, and which features answer, in their order.
+-- The hooks `read`, `may_…`, `refuse` and `turn` are questions, and write nothing to Redis. All others may write.
 -- A hook is named Hooks.MOMENT.SUBJECT. It tests a field or `Used` before it names a feature, so that other tasks don't
 -- load that feature. All stages link the hooks, so even an agent of stage 1 respects an approval.
 -- Each field costs time to read, so some hooks first look for the dot that the id of each step has.
@@ -75,7 +76,7 @@ Hooks.fields.need = { 'stub', 'outputLeft', 'deleted' }
 Hooks.fields.log = { 'outputLeft' }
 Hooks.fields.purge = { 'job', 'ancestry' }
 Hooks.fields.waiting = { 'unapproved', 'unresolved' } -- A task with one of them stays among the delayed tasks.
-Hooks.fields.paced = 'rates' -- Only a task with it passes `may_assign.paced_task` and `moved.paced_task`.
+Hooks.fields.paced = 'rates' -- Only a task with it passes `pass_or_hold.paced_task` and `moved.paced_task`.
 Hooks.fields.pauses_deadline = 'unapproved' -- `startWithin` does not count while a task has it.
 
 ---- read: what else is there to know about it?
@@ -97,11 +98,6 @@ function Hooks.read.indexes(key)
     return {}
   end
   return ProjectLists.project_places(key), ProjectIndexes.indexed_under(key)
-end
-
--- All needed tasks have ended. Returns one whose result an agent could not read yet.
-function Hooks.read.missing_need(task, needs)
-  return Used.has_archive() and Archived.fetch_needs(task.id, needs, task.workflow)
 end
 
 ---- may_see: does something that exists count for new work?
@@ -128,19 +124,6 @@ function Hooks.refuse.new_workflow(workflow)
   return Runs.refuse_workflow(workflow)
 end
 
--- The first check of a workflow. If it is a part of another run, the second value is the room for its tasks.
-function Hooks.refuse.inner_workflow(workflow, bounds)
-  if workflow.parent then
-    return Budget.room_for_child(workflow, bounds)
-  end
-end
-
--- The last check of a task, or of a workflow of `count` tasks. Unless it is refused, the caller must create it.
-function Hooks.refuse.over_bounds(bounds, new, count)
-  return not bounds.only_total and Used.has_project_indexes() and Quotas.refuse_over_quota(new, count)
-    or new.submittedBy and not new.fired_for and Descendants.admit_descendant(new, count, bounds)
-end
-
 function Hooks.refuse.schedule(new)
   return JobSchedules.refuse_schedule(new)
 end
@@ -158,8 +141,24 @@ function Hooks.refuse.assignment(task, agent)
   return Used.has_project_indexes() and Quotas.at_max_running(task.project or 'default') and 'FULL'
 end
 
--- It first completes the plan.
-function Hooks.refuse.retry(plan, first, call)
+---- reserve: sets something aside for work, and so writes. A refusal is returned as by `refuse`
+
+-- The first check of a workflow. If it is a part of another run, it spends that run's budget, and the second value is
+-- the room for its tasks.
+function Hooks.reserve.inner_workflow(workflow, bounds)
+  if workflow.parent then
+    return Budget.room_for_child(workflow, bounds)
+  end
+end
+
+-- The last check of a task, or of a workflow of `count` tasks. Unless it is refused, the caller must create it.
+function Hooks.reserve.room(bounds, new, count)
+  return not bounds.only_total and Used.has_project_indexes() and Quotas.refuse_over_quota(new, count)
+    or new.submittedBy and not new.fired_for and Descendants.admit_descendant(new, count, bounds)
+end
+
+-- Completes the plan of a retry, and then checks it. An accepted plan uses the room that a bulk retry has reserved.
+function Hooks.reserve.retry(plan, first, call)
   if plan.afresh then
     Rollbacks.drop_from_kept(plan)
   end
@@ -169,6 +168,17 @@ function Hooks.refuse.retry(plan, first, call)
     RetryPlans.use_reserved_room(first, #plan.ids + #plan.followers)
   end
   return refusal
+end
+
+-- All needed tasks have ended. Requests their results from the archive, and returns a task whose result is not back yet.
+function Hooks.reserve.archived_needs(task, needs)
+  return Used.has_archive() and Archived.fetch_needs(task.id, needs, task.workflow)
+end
+
+-- Returns the score in the queue of a task whose turn is `at`. The first task of a project reserves a range of scores.
+function Hooks.reserve.turn(id, at)
+  local may_have_lane = Used.has_project_indexes() or string.find(id, '.', 1, true) or Used.family_paths[id]
+  return may_have_lane and Lanes.in_lane(id, at) or at
 end
 
 ---- created: it has been stored
@@ -231,10 +241,10 @@ function Hooks.created.audit_entry(log, id, projects)
   end
 end
 
----- may_queue: may a task that waits for nothing else join the queue?
+---- pass_or_hold: returns true if a task goes on. Otherwise a feature has made it wait elsewhere
 
--- A feature that says no lets it wait elsewhere.
-function Hooks.may_queue.new_task(task)
+-- The task would join the queue.
+function Hooks.pass_or_hold.new_task(task)
   if task.itemOf and GroupPlaces.is_full_for(task) then
     GroupPlaces.wait_for_place(task.key, task.id)
   elseif task.group or task.behind then
@@ -248,13 +258,8 @@ function Hooks.may_queue.new_task(task)
   end
 end
 
--- If not, the schedule skips the time that is due.
-function Hooks.may_queue.overlapping_run(schedule)
-  return not (schedule.runs[1] and JobSchedules.at_own_limit(schedule))
-end
-
--- A delayed task is due. A feature that says no, here or below, lets the task wait elsewhere.
-function Hooks.may_queue.due(task)
+-- A delayed task is due.
+function Hooks.pass_or_hold.due_task(task)
   Used.family_paths[task.id] = task.ancestry
   if task.status == 'PENDING' and task.waitsFor then
     return true -- Its needs come first.
@@ -268,7 +273,8 @@ function Hooks.may_queue.due(task)
   return true
 end
 
-function Hooks.may_queue.before_judging(task)
+-- The needs of the task would be checked.
+function Hooks.pass_or_hold.before_judging(task)
   if task.parked then
     Queue.check_later(task.id, 12 * Queue.LOOK_AGAIN)
   elseif task.itemOf then
@@ -278,7 +284,7 @@ function Hooks.may_queue.before_judging(task)
 end
 
 -- `causes` says how its needs have ended. To skip the task, returns false and the causes.
-function Hooks.may_queue.needs_met(task, causes)
+function Hooks.pass_or_hold.needs_met(task, causes)
   if task.itemOf and hmget(space .. 'task:' .. task.itemOf, 'cancelRequested') then
     return false, { cancel = task.itemOf }
   elseif task.behind and RunOrder.must_wait(task, task.workflow) then
@@ -302,7 +308,8 @@ function Hooks.may_queue.needs_met(task, causes)
   return true
 end
 
-function Hooks.may_queue.after_judging(task)
+-- The needs of the task are met, and it would join the queue.
+function Hooks.pass_or_hold.after_judging(task)
   if Used.has_project_indexes() then
     Trust.follow_needs(task)
   end
@@ -316,8 +323,8 @@ function Hooks.may_queue.after_judging(task)
   return true
 end
 
--- A feature that says no lets it wait elsewhere.
-function Hooks.may_queue.retried_task(task)
+-- The task would join the queue again.
+function Hooks.pass_or_hold.retried_task(task)
   if task.unresolved then
     Steps.wait_for_server(task.id)
   elseif task.unapproved then
@@ -326,24 +333,59 @@ function Hooks.may_queue.retried_task(task)
   return not (task.unresolved or task.unapproved)
 end
 
+-- The task has left the queue, and would go to an agent.
+function Hooks.pass_or_hold.assignment(task)
+  local first_of_job = task.job and Used.uses_approvals() and not hmget(task.key, 'startedAt')
+  if (task.unapproved or first_of_job) and ApprovalRules.keeps_waiting(task.id, task.unapproved) then
+    return false
+  elseif (task.ancestry or string.find(task.id, '.', 1, true)) and Cancels.keep_from_agents(task) then
+    return false
+  elseif task.group and Groups.lacks_group_place(task.key, task.id, task.group) then
+    return false
+  elseif task.unresolved then
+    Steps.wait_for_server(task.id)
+    return false
+  end
+  return true
+end
+
+-- The same for a task with rates. It had this score in the queue.
+function Hooks.pass_or_hold.paced_task(task, score)
+  return RateLines.admit(task, score)
+end
+
+-- An agent of stage 1 has taken the task from the queue. If it does not pass, the caller delays it.
+function Hooks.pass_or_hold.claim(task)
+  if task.stage5 or task.project then
+    Joined.leave_to_its_agents(task.key)
+    return false
+  end
+  return not (Used.has_project_indexes() and Quotas.at_max_running('default'))
+end
+
+-- The attempt would start. If it does not pass, a feature has taken it back from the agent.
+function Hooks.pass_or_hold.start(task, agent)
+  local owners = Used.owners_of(agent.name)
+  if (owners or task.project) and Machines.is_guest(owners, task.project)
+    and not Machines.machine_role(owners, agent.lease, task.project) then
+    Machines.take_back_from_lender(task.id, agent.held)
+    return false
+  elseif task.job and Used.uses_approvals() and ApprovalRules.take_back_for_approval(task.id, agent.held) then
+    return false
+  elseif task.rates and not Rates.count_start(task) then -- The last check, because it spends the rates.
+    if HandBack.take_back(task.id, agent.held, 'RATE_LIMITED') then
+      RateLines.keep_turn(task)
+    end
+    return false
+  end
+  return true
+end
+
 ---- turn: in which order do things come?
 
 -- Returns the ids of up to `limit` schedules that are due.
 function Hooks.turn.schedules(index, limit)
   return Turns.due_in_turns(index, Time.now, limit)
-end
-
--- A time of a schedule has come, and its overlap policy is applied next.
-function Hooks.turn.due_time(schedule, how)
-  if schedule.overlap == 'replace' then
-    JobSchedules.count_replaced(schedule, how)
-  end
-end
-
--- Returns the score in the queue of a task whose turn is `at`.
-function Hooks.turn.task(id, at)
-  local may_have_lane = Used.has_project_indexes() or string.find(id, '.', 1, true) or Used.family_paths[id]
-  return may_have_lane and Lanes.in_lane(id, at) or at
 end
 
 -- Returns the part of the queue that a score is in. Parts take turns, so their tasks are parked apart.
@@ -369,58 +411,15 @@ function Hooks.may_assign.now(id)
   return not (Used.has_project_indexes() and Quotas.at_max_running(Quotas.project_of_task(id)))
 end
 
--- The task has left the queue. A feature that says no lets it wait elsewhere.
-function Hooks.may_assign.task(task)
-  local first_of_job = task.job and Used.uses_approvals() and not hmget(task.key, 'startedAt')
-  if (task.unapproved or first_of_job) and ApprovalRules.keeps_waiting(task.id, task.unapproved) then
-    return false
-  elseif (task.ancestry or string.find(task.id, '.', 1, true)) and Cancels.keep_from_agents(task) then
-    return false
-  elseif task.group and Groups.lacks_group_place(task.key, task.id, task.group) then
-    return false
-  elseif task.unresolved then
-    Steps.wait_for_server(task.id)
-    return false
-  end
-  return true
-end
-
--- It had this score in the queue. A feature that says no lets it wait elsewhere.
-function Hooks.may_assign.paced_task(task, score)
-  return RateLines.admit(task, score)
-end
-
--- An agent of stage 1 has taken the task from the queue. After a no, the task is delayed.
-function Hooks.may_assign.by_claim(task)
-  if task.stage5 or task.project then
-    Joined.leave_to_its_agents(task.key)
-    return false
-  end
-  return not (Used.has_project_indexes() and Quotas.at_max_running('default'))
-end
-
----- may_start: may an assigned attempt start?
+---- may_start: may an assigned attempt, or a run of a schedule, start?
 
 function Hooks.may_start.task(task)
   return not task.unapproved
 end
 
--- A feature that says no takes the task back from the agent.
-function Hooks.may_start.on_agent(task, agent)
-  local owners = Used.owners_of(agent.name)
-  if (owners or task.project) and Machines.is_guest(owners, task.project)
-    and not Machines.machine_role(owners, agent.lease, task.project) then
-    Machines.take_back_from_lender(task.id, agent.held)
-    return false
-  elseif task.job and Used.uses_approvals() and ApprovalRules.take_back_for_approval(task.id, agent.held) then
-    return false
-  elseif task.rates and not Rates.count_start(task) then -- The last check, because it spends the rates.
-    if HandBack.take_back(task.id, agent.held, 'RATE_LIMITED') then
-      RateLines.keep_turn(task)
-    end
-    return false
-  end
-  return true
+-- If not, the schedule skips the time that is due.
+function Hooks.may_start.overlapping_run(schedule)
+  return not (schedule.runs[1] and JobSchedules.at_own_limit(schedule))
 end
 
 ---- started: an attempt has been granted, perhaps for the second time
@@ -494,10 +493,11 @@ function Hooks.reported.output(task, attempt)
   return task.outputLeft and Archived.log_has_moved(attempt, task.outputLeft) and Archived.append_later
 end
 
----- may_requeue: may an attempt be taken back from its agent?
+---- try_release: features give up their hold on something, and so may write. Returns a false value if one keeps it
 
--- Returns nothing if not. Otherwise a `detail` for the history, the task's own `most_lost`, and `advice` for its error.
-function Hooks.may_requeue.task(task, seen)
+-- The attempt would be taken back from its agent. Returns a `detail` for the history, the task's own `most_lost`, and
+-- `advice` for its error.
+function Hooks.try_release.attempt(task, seen)
   local release = { detail = '', advice = '' }
   if task.status == 'RUNNING' and task.onAgentLost == 'wait' then
     release.detail = Wait.release_of(task, seen.lease, seen.reason)
@@ -507,6 +507,21 @@ function Hooks.may_requeue.task(task, seen)
     release.advice = MaxLost.with_max_lost(task.key, '', (tonumber(task.lost) or 0) + 1)
   end
   return release.detail and release
+end
+
+-- New work has the requestId of a task that it may not see. Returns true if the requestId is free now.
+function Hooks.try_release.request_id(task_key, request_key)
+  return Borders.free_request(task_key, request_key)
+end
+
+-- If this returns true, the caller must delete the schedule.
+function Hooks.try_release.schedule(schedule)
+  return JobSchedules.release_schedule(schedule.key, schedule.id)
+end
+
+-- The task would be purged. It stays while it has open descendants; ended ones are removed from their index.
+function Hooks.try_release.ended_task(task)
+  return not (task.ancestry and Descendants.has_open_descendants(task.ancestry))
 end
 
 ---- moved: something has another status or place
@@ -556,6 +571,13 @@ function Hooks.changed.schedule(new, old, same)
   JobSchedules.note_trust(new.key, old.digest, new.digest, new.admin)
   if not same then
     JobSchedules.on_write_schedule(new)
+  end
+end
+
+-- A time of a schedule has come, and its overlap policy is applied next.
+function Hooks.changed.due_time(schedule, how)
+  if schedule.overlap == 'replace' then
+    JobSchedules.count_replaced(schedule, how)
   end
 end
 
@@ -753,23 +775,9 @@ end
 
 ---- may_remove: may this be deleted?
 
--- New work has the requestId of a task that it may not see. A feature that says yes has freed the requestId.
-function Hooks.may_remove.request(task_key, request_key)
-  return Borders.free_request(task_key, request_key)
-end
-
--- After a yes, the caller must delete it.
-function Hooks.may_remove.schedule(schedule)
-  return JobSchedules.release_schedule(schedule.key, schedule.id)
-end
-
 -- With an archive, only the archiver removes tasks.
 function Hooks.may_remove.by_purge()
   return not Used.has_archive()
-end
-
-function Hooks.may_remove.task(task)
-  return not (task.ancestry and Descendants.has_open_descendants(task.ancestry))
 end
 
 ---- removed: it is being deleted

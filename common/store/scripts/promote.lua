@@ -36,7 +36,7 @@ local due = redis.call('ZRANGEBYSCORE', delayed, '-inf', Time.now, 'LIMIT', 0, l
 local FIELDS = due[1] and { 'priority', 'status', 'waitsFor', 'limitedBy', unpack(Hooks.fields.promote) }
 for _, id in ipairs(due) do
   local task = Status.read(id, task_prefix .. id, nil, FIELDS)
-  if Hooks.may_queue.due(task) then
+  if Hooks.pass_or_hold.due_task(task) then
     if task.status == 'PENDING' and task.waitsFor then
       judge(id)
     elseif task.status == 'PENDING' and task.limitedBy then

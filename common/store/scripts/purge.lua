@@ -51,7 +51,7 @@ local function goes_on(workflow)
   if over[workflow] == nil then
     over[workflow] = not any_member(workflow, Workflows.step_names(space .. 'workflow:' .. workflow), function(task)
       return not Status.final[task.status] or (Time.instant(task.finishedAt or '') or 0) >= before_ms
-        or not Hooks.may_remove.task(task)
+        or not Hooks.try_release.ended_task(task)
     end)
   end
   return not over[workflow]
@@ -63,7 +63,7 @@ for n = 1, count do
   local ended = redis.call('ZSCORE', index, task.id)
   local due = ended and tonumber(ended) < before_ms and (not task.status or task.status == status)
   if due and (task.workflow and goes_on(task.workflow) or task.linked and Retention.awaited(task.key)
-    or not Hooks.may_remove.task(task)) then
+    or not Hooks.try_release.ended_task(task)) then
     redis.call('ZADD', index, before_ms + KEPT_FOR, task.id)
     Hooks.moved.within_index(task, index, before_ms + KEPT_FOR)
   elseif due then

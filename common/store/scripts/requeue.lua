@@ -85,7 +85,7 @@ local function requeue(task, seen)
   if reason == 'AGENT_LOST' then
     is_confirmed, proof = is_lost(task, seen.lease)
   end
-  local release = is_confirmed and Hooks.may_requeue.task(task, seen)
+  local release = is_confirmed and Hooks.try_release.attempt(task, seen)
   if not release then
     return { 'STALE_STATE', status }
   end

@@ -162,7 +162,7 @@ local function reopen(id, follows)
   local is_held = Hooks.retried.task(task, call)
   if task.needs or is_held then
     Needs.wait_for_needs(task.key, id, task.needs, task.workflow)
-  elseif Hooks.may_queue.retried_task(task) then
+  elseif Hooks.pass_or_hold.retried_task(task) then
     -- A task that was cancelled before its due time still waits for that time.
     Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task.key))
   end
@@ -175,7 +175,7 @@ local function retry(wanted)
   if not plan then
     return 'STALE_STATE'
   end
-  local refusal = Hooks.refuse.retry(plan, first, call)
+  local refusal = Hooks.reserve.retry(plan, first, call)
   if refusal then
     return refusal
   elseif has_room and not has_room(first, #ids + #plan.followers) then

@@ -51,7 +51,7 @@ local function start(task, attempt)
     Attempts.let_go(agent.held, task.id)
     Ending.expire(task.id, task.key, task.history, task.status, attempt, task.expiresAt)
     return 'TERMINAL'
-  elseif not Hooks.may_start.on_agent(task, agent) then
+  elseif not Hooks.pass_or_hold.start(task, agent) then
     return 'STALE_STATE'
   end
   if attempt ~= '1' then

@@ -29,7 +29,7 @@ local function existing(task)
     local id, digest = string.match(known, '^(%S+) (%S+)$')
     if Hooks.may_see.work(task, space .. 'task:' .. id) then
       return { digest == task.digest and 'SAME' or 'CONFLICT', id }
-    elseif not Hooks.may_remove.request(space .. 'task:' .. id, task.request_key) then
+    elseif not Hooks.try_release.request_id(space .. 'task:' .. id, task.request_key) then
       return { 'CONFLICT', task.id }
     end
   end
@@ -56,7 +56,7 @@ local function submit(task)
     or room <= 0 and { 'FULL', task.id }
     or Hooks.refuse.new_task(task)
     or task.needs and unknown_need(task)
-    or Hooks.refuse.over_bounds(bounds, task, 1)
+    or Hooks.reserve.room(bounds, task, 1)
   if answer then
     return answer
   end

@@ -14,7 +14,7 @@ for n = 1, count do
   local exists = redis.call('EXISTS', schedule.key) == 1
   if exists and seen ~= '' and redis.call('HGET', schedule.key, 'revision') ~= seen then
     answers[n] = 'CONFLICT'
-  elseif not Hooks.may_remove.schedule(schedule) then
+  elseif not Hooks.try_release.schedule(schedule) then
     answers[n] = 'FENCED'
   else
     answers[n] = exists and 'OK' or 'NOT_FOUND'

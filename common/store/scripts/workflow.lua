@@ -11,5 +11,5 @@ local Status = require 'lib.status'
 local bounds = { waiting = tonumber(ARGV[3]), budget = tonumber(ARGV[4]) }
 local workflow = NewWorkflow.parse(5, { index = KEYS[13], task_prefix = KEYS[14], workflow_prefix = KEYS[15] })
 
-local refusal, room = Hooks.refuse.inner_workflow(workflow, bounds)
+local refusal, room = Hooks.reserve.inner_workflow(workflow, bounds)
 return refusal or NewWorkflow.create(workflow, bounds, room or bounds.waiting - redis.call('ZCARD', Status.index.PENDING))

@@ -22,6 +22,11 @@ SCRIPTS = {
     for file in FILES
     if file.parent.name == "scripts" and file.stem not in ("hooks", "prelude", "shared")
 }
+READING_COMMANDS = {
+    *("EXISTS", "GET", "GETRANGE", "PTTL", "STRLEN", "TIME", "TYPE", "LINDEX", "LLEN", "LRANGE"),
+    *("HEXISTS", "HGET", "HGETALL", "HKEYS", "HMGET", "HVALS", "SCARD", "SISMEMBER", "SMEMBERS"),
+    *("ZCARD", "ZCOUNT", "ZMSCORE", "ZRANGE", "ZRANGEBYLEX", "ZRANGEBYSCORE", "ZRANK", "ZREVRANGE", "ZSCORE"),
+}
 
 
 def code(file: Path) -> str:
@@ -37,6 +42,27 @@ def test_only_the_hooks_name_a_feature() -> None:
 
 def test_there_are_few_kinds_of_hooks() -> None:
     assert len(set(re.findall(r"^function Hooks\.(\w+)", code(FOLDER / "hooks.lua"), re.MULTILINE))) <= 20
+
+
+def commands_of(module: str, name: str) -> set[str]:
+    """Return the Redis commands in a definition, and in all definitions that it can reach."""
+    commands = set()
+    reached = [(module, name)]
+    for file, word in reached:
+        definitions = read(CORE, file).definitions
+        text = "\n".join(line.text for line in definitions[word])
+        commands.update(re.findall(r"redis\.p?call\('?(\w+)", text))
+        imported = re.findall(r"modules\['([\w.]+)'\]\.(\w+)", text)
+        own = [(file, other) for other in re.findall(r"(?<![\w'.])\w+", text) if other in definitions]
+        reached += {*imported, *own}.difference(reached)
+    return commands
+
+
+def test_a_hook_that_is_named_like_a_question_writes_nothing() -> None:
+    questions = [hook for hook in read(CORE, "hooks").offers if hook.startswith(("may_", "read_", "refuse_", "turn_"))]
+    writes = {(hook, command) for hook in questions for command in commands_of("hooks", hook) - READING_COMMANDS}
+    assert writes == set()
+    assert "UNLINK" in commands_of("hooks", "try_release_request_id")
 
 
 def test_nothing_is_read_by_its_number_below_the_top() -> None:

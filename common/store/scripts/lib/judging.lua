@@ -149,11 +149,11 @@ local function decide(task, verdict)
     if not RUNS[task.when or 'success'](verdict.causes) then
       return false, verdict.causes
     end
-    goes_on, again = Hooks.read.missing_need(task, verdict.needs), Queue.LOOK_AGAIN
+    goes_on, again = Hooks.reserve.archived_needs(task, verdict.needs), Queue.LOOK_AGAIN
     needs_read = needs_read + ((goes_on or not task.workflow) and #verdict.needs or 0)
   end
   if not goes_on then
-    return Hooks.may_queue.needs_met(task, verdict.causes)
+    return Hooks.pass_or_hold.needs_met(task, verdict.causes)
   elseif goes_on ~= task.waitsFor then
     Needs.join(task.id, goes_on)
     redis.call('HSET', task.key, 'waitsFor', goes_on)
@@ -167,7 +167,7 @@ end
 local function judge(id, hint)
   local task = Status.read(id, task_prefix .. id, task_prefix .. id .. ':history', FIELDS)
   local waits = task.status == 'PENDING' and task.waitsFor
-  if not waits or hint and hint ~= task.waitsFor or not Hooks.may_queue.before_judging(task) then
+  if not waits or hint and hint ~= task.waitsFor or not Hooks.pass_or_hold.before_judging(task) then
     return
   elseif not hint and task.waitsFor ~= '' then
     -- Most checks without a hint come too early, so first check only the task that this task waits for.
@@ -195,7 +195,7 @@ local function judge(id, hint)
     return skip(task, causes)
   end
   redis.call('RPUSH', task.history, History.entry('judge', 'PENDING', 'PENDING', task.attempt, ''))
-  if Hooks.may_queue.after_judging(task) then
+  if Hooks.pass_or_hold.after_judging(task) then
     Deadlines.restart_deadline(space .. 'tasks:expiring', task.key, id)
     Queue.wait_in_turn(delayed, space .. 'queue:pending', space .. 'bell:pending', id, Queue.turn(task.key))
   end

@@ -113,7 +113,7 @@ end
 -- Parks a task that waits for a place among the delayed tasks, or makes it ready. Older releases and repairs put it there.
 local function look_for_place(task, id, key)
   local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
-  local its_turn = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.turn.task(id, Time.now)
+  local its_turn = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.reserve.turn(id, Time.now)
   if redis.call('SCARD', limit) >= most then
     redis.call('ZREM', space .. 'queue:delayed', id)
     return wait_for_place(task, id, key, most, its_turn)

@@ -51,7 +51,7 @@ local function create(task)
   Hooks.created.task(task, keys.all)
   if task.needs then
     Needs.wait_for_needs(task.key, task.id, task.needs, task.workflow)
-  elseif Hooks.may_queue.new_task(task) then
+  elseif Hooks.pass_or_hold.new_task(task) then
     Queue.wait_in_turn(keys.delayed, keys.pending, keys.bell, task.id, due, task.priority)
   end
 end

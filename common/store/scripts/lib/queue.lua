@@ -34,7 +34,7 @@ end
 local function ready(pending, bell, id, priority, since)
   local usual = not (priority or since)
   local at = usual and Time.now_text or (since or Time.now) - ((tonumber(priority) or 4) - 4) * 60000
-  local score = Hooks.turn.task(id, at)
+  local score = Hooks.reserve.turn(id, at)
   ready_at(pending, bell, id, string.find(id, '.', 1, true) and Order.by_number(id, score) or score)
 end
 
