@@ -169,7 +169,7 @@ local function limit_of(word)
   return score_of(word), false
 end
 
--- The first and last place of scores from `low` to `high`.
+-- The first and last rank of scores from `low` to `high`.
 local function span(set, low, high)
   local from, beyond = limit_of(low)
   local to, before = limit_of(high)
@@ -646,7 +646,7 @@ return function()
     return set and #set.order or 0
   end
 
-  -- From place `first` to `last`, or back from there; `offset` and `count` choose among them.
+  -- From rank `first` to `last`, or back from there; `offset` and `count` choose among them.
   local function listed(set, first, last, back, scores, offset, count)
     local found, order, step = {}, set.order, back and -1 or 1
     first, last = math.max(first, 1), math.min(last, #order)

@@ -295,7 +295,7 @@ function Hooks.pass_or_hold.needs_met(task, causes)
   if needless then
     return false, needless
   end
-  -- A task keeps its place in a group while it waits in the line of its own job.
+  -- A task keeps its slot in a group while it waits in the line of its own job.
   if task.group and (not task.inLineSince or hmget(task.key, 'held')) then
     local has_place, stop = GroupPlaces.take_group_place(task.key, task.id, task.group)
     if not has_place then
@@ -524,7 +524,7 @@ function Hooks.try_release.ended_task(task)
   return not (task.ancestry and Descendants.has_open_descendants(task.ancestry))
 end
 
----- moved: something has another status or place
+---- moved: something has another status or location
 
 -- Its times count from `last` again.
 function Hooks.moved.schedule(key, id, last)
@@ -627,7 +627,7 @@ function Hooks.ended.task(task, after)
   end
 end
 
--- Its places under limits are free again.
+-- Its slots of limits are free again.
 function Hooks.ended.places(task, after)
   if task.rates then
     Rates.stop_expecting(task)

@@ -1,6 +1,6 @@
--- release_limit: frees places under a limit that are held by tasks which no agent has. The next waiting tasks become
+-- release_limit: frees slots of a limit that are held by tasks which no agent has. The next waiting tasks become
 -- ready.
--- Returns how many places were taken back.
+-- Returns how many slots were freed.
 local Limits = require 'lib.limits'
 local Status = require 'lib.status'
 

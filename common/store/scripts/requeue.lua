@@ -1,7 +1,7 @@
 -- requeue: takes a task back from an agent that was lost while running it, or that never started it.
 -- Reasons AGENT_LOST          only if the boot's lease has ended
 --         STUCK
---         HANDED_BACK, MOVED  there was no free slot, so the task keeps its place in the queue
+--         HANDED_BACK, MOVED  there was no free slot, so the task keeps its position in the queue
 -- Returns per task {answer, status}
 --         OK
 --         SAME           it waits again already

@@ -9,7 +9,7 @@
 --         TERMINAL     it succeeded
 --         FULL         there is no room for it, or for its workflow
 --         NOT_FOUND
---         or another answer of the hook refuse.retry
+--         or another answer of the hook reserve.retry
 local Attempts = require 'lib.attempts'
 local Deadlines = require 'lib.deadlines'
 local History = require 'lib.history'

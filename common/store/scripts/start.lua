@@ -77,7 +77,7 @@ for n = 1, count do
   answers[n], any_started = { answer, hash or {} }, any_started or answer == 'OK'
 end
 if any_started then
-  -- By this, a problem is reported if an agent starts nothing while tasks wait for it.
+  -- With this time, a problem is reported if an agent starts nothing while tasks wait for it.
   redis.call('HSET', agent.lease, 'lastStart', Time.now_text)
 end
 return answers

@@ -1,4 +1,4 @@
--- wake: stores the reasons of lines (lib/parking.lua), and sees to it that their first tasks are in the queue.
+-- wake: stores the reasons of lines (lib/parking.lua), and ensures that their first tasks are in the queue.
 -- A woken task stays in its line until it is assigned, so repeating this wakes no further tasks.
 -- Returns per line {OK, how many tasks joined the queue, how many are behind the first ones}; {FENCED}: the epoch is old
 local Leader = require 'lib.leader'

@@ -1,7 +1,7 @@
 -- What the store knows about agents besides their leases.
 local Time = require 'lib.time'
 
--- Returns an agent's entry for agents:seen. It outlasts the lease, and shows which tasks wait for an agent that is away.
+-- Returns an agent's entry for agents:seen. It outlasts the lease, and shows which tasks wait for an agent that is offline.
 local function seen_entry(lease, stopped)
   local host, labels, types, users, untrusted, joined =
     unpack(redis.call('HMGET', lease, 'host', 'labels', 'types', 'users', 'untrusted', 'joined'))

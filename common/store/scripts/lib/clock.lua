@@ -22,7 +22,7 @@ local function note_clock(first)
     redis.pcall('HSET', clock_key, 'seen', Time.now_text)
   end
   if math.abs(step) > SMALL_STEP then
-    -- The doubt lasts long enough for a process to measure whether this time has really passed.
+    -- `doubtUntil` is late enough for a process to measure whether this time has really passed.
     redis.pcall('HSET', clock_key, 'doubtUntil', step > 0 and Time.now + 10000 or (tonumber(doubt_until) or 0) + step)
   end
   return keep_until > Time.now, back

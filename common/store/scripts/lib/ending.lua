@@ -7,7 +7,7 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
--- Frees a task's places under limits and, if it has ended, leaves a hint for the tasks that need it. Scripts call this
+-- Frees a task's slots of limits and, if it has ended, leaves a hint for the tasks that need it. Scripts call this
 -- for each task with the field `linked` that leaves its agent or ends.
 local function settle(key, id, after)
   local task = Status.read(id, key, nil, { 'limits', 'limitedBy', unpack(Hooks.fields.settle) })

@@ -1,4 +1,4 @@
--- Limits by key. A task takes its places when it goes to an agent, and frees them when it leaves.
+-- Limits by key. A task takes its slots when it goes to an agent, and frees them when it leaves.
 local Hooks = require 'hooks'
 local Parking = require 'lib.parking'
 local Queue = require 'lib.queue'
@@ -12,7 +12,7 @@ local function next_tick()
   return string.format('%d', Time.now + Queue.LOOK_AGAIN - Time.now % Queue.LOOK_AGAIN)
 end
 
--- Parks a task. Tasks may give one key different numbers of places, and each number has a line of its own.
+-- Parks a task. Tasks may give one key different numbers of slots, and each number has a line of its own.
 -- limit:<key>:waiting has the order of them all.
 local function wait_for_place(task, id, key, most, its_turn)
   redis.call('HSET', task, 'limitedBy', key)
@@ -41,8 +41,8 @@ local function park_followers(key, most, from_turn)
   end
 end
 
--- Takes a place under each limit of a task that is about to be given to an agent. If a limit has no free place, the
--- task takes no place and waits in that limit's queue, with its turn. Returns whether the task may be given out.
+-- Takes a slot of each limit of a task that is about to be given to an agent. If a limit has no free slot, the
+-- task takes no slot and waits in that limit's queue, with its turn. Returns whether the task may be given out.
 local function take_places(task, id, limits, its_turn)
   limits = decoded(limits)
   for key, most in pairs(limits) do
@@ -78,16 +78,16 @@ local function wake(limit, id, its_turn)
   return is_waiting
 end
 
--- Makes the task ready that has waited longest for a place under this limit.
+-- Makes the task ready that has waited longest for a slot of this limit.
 local function next_in_limit(limit)
   repeat
     local id, its_turn = unpack(redis.call('ZRANGE', limit .. ':waiting', 0, 0, 'WITHSCORES'))
   until not id or wake(limit, id, its_turn)
 end
 
--- Checks up to `count` lines that are due. Normally a task that frees a place wakes the next one. But that one may be
--- cancelled or find no agent, like many behind it. So the check at a tick wakes a task for each free place. If none of
--- them is parked again and a place stays free, the next checks come soon, and wake whole batches.
+-- Checks up to `count` lines that are due. Normally a task that frees a slot wakes the next one. But that one may be
+-- cancelled or find no agent, like many behind it. So the check at a tick wakes a task for each free slot. If none of
+-- them is parked again and a slot stays free, the next checks come soon, and wake whole batches.
 -- Returns whether more lines may be due.
 local function check_lines(count)
   local work = 0
@@ -110,7 +110,7 @@ local function check_lines(count)
   end
 end
 
--- Parks a task that waits for a place among the delayed tasks, or makes it ready. Older releases and repairs put it there.
+-- Parks a task that waits among the delayed tasks for a slot, or makes it ready. Older releases and repairs put it there.
 local function look_for_place(task, id, key)
   local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
   local its_turn = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.reserve.turn(id, Time.now)

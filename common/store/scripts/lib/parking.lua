@@ -1,7 +1,7 @@
 -- Parked tasks. Tasks that wait for the same thing form a line, parked:<line>, in which each keeps its turn. They have no
 -- timers. Each line is in one index, from which it is checked as a whole:
 --   agents:<digest>:<lane>   in parking:agents, with its reason in parking:reasons. The leader checks it.
---   limits:<places>:<key>    in parking:limits, by the time of its next check (limits.lua).
+--   limits:<slots>:<key>     in parking:limits, by the time of its next check (limits.lua).
 --   rates:<rate>:<key>       in parking:rates, in the same way (stage5/rate_lines.lua).
 -- A task names its line in the field `parkedIn`. Lines are hints, like the queues: `enqueue` returns the tasks of a lost
 -- line to the queue. The `enqueue` of a release without parking does that with all parked tasks.

@@ -1,5 +1,5 @@
 -- Keeps a bulk retry under three quarters of the bound of waiting tasks.
--- A workflow is taken or left whole, although its tasks can be spread over many calls and requests. So its first task
+-- A workflow is accepted or refused whole, although its tasks can be spread over many calls and requests. So its first task
 -- reserves room for all, and the workflow's field `bulkRetry` keeps that decision for the next calls, as JSON:
 --   {"ends": ms, "reserved": for how many more tasks} or {"ends": ms, "refused": the id of that first task}
 -- The hash retry:reserved has the reserved numbers by workflow, so that calls for other tasks respect them.

@@ -164,7 +164,7 @@ local function take_back_for_approval(id, held)
   return true
 end
 
--- Returns whether a task that was in the queue still needs an approval. `promote` then looks after it.
+-- Returns whether a task that was in the queue still needs an approval. `promote` then handles it.
 local function keeps_waiting(id, unapproved)
   unapproved = unapproved or follow_present_rule(id)
   return unapproved and redis.call('ZADD', space .. 'queue:delayed', Time.now, id)

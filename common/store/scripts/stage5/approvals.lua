@@ -130,7 +130,7 @@ local function ask_approval(id, task, approval)
     .. ',"until":' .. cjson.encode(open['until']))
 end
 
--- Takes the place of the queue for an unapproved PENDING task whose needs are met: asks for the approval once, and lets
+-- Called instead of queueing an unapproved PENDING task whose needs are met: asks for the approval once, and lets
 -- the task wait among the delayed ones for up to a minute. So a lost entry of approvals:waiting comes back.
 local function wait_for_approval(id, task)
   local approval = decoded(hmget(task, 'approval'))

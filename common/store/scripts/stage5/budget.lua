@@ -53,9 +53,9 @@ local function spend_budget(id, count, budget)
   return true
 end
 
--- Returns how many tasks a step may add to the `waiting` ones, of which there may be `bound`. A run leaves as many places
--- to others as it has tasks, up to half of the bound. Each level further inside leaves fewer, down to a tenth, so that
--- waiting items don't take the places that their own child runs need.
+-- Returns how many tasks a step may add to the `waiting` ones, of which there may be `bound`. A run leaves room for as
+-- many other tasks as it has, up to half of the bound. Each level further inside leaves fewer, down to a tenth, so that
+-- waiting items don't take the room that their own child runs need.
 local function room_under(bound, waiting, id, is_child_run)
   local nesting, room = Nesting.nesting_of(id), bound - waiting
   if not nesting then
@@ -102,7 +102,7 @@ local function has_room_for_child(id, count, bound)
 end
 
 -- Called when a step ends. Wakes two steps that wait for room for their child runs, so that the number of child runs can
--- grow again. This is only a hint: each of them also looks by itself.
+-- grow again. This is only a hint: each of them also checks by itself.
 local function pass_room_on(id)
   local nesting = Nesting.nesting_of(id)
   if nesting then

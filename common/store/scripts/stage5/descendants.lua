@@ -63,7 +63,7 @@ local function family_count(id)
 end
 
 -- Returns the answer FULL with its reason, unless the submitting attempt may add `count` more tasks. Like a run, a
--- family leaves as many of the `bound` places for waiting tasks to others as it has tasks, up to a half.
+-- family leaves room for as many other waiting tasks as it has itself, up to half of `bound`.
 local GENERATIONS = 1000
 local function refuse_descendant(new, count, bound, budget)
   local parent, attempt = new.submittedBy, new.submittedIn

@@ -168,7 +168,7 @@ local function note_retry(task, workflow)
   end
 end
 
--- Returns whether a success in this run may end a row of failures or warnings of its job. The job's record can't tell,
+-- Returns whether a success in this run may end a streak of failures or warnings of its job. The job's record can't show,
 -- because the notes before this one may be unread. Reminders also report the failures that left no note.
 local function may_end_row(run)
   local job = hmget(run, 'job')
@@ -178,7 +178,7 @@ end
 -- Called when a task with the field `linked` ends. The last arguments are its fields of these names.
 local function on_end(task, id, after, notify, notifies, approval, followed)
   if approval then
-    -- An approval is used up by the task's end, so that no way back needs to remember it.
+    -- The task's end uses up its approval, so that no kind of retry has to reset it.
     redis.call('HSET', task, 'unapproved', 1)
     redis.call('ZREM', space .. 'approvals:waiting', id)
     ManualWaits.on_request_closed(id, decoded(approval))
@@ -215,7 +215,7 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
   if after == 'FAILED' or workflow_status == 'FAILED' then
     Warnings.mark_job_of(run)
   end
-  -- Where nothing can have failed before, a success is no news, unless a receiver asks for it. Runs of a schedule count
+  -- Where nothing can have failed before, a success needs no note, unless a receiver asks for it. Runs of a schedule count
   -- together.
   local first = note.attempt == '1' and not note.failing and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
   local receivers = note.notify or note.project and redis.call('HGET', space .. 'projects:all', note.project)

@@ -1,10 +1,10 @@
--- Gives, repairs and reopens the places of a group (groups.lua).
+-- Gives, repairs and reopens the slots of a group (groups.lua).
 local Ending = require 'lib.ending'
 local Groups = require 'stage5.groups'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 
--- Frees the places of members that were deleted, or ended by the script of an older release. Of the held
+-- Frees the slots of members that were deleted, or ended by the script of an older release. Of the held
 -- members it checks those up to the rank `free`; -1 is for all.
 local function repair_group(group, free)
   local held, placed = Groups.group_keys(group)
@@ -21,7 +21,7 @@ end
 -- Lets a held member wait until the end of another one wakes it.
 local function wait_for_place(task, id)
   redis.call('HSET', task, 'waitsFor', '')
-  -- These looks are only for repairs, and there may be 10,000 members.
+  -- These checks are only for repairs, and there may be 10,000 members.
   Queue.check_rarely(id, 12 * Queue.LOOK_AGAIN)
 end
 
@@ -37,7 +37,7 @@ local function is_full_for(member)
   return full[group]
 end
 
--- Called by `judge` with a member whose needs are met. Returns true if it has a place now; false and the causes if it is
+-- Called by `judge` with a member whose needs are met. Returns true if it has a slot now; false and the causes if it is
 -- to be skipped; false if it waits. `repaired` has the groups that this call of the script has repaired.
 local repaired = {}
 local function take_group_place(task, id, group)

@@ -1,10 +1,10 @@
 -- Groups: the tasks `<group>.0`, `<group>.1`, ... of a step with `atOnce`, `stopAfter` or `forEach`.
 -- A member that has not ended is in one of two sets, so nothing is left of a group that has ended:
---   group:<group>:held    it has no place yet, and has the field `held`. `judge` gives out places by number.
---   group:<group>:placed  it has a place, which it keeps between its attempts.
+--   group:<group>:held    it has no slot yet, and has the field `held`. `judge` gives out slots by number.
+--   group:<group>:placed  it has a slot, which it keeps between its attempts.
 -- The hash of the workflow has `failures:<step>`, and `stoppedBy:<step>` once there are too many.
 -- A list in `atOnce` gives each member the field `waves`. "1 4" means: member 0, then 1 to 3, then the rest under `atOnce`.
--- A member gets no place until all earlier waves have succeeded. `passed:<step>` counts the first members that have.
+-- A member gets no slot until all earlier waves have succeeded. `passed:<step>` counts the first members that have.
 local Attempts = require 'lib.attempts'
 local Deadlines = require 'lib.deadlines'
 local History = require 'lib.history'
@@ -37,7 +37,7 @@ local function group_is_open(group)
   return redis.call('EXISTS', group_keys(group)) > 0
 end
 
--- Lets a new or retried member wait for a place. Its `startWithin` counts from when it has one.
+-- Lets a new or retried member wait for a slot. Its `startWithin` counts from when it has one.
 local function hold_member(task, id, group)
   local held, placed = group_keys(group)
   redis.call('HSET', task, 'held', '1')
@@ -53,7 +53,7 @@ local function hold_again(task, id, group)
   Needs.wait_for_needs(task, id)
 end
 
--- Returns whether a member in the queue has no place, and holds it again then. The scripts of an older command or agent
+-- Returns whether a member in the queue has no slot, and holds it again then. The scripts of an older command or agent
 -- can put it there.
 local function lacks_group_place(task, id, group)
   local _, placed = group_keys(group)
@@ -116,7 +116,7 @@ local function has_begun(task)
   return status == 'RUNNING' or (failures or '0') ~= '0' or (lost or '0') ~= '0' or unresolved == 'open'
 end
 
--- Skips a member that has a place and has not begun. The start gate then refuses an attempt that an agent has already.
+-- Skips a member that has a slot and has not begun. The start gate then refuses an attempt that an agent has already.
 local function withdraw_member(id, cause, on_ended)
   local task = space .. 'task:' .. id
   local status, attempt, agent, watches = hmget(task, 'status', 'attempt', 'agent', 'watches')
@@ -174,7 +174,7 @@ local function leave_group(task, id, after, group, on_ended)
   elseif waves and decides_wave(id, group, waves) then
     wake_held(held, 0, -1)
   elseif free > 0 then
-    -- Those before it were woken by earlier ends. While hundreds have a place, the next ones get theirs in batches.
+    -- Those before it were woken by earlier ends. While hundreds have a slot, the next ones get theirs in batches.
     wake_held(held, free - 1, free - 1, free < 50 and taken >= 500)
   end
 end

@@ -9,7 +9,7 @@ local function start_as_guest(task, agent)
   Warnings.add_warnings(task.key, '{"kind":"guest","agent":' .. cjson.encode(agent) .. '}\n')
 end
 
--- Returns the error of a failed attempt, and adds if it was a guest. Only successes show warnings.
+-- Returns the error of a failed attempt, with a remark if it ran as a guest. Only successes show warnings.
 local function with_guest(task, error_text)
   local as_guest, attempt, agent = hmget(task, 'guestAttempt', 'attempt', 'agent')
   if as_guest ~= attempt then

@@ -1,4 +1,4 @@
--- What never began is not undone. A handler is a step with `when: failure` or `when: always`.
+-- Skips handlers whose work never began. A handler is a step with `when: failure` or `when: always`.
 -- It guards the steps that it needs, and in place of a skipped one the steps that this one needs. A handler that works on
 -- machines guards the nearest rollouts before it instead, if there are any, because a build changes no machine.
 -- Its field `undoesSince` is the time of the retry that it follows, and `undoneAt` that of the retry after its last success.
@@ -38,7 +38,7 @@ local function examine(needs, workflow, since)
     local task = Status.read(id, space .. 'task:' .. id, nil, { 'status', 'needs', 'when', 'cause' })
     local before = examine(task.needs, workflow, since)
     local is_handler = task.needs and (task.when or 'success') ~= 'success'
-    -- A clean-up after nothing is no work.
+    -- A clean-up does not count as work if nothing began before it.
     local is_idle = is_handler and task.status == 'SUCCESS' and not guarded_work_began(before, true)
     local began = not is_idle and Beginnings.began_since(task.key, since)
     local passes_on = is_idle or was_passed_over(task, workflow)

@@ -14,7 +14,7 @@ local function item_waits(id)
   return status == 'PENDING' and phase ~= 'open'
 end
 
--- Cancels the items of a step that have a place. Once a `call` of cancel.lua has cancelled 100 items, those that wait
+-- Cancels the items of a step that have a slot. Once a `call` of cancel.lua has cancelled 100 items, those that wait
 -- are left out. They can't start, and `take_steps` skips them in batches.
 local function cancel_items(step, call)
   local _, placed = Groups.group_keys(step)

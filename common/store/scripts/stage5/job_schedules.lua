@@ -57,7 +57,7 @@ local function on_write_schedule(new)
   end
 end
 
--- Called before a schedule is deleted. Returns false, and changes nothing, if a job owns it.
+-- Called before a schedule is deleted. Returns false if a job owns it, which keeps it from being deleted.
 local function release_schedule(schedule, id)
   local owned, calendar = hmget(schedule, 'ownedByJob', 'calendar')
   leave_calendar(not owned and calendar, id)
@@ -96,7 +96,7 @@ local function is_at_work(run)
   end
 end
 
--- Returns whether the schedule's task has a limit whose key begins with `dts.schedule.`, and that has no free place.
+-- Returns whether the schedule's task has a limit whose key begins with `dts.schedule.`, and that has no free slot.
 local function at_own_limit(schedule)
   local spec = decoded(hmget(schedule.key, 'spec'))
   local task = type(spec.job) == 'string' and decoded(hmget(space .. 'job:' .. spec.job, 'spec')).task or spec.task

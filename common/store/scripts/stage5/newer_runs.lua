@@ -43,7 +43,7 @@ local function newer_in(order, outermost, machine, works)
   return newer
 end
 
--- A run has a place among the runs of its job. A follower also has that of the run at the start of its chain.
+-- A run has a rank among the runs of its job. A follower also has that of the run at the start of its chain.
 local function orders_of(run)
   local job, number, first, followed = hmget(run, 'job', 'jobNumber', 'followsFirst', 'followsName')
   if not job then

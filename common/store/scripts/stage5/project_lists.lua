@@ -55,7 +55,7 @@ local function project_places(task)
   return places
 end
 
--- Notes in a job or schedule whose its newest deleted run was.
+-- Notes in a job or schedule to which project its newest deleted run belonged.
 local function remember_project(owner, task)
   if Used.has_project_indexes() then
     redis.call('HSET', owner, 'purgedProject', ProjectIndexes.indexed_under(task) or 'default')

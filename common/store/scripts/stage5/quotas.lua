@@ -1,4 +1,4 @@
--- The quotas of projects. They count by the indexes of project_indexes.lua, so no places must be taken or freed, and a
+-- The quotas of projects. They count by the indexes of project_indexes.lua, so no slots must be taken or freed, and a
 -- changed quota applies at once. Steps that wait for their items or child runs are PENDING, and don't count as running.
 -- In these functions, `project` is false if the store has no projects.
 local Borders = require 'stage5.borders'

@@ -51,7 +51,7 @@ end
 
 -- Parks the tasks behind this one that have to wait too. The leader offers only as many tasks as there are free slots,
 -- so a backlog would hold up the queue for long. A script does this once. Tasks with other labels may have no agent, and
--- would be in the way in a rate's line.
+-- would block a rate's line.
 local has_parked_followers = false
 local function park_followers(task, line, from_score)
   local has_backlog = math.max(redis.call('ZCARD', Parking.key_of(line)), redis.call('ZCARD', checks)) >= BACKLOG
@@ -87,7 +87,7 @@ local function wake_other(limit, rates, first, last)
   end
 end
 
--- A limit may have woken this task for a free place, so this wakes one with other rates instead. It searches only both
+-- A limit may have woken this task for a free slot, so this wakes one with other rates instead. It searches only both
 -- ends of a long queue, and leaves the rest to the limit's regular check.
 local SEARCHED = 100
 local searched_in_vain = {}
@@ -152,7 +152,7 @@ end
 
 -- The bounds (ms) for the next check of a line whose time depends on tasks that are on their way.
 local SOONEST, LATEST = 10, 250
--- Woken tasks may find no agent, or no place under a limit, like many behind them. So the number of tasks that a check
+-- Woken tasks may find no agent, or no slot of a limit, like many behind them. So the number of tasks that a check
 -- wakes doubles with each so many ms in which their rate goes unused.
 local DOUBLES_AFTER = 50
 

@@ -61,7 +61,7 @@ local function refusal(plan, first, call)
       return 'ARCHIVED'
     end
   end
-  -- A retry of one run needs only one free place, or a run that is larger than the quota could never be retried.
+  -- A retry of one run needs room for only one task, or a run that is larger than the quota could never be retried.
   local over_quota = not (call.bound or call.round) and Quotas.over_max_waiting(Quotas.project_of_task(first), 1)
   if Ends.parent_refuses(space .. 'task:' .. plan.ids[1], call.round) then
     return 'STALE_STATE'

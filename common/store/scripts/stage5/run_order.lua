@@ -204,7 +204,7 @@ local function hold_back(task, run)
   return false
 end
 
--- Called when a run ends. This is only a hint: waiting steps also look by themselves.
+-- Called when a run ends. This is only a hint: waiting steps also check by themselves.
 local function leave(run)
   local job = hmget(key_of(run), 'job')
   if job and redis.call('ZSCORE', line_of(job), run) and not goes_on(run) then

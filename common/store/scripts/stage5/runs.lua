@@ -8,7 +8,7 @@ local Time = require 'lib.time'
 local Warnings = require 'stage5.warnings'
 
 -- Adds a run to the index of its job, as the newest one. Runs that were created at later times of the clock move before
--- it. The archive sorts by those times, so the job's field `movedRuns` has JSON: run -> {its place, its creation} (ms).
+-- it. The archive sorts by those times, so the job's field `movedRuns` has JSON: run -> {its score, its creation} (ms).
 local MOST_MOVED = 10000
 local function add_run(job, name)
   local key = space .. 'job:' .. job

@@ -59,7 +59,7 @@ local function wake_step(id)
   end
 end
 
--- Takes the place of the queue for an unresolved PENDING task whose needs are met.
+-- Called instead of queueing an unresolved PENDING task whose needs are met.
 local function wait_for_server(id)
   queue_step(id)
   Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN)))

@@ -1,7 +1,7 @@
 -- The warnings of runs (common/features/stage5/run_warnings.py).
 local Archive = require 'stage5.archive'
 
--- Marks the job of a task or workflow. From then on, its successes leave notes, which end a row of warnings or failures.
+-- Marks the job of a task or workflow. From then on, its successes leave notes, which end a streak of warnings or failures.
 local function mark_job_of(run)
   local job = hmget(run, 'job')
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1 then

@@ -14,7 +14,7 @@ local stored = redis.call('HGET', tokens, id)
 if stored then
   return { 'SAME', stored }
 end
--- Spent tokens are kept for a while, so that a refusal can say why; but they never take the place of a new one.
+-- Spent tokens are kept for a while, so that a refusal can say why; but they never keep a new one out.
 local all, forget_before = redis.call('HGETALL', tokens), Time.iso(Time.now - kept_seconds * 1000)
 local ages, count = not Clock.deletion_waits(), 0
 for at = 1, #all, 2 do

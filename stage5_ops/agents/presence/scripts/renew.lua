@@ -33,7 +33,7 @@ if stopping and math.abs(Time.now - stopping) < STOPPING_FOR then
   ttl = math.max(ttl, tonumber(long_ttl))
 end
 if ttl_before then
-  -- A lease must never end earlier than the agent was told, because this answer may get lost. So a long one runs down.
+  -- A lease must never end sooner than an earlier answer promised, because this answer may get lost. So none is cut.
   ttl = math.max(ttl, math.min(redis.call('PTTL', lease), tonumber(granted_ttl)))
 end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.

@@ -130,7 +130,7 @@ for _, id in ipairs(due) do
     leaves[workflow] = leaving(Shared.members_of(workflow)) or false
   end
   if stub or not Status.final[status] then
-    -- If it runs again, `mark` adds it again. If somebody has spoilt or deleted it, `read_queue` deals with that.
+    -- If it runs again, `mark` adds it again. If somebody has damaged or deleted it, `read_queue` deals with that.
     done = done + redis.call('ZREM', kept, id)
     if not Status.index[status] then
       redis.call('ZADD', queue, 'NX', Time.now_text, id)

@@ -7,7 +7,7 @@ local Tools = require 'lib.tools'
 local Turns = require 'stage5.turns'
 
 local lock, state = space .. 'archive:lock', space .. 'archive:state'
--- A time of 0 gives the lock back.
+-- A time of 0 releases the lock.
 local archive_id, lock_ms = unpack(ARGV, 3, 4)
 
 if not Shared.bound(archive_id) then

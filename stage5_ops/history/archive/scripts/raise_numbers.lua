@@ -1,4 +1,4 @@
--- raise_numbers: lets jobs count on after their archived runs. A restored store can be older than its archive.
+-- raise_numbers: lets run numbers continue after the archived ones. A restored store can be older than its archive.
 local Shared = require 'shared'
 local Tools = require 'lib.tools'
 

@@ -1,4 +1,4 @@
--- add: makes an object the one of its bundle. An earlier object goes to the trash.
+-- add: makes an object the current one of its bundle. An earlier object goes to the trash.
 -- Returns nothing
 local Time = require 'lib.time'
 

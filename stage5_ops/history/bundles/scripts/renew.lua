@@ -1,4 +1,4 @@
--- renew: begins the grace time of bundles again, and can give them another owner (see ownership.py).
+-- renew: restarts the grace period of bundles, and can give them another owner (see ownership.py).
 -- Returns the ids of those that are not stored, or have none of the required owners
 local Time = require 'lib.time'
 

@@ -1,5 +1,5 @@
--- last_successes: sorts out the jobs that are plainly well, so that few have to be read in full. Writes nothing.
--- Returns JSON, per job: the place (ms) of its newest run, which succeeded; 0: Redis has no run; false: it may be failing
+-- last_successes: finds the jobs that are clearly healthy, so that few have to be read in full. Writes nothing.
+-- Returns JSON, per job: the score (ms) of its newest run, which succeeded; 0: Redis has no run; false: it may be failing
 local Shared = require 'shared'
 
 -- The ids are separated by spaces.

@@ -51,7 +51,7 @@ local function read_run(name, detail)
     hmget(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber', 'manualWaits', 'retriedBy')
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
-    -- A step stands for its items, except for their warnings.
+    -- A step represents its items, except for their warnings.
     for member in string.gmatch(warned and hmget(key, 'tasks') or Workflows.step_names(key), '%S+') do
       add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen, member)
     end
@@ -81,7 +81,7 @@ local function schedule_state(id)
   return trouble or '', time
 end
 
--- Returns whether a project (nil for `default`) is among `projects`, which are separated by blanks; '*' stands for all.
+-- Returns whether a project (nil for `default`) is among `projects`, which are separated by blanks; '*' means all.
 local function among(projects, project)
   return projects == '*' or string.find(' ' .. projects .. ' ', ' ' .. (project or 'default') .. ' ', 1, true)
 end

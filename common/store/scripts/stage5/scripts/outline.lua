@@ -1,7 +1,7 @@
 -- outline: returns just enough about many tasks to count and sort them, as one text, which is much faster to read.
 -- Returns per task "status,mark,start,end", separated by blanks (see TaskOutline); nil if one of them is not in Redis
 
--- `names` are separated by blanks. The workflow's createdAt tells it from a later one with the same id.
+-- `names` are separated by blanks. The workflow's createdAt distinguishes it from a later one with its id.
 local task_prefix, names, workflow_created = KEYS[8], ARGV[3], ARGV[4]
 
 local found = {}

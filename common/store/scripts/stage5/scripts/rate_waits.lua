@@ -57,7 +57,7 @@ local function last_in_line(id)
     return id, 0
   end
   local first_held = redis.call('ZRANGE', held, 0, 0, 'WITHSCORES')[2]
-  -- The newest items with a place may still be in the queue.
+  -- The newest items with a slot may still be in the queue.
   for back = 1, MOST_IN_QUEUE do
     local earlier = group .. '.' .. (first_held - back)
     if hmget(space .. 'task:' .. earlier, 'parkedIn') then

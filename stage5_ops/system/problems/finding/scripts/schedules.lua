@@ -11,7 +11,7 @@ local overdue_ms = tonumber(ARGV[3])
 local count = #ARGV - 3
 local function schedule_id(n) return ARGV[3 + n] end
 
--- Returns whether the newest time of a schedule got no run. Changes and runs by hand are no times.
+-- Returns whether the newest time of a schedule got no run. Changes and manual runs don't count.
 local function skips(history)
   for back = 1, 20 do
     local text = redis.pcall('LINDEX', history, -back)
