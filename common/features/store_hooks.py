@@ -1,6 +1,7 @@
 """What the features add to the store's operations. The core's store calls them only through this module. Internal.
 
-common/store/scripts/hooks.lua does the same for the scripts.
+None of these hooks writes to Redis. Those named `add_…` change their arguments; the others only return a value.
+common/store/scripts/hooks.lua has the hooks of the scripts.
 """
 
 import json
@@ -44,23 +45,25 @@ NOTIFIES = ("linked", "1", "notifies")
 The caller appends the value of `notifies`, which is `default` or `workflow`.
 """
 KEYED = ("limits", "rates")
-"""The fields whose keys count only within a project."""
+"""The fields whose keys are local to a project, and so are stored with the project as a prefix."""
 GATED = ("secrets", "secretFiles", "submits", ORIGIN)
-"""The fields of the tasks that must pass `secret_gate` when they start."""
+"""A task with one of these fields must pass `secret_gate` when it starts."""
 BRIEF_SPEC = tuple(name for name in STAGE_5_FIELDS if ":" not in name)
 BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, USES_PROGRESS, "project")
 """With BRIEF_SPEC, the fields that can affect the choice of an agent."""
 
 
 def add_marks(submission: Submission, flat: list[str]) -> None:
-    """Add to the fields and values of a new task."""
+    """Add the features' fields to `flat`, the alternating field names and values of a new task."""
     if submission.limits or submission.rates or submission.notify:
         # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/lib/ending.lua).
         flat += ["linked", "1"]
-    if (project := project_fields(submission.project)) or stage_5_fields_used(submission):
+    project = project_fields(submission.project)
+    if project or stage_5_fields_used(submission):
         # The agent of stage 1 must not claim this task.
         flat += ["stage5", "1"]
-    flat += (submission.trust or callers_trust()).task_fields(needs=bool(submission.needs))
+    trust = submission.trust or callers_trust()
+    flat += trust.task_fields(needs=bool(submission.needs))
     flat += project
     if run := submission.job_run:
         flat[:0] = encode_job(run)
@@ -68,28 +71,47 @@ def add_marks(submission: Submission, flat: list[str]) -> None:
 
 def default_marks(submission: Submission, *, notified: bool, of_success: bool) -> list[str]:
     """Return the fields and values with which a task outside of workflows reaches the default receivers."""
-    # A project can get a receiver at any time.
-    if submission.notify or not (notified or project_fields(submission.project)):
+    if submission.notify:
         return []
-    return [*NOTIFIES, "default", *(("notifiesSuccess", "1") if of_success else ())]
+    # A project can get a receiver at any time.
+    may_have_receiver = notified or project_fields(submission.project)
+    if not may_have_receiver:
+        return []
+    marks = [*NOTIFIES, "default"]
+    if of_success:
+        marks += ["notifiesSuccess", "1"]
+    return marks
 
 
 def decode_state(fields: dict[str, str]) -> dict[str, Any]:
     """Return the keyword arguments of Task that the features keep in this hash."""
-    running = fields["status"] == "RUNNING"
-    return {
-        "wait_until": fields.get("waitUntil", "") if running else "",
-        "unreachable_since": fields.get("unreachableSince", "") if running else "",
-        "job": decode_job(fields) if "job" in fields else None,
+    state: dict[str, Any] = {
+        "wait_until": "",
+        "unreachable_since": "",
+        "job": None,
         "late_at": fields.get("lateAt", ""),
         "late": "late" in fields,
-        "warnings": task_warnings(fields) if "warnings" in fields else (),
-        "secret_values": SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
-        "run_variables": from_json(fields[GRANTED_VARIABLES]) if GRANTED_VARIABLES in fields else {},
-        "family": Family.of(fields) if "ancestry" in fields else NO_FAMILY,
+        "warnings": (),
+        "secret_values": NO_SECRETS,
+        "run_variables": {},
+        "family": NO_FAMILY,
         "trust": Trust.of(fields),
         "project": fields.get("project") or DEFAULT_PROJECT,
     }
+    if fields["status"] == "RUNNING":
+        state["wait_until"] = fields.get("waitUntil", "")
+        state["unreachable_since"] = fields.get("unreachableSince", "")
+    if "job" in fields:
+        state["job"] = decode_job(fields)
+    if "warnings" in fields:
+        state["warnings"] = task_warnings(fields)
+    if GRANTED in fields:
+        state["secret_values"] = SecretValues(json.loads(fields[GRANTED]))
+    if GRANTED_VARIABLES in fields:
+        state["run_variables"] = from_json(fields[GRANTED_VARIABLES])
+    if "ancestry" in fields:
+        state["family"] = Family.of(fields)
+    return state
 
 
 @lru_cache(256)
@@ -101,7 +123,8 @@ def decode_brief_state(values: tuple[str, ...]) -> dict[str, Any]:
 
 def waiting_reason(fields: dict[str, str]) -> str:
     """Return why a feature holds this task back, or ''."""
-    if (phase := fields.get(UNRESOLVED, "")) == VALUES or (phase == OPEN and "waiting" not in fields):
+    phase = fields.get(UNRESOLVED, "")
+    if phase == VALUES or (phase == OPEN and "waiting" not in fields):
         return step_text(phase)
     if "unapproved" in fields:
         return waiting_text(json.loads(fields["approval"])["role"])
@@ -109,7 +132,7 @@ def waiting_reason(fields: dict[str, str]) -> str:
 
 
 def add_reasons(redis: "Redis", keys: "Keys", parked: list[dict[str, str]]) -> None:
-    """Add why they wait to the hashes of tasks that a feature has parked. Raises Unavailable."""
+    """Add the reason for waiting to the fields of tasks that a feature has parked. Raises Unavailable."""
     # Joined agents decode tasks without loading the library redis.
     from common.features.stage5.rate_waits import add_rate_reasons
 

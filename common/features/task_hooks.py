@@ -1,4 +1,4 @@
-"""What the features add to a task. The core's types know them only through this module. Internal.
+"""What the features add to a task. The core's types use the features only through this module. Internal.
 
 It imports their declarations and records, but none of their stores or operations.
 """
@@ -59,7 +59,7 @@ STAGE_5_FIELDS: Mapping[str, Callable[[AllFields], object]] = {
     },
     **STAGE_5_VALUES,
 }
-"""The fields, or values of fields, that only the agents of stage 5 have, and whether a task uses each."""
+"""The fields, or values of fields, that only agents of stage 5 support, each with a test whether a task uses it."""
 
 
 def stage_5_fields_used(spec: AllFields) -> list[str]:
@@ -83,7 +83,11 @@ class RequestFields(AllFields, MayBeRun):
 
     def _as_digested(self, task_id: str | None) -> tuple[Self, str]:
         """Return the request without what its parent may change, and the suffix that ties a digest to its project."""
-        request = self.model_copy(update={"files": ""}) if self.files and self.is_by_task else self
+        request = self
+        if self.files and self.is_by_task:
+            request = request.model_copy(update={"files": ""})
         if self.priority != USUAL and self._inherits_priority(task_id):
             request = request.model_copy(update={"priority": USUAL})
-        return request, f"@{self.project}" if project_fields(self.project) else ""
+        if project_fields(self.project):
+            return request, f"@{self.project}"
+        return request, ""

@@ -1,15 +1,15 @@
-"""The leading scheduler gives a waiting task to an agent, or says why it waits."""
+"""The leading scheduler gives a waiting task to an agent, or stores why the task waits."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from common.domain.attempt import Attempt
 from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import Task
 from common.store import BATCH
-from common.store.base import BaseWriter, decode_answers, encode_epoch
+from common.store.base import BaseWriter, ScriptInput, decode_answers, encode_epoch
 from common.store.codec import BRIEF, decode_brief
 from common.store.reasons import encode_choice_id, encode_line_reason
 from common.text.phrases import encode_phrases, values_of
@@ -46,19 +46,23 @@ class Deferral:
 
 
 class Wake(NamedTuple):
-    """How many tasks of a line should be in the queue, and why no agent fits it, if that is so. Internal."""
+    """A request to move tasks from a line of parked tasks back to the queue. Internal."""
 
     line: str
     wanted: int
+    """How many tasks of the line should be in the queue afterwards."""
     why: str = ""
+    """Why no agent fits the tasks of the line; empty if an agent fits."""
 
 
 class Woken(NamedTuple):
-    """How many tasks of a line have joined the queue, and how many are behind the wanted ones. Internal."""
+    """The result of a Wake. Internal."""
 
     answer: Answer
     joined: int
+    """How many tasks have joined the queue."""
     behind: int
+    """How many more tasks the line has, behind the wanted ones."""
 
 
 class AssignOperations(BaseWriter):
@@ -74,8 +78,12 @@ class AssignOperations(BaseWriter):
         """
         keys = [self.keys.pending, self.keys.task_prefix, *map(self.keys.task, among[:limit])]
         answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
-        missing = [""] * len(BRIEF)
-        return [decode_brief(task_id, [value or "" for value in values] or missing) for task_id, *values in answers]
+        no_fields = [""] * len(BRIEF)
+        tasks = []
+        for task_id, *values in answers:
+            texts = [value or "" for value in values]
+            tasks.append(decode_brief(task_id, texts or no_fields))
+        return tasks
 
     def assign(self, assignments: Sequence[Assignment], by: str, epoch: int) -> list[tuple[Answer, int]]:
         """Give tasks to agents: PENDING -> SCHEDULED. Only the leader calls this.
@@ -83,17 +91,19 @@ class AssignOperations(BaseWriter):
         Returns the answer and the number of the current attempt for each task.
         """
 
-        def item(a: Assignment) -> tuple[list[str], list[Any]]:
-            agent = [self.keys.agent(a.agent), self.keys.held_tasks(a.agent)]
-            why_id = encode_choice_id(a.why)
-            return [*self.keys.own(a.task_id), *agent], [a.task_id, a.agent, a.boot, a.limit, a.why, why_id]
+        def encode(assignment: Assignment) -> ScriptInput:
+            task_id = assignment.task_id
+            agent = assignment.agent
+            keys = [*self.keys.own(task_id), self.keys.agent(agent), self.keys.held_tasks(agent)]
+            why_id = encode_choice_id(assignment.why)
+            return keys, [task_id, agent, assignment.boot, assignment.limit, assignment.why, why_id]
 
         answers = self._batch(
             "assign",
             by,
             [self.keys.epoch, self.keys.pending, self.keys.drained, self.keys.quarantined, self.keys.known_agents],
             [encode_epoch(epoch)],
-            map(item, assignments),
+            map(encode, assignments),
         )
         return [(ANSWERS[answer], int(attempt)) for answer, attempt in answers]
 
@@ -102,34 +112,35 @@ class AssignOperations(BaseWriter):
 
         A task with `aside` leaves the queue for that many seconds, and `promote` puts it back afterwards.
         """
-        keys = [
-            self.keys.epoch,
-            self.keys.pending,
-            self.keys.delayed,
-            self.keys.unplaceable,
-            *(self.keys.task(one.task_id) for one in waiting),
-        ]
-        args = [
-            arg
-            for one in waiting
-            for arg in (one.task_id, int(one.aside * 1000), one.why, encode_phrases(values_of(one.why)))
-        ]
-        return Answer(self._scripts.call("defer", by, keys, [encode_epoch(epoch), *args]))
+        keys = [self.keys.epoch, self.keys.pending, self.keys.delayed, self.keys.unplaceable]
+        args: list[str | int] = [encode_epoch(epoch)]
+        for deferral in waiting:
+            keys.append(self.keys.task(deferral.task_id))
+            why_ids = encode_phrases(values_of(deferral.why))
+            args += [deferral.task_id, int(deferral.aside * 1000), deferral.why, why_ids]
+        return Answer(self._scripts.call("defer", by, keys, args))
 
     def park(self, waiting: Sequence[Deferral], by: str, epoch: int) -> tuple[Answer, list[str]]:
         """Move ready tasks from the queue to the lines of their digests, until `wake`. Only the leader calls this.
 
-        Returns OK or FENCED, and those lines. A digest has several if large runs of stage 5 take turns. Internal.
+        Returns OK or FENCED, and those lines. A digest has several lines if large runs of stage 5 take turns. Internal.
         """
-        reason = cache(encode_line_reason)
-        items = (([self.keys.task(task.task_id)], [task.task_id, task.digest, reason(task.why)]) for task in waiting)
-        replies = self._batch("park", by, [self.keys.epoch, self.keys.pending], [encode_epoch(epoch)], items)
+        encode_reason = cache(encode_line_reason)
+
+        def encode(deferral: Deferral) -> ScriptInput:
+            return [self.keys.task(deferral.task_id)], [deferral.task_id, deferral.digest, encode_reason(deferral.why)]
+
+        shared = [self.keys.epoch, self.keys.pending]
+        replies = self._batch("park", by, shared, [encode_epoch(epoch)], map(encode, waiting))
         if [Answer.FENCED] in replies:
             return Answer.FENCED, []
-        return Answer.OK, sorted({line for _, *lines in replies for line in lines})
+        all_lines = set()
+        for _answer, *lines in replies:
+            all_lines.update(lines)
+        return Answer.OK, sorted(all_lines)
 
     def wake(self, wakes: Sequence[Wake], by: str, epoch: int) -> list[Woken]:
-        """Put the first tasks of lines into the queue, unless they are there. Only the leader calls this."""
+        """Put the first parked tasks of these lines into the queue, if they are not there yet. Only for the leader."""
         items = ((list[str](), [line, wanted, encode_line_reason(why)]) for line, wanted, why in wakes)
         answers = self._batch("wake", by, [self.keys.epoch], [encode_epoch(epoch)], items)
         return [Woken(Answer(answer), joined, behind) for answer, joined, behind in answers]
@@ -145,16 +156,17 @@ class AssignOperations(BaseWriter):
 
     def dispatched(self, attempts: Sequence[Attempt], by: str, epoch: int) -> list[Answer]:
         """Record that the orders for these attempts were sent: SCHEDULED -> DISPATCHED. Only the leader calls this."""
-        items = ((self.keys.own(a.task_id), [a.task_id, a.attempt]) for a in attempts)
+        items = ((self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]) for attempt in attempts)
         return decode_answers(self._batch("dispatched", by, [self.keys.epoch], [encode_epoch(epoch)], items))
 
     def still_scheduled(self, attempts: Sequence[Attempt]) -> list[Attempt]:
         """Return the attempts whose tasks are still SCHEDULED. This check costs much less than `dispatched`."""
         if not attempts:
             return []
+        task_ids = [attempt.task_id for attempt in attempts]
         with redis_errors():
-            found = self._redis.zmscore(self.keys.index(Status.SCHEDULED), [one.task_id for one in attempts])
-        return [one for one, since in zip(attempts, found, strict=True) if since is not None]
+            scores = self._redis.zmscore(self.keys.index(Status.SCHEDULED), task_ids)
+        return [attempt for attempt, score in zip(attempts, scores, strict=True) if score is not None]
 
     def evict(self, agent: str, boot: str, by: str, epoch: int) -> Answer:
         """End a boot's lease for good, so that the boot can't run tasks any more.
@@ -176,7 +188,6 @@ class AssignOperations(BaseWriter):
         """Give the agent no new tasks for the next `seconds`."""
         return self._block_agent(agent, by, "quarantine", int(seconds * 1000))
 
-    def _block_agent(self, agent: str, by: str, how: str, *args: int) -> Answer:
-        return Answer(
-            self._scripts.call("block_agent", by, [self.keys.drained, self.keys.quarantined], [agent, how, *args])
-        )
+    def _block_agent(self, agent: str, by: str, action: str, *args: int) -> Answer:
+        keys = [self.keys.drained, self.keys.quarantined]
+        return Answer(self._scripts.call("block_agent", by, keys, [agent, action, *args]))

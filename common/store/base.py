@@ -1,4 +1,4 @@
-"""What all operations of the store stand on: they read the hashes of tasks, and call scripts on batches of them."""
+"""The base classes of the store's operations: they read the hashes of tasks, and call scripts on batches of tasks."""
 
 import logging
 import random
@@ -34,6 +34,8 @@ ScriptObserver = Callable[[str, Sequence[Any]], object]
 
 There is one answer per item, as described in the script's header.
 """
+ScriptInput = tuple[list[str], list[Any]]
+"""Keys and arguments for a script: those of one item, or those that all items of a call share. Internal."""
 LISTED = 1000
 """How many bytes of content, arguments and environment are read for lists of tasks."""
 Hash = dict[str, str] | Exception
@@ -87,7 +89,7 @@ class BaseReader:
         return self.get_many([task_id])[0]
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
-        """Return the tasks in the given order. Of many that share a large value, only the first ones have it."""
+        """Return the tasks in the given order. If many tasks share a large value, only the first ones include it."""
         return [decode_hash(fields) for fields in self._hashes(task_ids)]
 
     def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
@@ -113,13 +115,15 @@ class BaseReader:
         """
         with redis_errors():
             ids = self._redis.zrange(self.keys.held_tasks(agent_id), 0, limit - 1)
-        found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids if task_id not in but]))
-        return [task for task in found if task.agent == agent_id and task.status in IN_PROGRESS]
+        wanted_ids = [str(task_id) for task_id in ids if task_id not in but]
+        tasks = decode_valid_tasks(self._hashes(wanted_ids))
+        return [task for task in tasks if task.agent == agent_id and task.status in IN_PROGRESS]
 
     def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
         """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""
-        found = {task.task_id: task for task in decode_valid_tasks(self._listed([task.task_id for task in tasks]))}
-        return [found.get(task.task_id, task) for task in tasks]
+        hashes = self._listed([task.task_id for task in tasks])
+        detailed = {task.task_id: task for task in decode_valid_tasks(hashes)}
+        return [detailed.get(task.task_id, task) for task in tasks]
 
     def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
         """Return the ids of the given tasks that have a cancel request.
@@ -139,10 +143,11 @@ class BaseReader:
             for name in names:
                 pipe.hgetall(self.keys.agent(name))
             leases = pipe.execute()
-        return {
-            name: with_phrases(one, decode_phrases(one.pop("unreadyId", "")))
-            for name, one in zip(names, leases, strict=True)
-        }
+        by_agent = {}
+        for name, lease in zip(names, leases, strict=True):
+            phrases = decode_phrases(lease.pop("unreadyId", ""))
+            by_agent[name] = with_phrases(lease, phrases)
+        return by_agent
 
     def await_replicas(self) -> None:
         """Wait until the replicas have all changes so far. Raises Unanswered.
@@ -152,15 +157,19 @@ class BaseReader:
         await_replicas(self._redis, self.keys.all)
 
     def _listed(self, task_ids: Sequence[str]) -> list[Hash]:
+        """Read the hashes of tasks for a list: long values are cut to LISTED bytes."""
         keys = [self.keys.task(task_id) for task_id in task_ids]
-        hashes: list[Hash] = [
-            ResponseError("WRONGTYPE") if flat is None else dict(zip(flat[::2], flat[1::2], strict=True))
-            for flat in self._scripts.call("summaries", "", keys, [LISTED])
-        ]
+        hashes: list[Hash] = []
+        for flat in self._scripts.call("summaries", "", keys, [LISTED]):
+            if flat is None:
+                hashes.append(ResponseError("WRONGTYPE"))
+            else:
+                hashes.append(dict(zip(flat[::2], flat[1::2], strict=True)))
         self._add_line_reasons(hashes)
         return hashes
 
     def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
+        """Read the whole hashes of tasks, and add their shared values and the reasons why they wait."""
         hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes, store_hooks.FOR_READERS)
@@ -168,7 +177,7 @@ class BaseReader:
         return hashes
 
     def _add_line_reasons(self, hashes: Sequence[Hash]) -> None:
-        """Give parked tasks the reason of their line, unless they have a newer one of their own."""
+        """Copy the reason why a line of parked tasks waits to its tasks, unless a task has a newer reason itself."""
         parked = [task for task in hashes if isinstance(task, dict) and "parkedIn" in task and "waiting" not in task]
         if not parked:
             return
@@ -208,7 +217,8 @@ class BaseWriter(BaseReader):
 
     def change_limits(self, **changes: Any) -> Limits:
         """Change fields of the limits, and return the earlier limits. Internal."""
-        earlier, self._limits = self._limits, replace(self._limits, **changes)
+        earlier = self._limits
+        self._limits = replace(self._limits, **changes)
         return earlier
 
     @property
@@ -230,18 +240,15 @@ class BaseWriter(BaseReader):
         by: str,
         shared_keys: list[str],
         shared_args: list[Any],
-        items: Iterable[tuple[list[str], list[Any]]],
+        items: Iterable[ScriptInput],
     ) -> list[Any]:
-        def packed() -> Iterator[tuple[list[str], list[Any]]]:
-            for part in batches(items, BATCH):
-                keys, args = list(shared_keys), list(shared_args)
-                for own_keys, own_args in part:
-                    keys += own_keys
-                    args += own_args
-                yield keys, args
+        """Call the script `name` once for each BATCH items, and return the answers for all items.
 
+        Each call gets the shared keys and arguments, followed by those of its items.
+        """
+        shared = (shared_keys, shared_args)
+        calls = _Prefetcher(join_inputs([shared, *batch]) for batch in batches(items, BATCH))
         answers: list[Any] = []
-        calls = _Prefetcher(packed())
         for keys, args in calls:
             replies = self._scripts.call(name, by, keys, args, meanwhile=calls.prepare)
             if self._observer:
@@ -268,6 +275,16 @@ class _Prefetcher(Generic[T]):
             self._next += islice(self._items, 1)
 
 
+def join_inputs(inputs: Iterable[ScriptInput]) -> ScriptInput:
+    """Return the keys of all inputs in one new list, and their arguments in another. Internal."""
+    keys: list[str] = []
+    args: list[Any] = []
+    for more_keys, more_args in inputs:
+        keys += more_keys
+        args += more_args
+    return keys, args
+
+
 def decode_answers(texts: Iterable[str]) -> list[Answer]:
     """Convert the answers of a script, one per item. Raises QueueFull if a quota has refused a retry."""
     return [Answer(within_quota(text)) for text in texts]
@@ -291,8 +308,9 @@ def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
             task = decode_hash(fields)
         except CorruptTask as error:
             log.warning("left out: %s", error)
-        else:
-            tasks += [task] if task else []
+            continue
+        if task:
+            tasks.append(task)
     return tasks
 
 
@@ -302,4 +320,6 @@ def decode_hash(fields: Hash) -> Task | None:
         with redis_errors():
             raise fields
     # A stub is what remains of a task that is only in the archive.
-    return decode_task(fields) if fields and "stub" not in fields else None
+    if not fields or "stub" in fields:
+        return None
+    return decode_task(fields)

@@ -50,11 +50,17 @@ class ClockOperations(BaseWriter):
         The script stores `measured`, a jump ahead that the caller has measured. It then resets some timers if the clock
         went back, and otherwise deletes expired keys.
         """
-        times: list[str | int] = [milliseconds(measured.before), milliseconds(measured.after)] if measured else ["", ""]
+        times: list[str | int] = ["", ""]
+        if measured:
+            times = [milliseconds(measured.before), milliseconds(measured.after)]
         return bool(self._scripts.call("clock_chores", "", [], times))
 
     def last_clock_jump(self) -> ClockJump | None:
         """Return the last jump of the store's clock, however old it is."""
         with redis_errors():
             found: list[Any] = self._redis.hmget(self.keys.clock, ["jump", "from", "to", "keepUntil"])
-        return ClockJump(found[0], *(float(ms or 0) / 1000 for ms in found[1:])) if found[0] else None
+        kind, *times_in_ms = found
+        if not kind:
+            return None
+        before, after, keep_until = (float(ms or 0) / 1000 for ms in times_in_ms)
+        return ClockJump(kind, before, after, keep_until)

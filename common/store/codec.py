@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from operator import itemgetter
-from typing import Any
+from typing import Any, NamedTuple
 
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
@@ -23,7 +23,8 @@ from common.text.formatting import compact_json
 from common.text.phrases import decode_phrases, with_phrases
 from dts_client.status import exception_of
 
-encode_job, decode_job = store_hooks.encode_job, store_hooks.decode_job
+encode_job = store_hooks.encode_job
+decode_job = store_hooks.decode_job
 
 
 def encode_submission(submission: Submission) -> list[str]:
@@ -31,9 +32,9 @@ def encode_submission(submission: Submission) -> list[str]:
     flat = [
         "name", submission.name,
         "type", submission.type,
-        "timeout", _number(submission.timeout),
+        "timeout", _encode_number(submission.timeout),
         "retries", str(submission.retries),
-        "retryDelay", _number(submission.retry_delay),
+        "retryDelay", _encode_number(submission.retry_delay),
         "outputLimit", str(submission.output_limit),
         "onAgentLost", submission.on_agent_lost,
     ]  # fmt: skip
@@ -55,20 +56,28 @@ def encode_submission(submission: Submission) -> list[str]:
         if given[name]:
             stored = {store_hooks.stored_key(submission.project, key): value for key, value in given[name].items()}
             given = given | {name: stored}
-    values = _optional(given)
-    return flat if values == _USUAL else flat + _unusual(values)
+    optional_values = _get_optional_values(given)
+    if optional_values != _OPTIONAL_DEFAULTS:
+        flat += _encode_optional(optional_values)
+    return flat
 
 
 def decode_error(fields: Mapping[str, str]) -> str:
     """Return the error of a task, as a phrase if a task-manager has stored its id. Internal."""
-    error, ids = fields.get("error", ""), fields.get("errorIds")
-    return str(with_phrases(error, decode_phrases(ids))) if ids else error
+    error = fields.get("error", "")
+    ids = fields.get("errorIds")
+    if not ids:
+        return error
+    return str(with_phrases(error, decode_phrases(ids)))
 
 
-def _unusual(values: Sequence[Any]) -> list[str]:
+def _encode_optional(values: Sequence[Any]) -> list[str]:
     """Return the names and texts of those _OPTIONAL values that differ from their defaults."""
-    pairs = zip(_OPTIONAL.items(), values, strict=True)
-    return [text for (name, (_, usual, written)), value in pairs if value != usual for text in (name, written(value))]
+    flat = []
+    for (name, field), value in zip(_OPTIONAL.items(), values, strict=True):
+        if value != field.default:
+            flat += [name, field.encode(value)]
+    return flat
 
 
 def decode_task(fields: dict[str, str]) -> Task:
@@ -77,17 +86,26 @@ def decode_task(fields: dict[str, str]) -> Task:
         truncated: tuple[str, ...] = ()
         if not fields.keys().isdisjoint(_EXCERPTED):
             truncated = tuple(name for mark, name in _EXCERPTED.items() if mark in fields)
-            fields = fields | {name: _excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated}
+            fields = fields | {
+                name: _repair_excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated
+            }
         get = fields.get
         if get(store_hooks.SHARED):
+            # The values that the task shares with its workflow were not read.
             truncated = tuple(dict.fromkeys((*truncated, "kwargs", "env")))
-        task_id, status, traceparent = fields["taskId"], STATUSES[fields["status"]], get("traceparent", "")
+        task_id = fields["taskId"]
+        status = STATUSES[fields["status"]]
+        traceparent = get("traceparent", "")
         if traceparent:
             remember_trace(task_id, trace_id_of(traceparent))
+        request_id = get("requestId", "")
+        if get("project"):
+            _project, _, request_id = request_id.partition("=")
+        has_result = status in FINAL or get("reason")
         # The arguments are in the order of Task's fields. With keyword arguments, the call would take twice as long.
         return Task(
             task_id,
-            _spec(fields),
+            _decode_spec(fields),
             status,
             int(fields["attempt"]),
             get("agent", ""),
@@ -95,8 +113,8 @@ def decode_task(fields: dict[str, str]) -> Task:
             int(get("failures") or 0),
             int(get("lost") or 0),
             get("cancelRequested") == "1",
-            get("requestId", "").partition("=")[2] if get("project") else get("requestId", ""),
-            _result(fields, status) if status in FINAL or get("reason") else None,
+            request_id,
+            _decode_result(fields, status) if has_result else None,
             fields["createdAt"],
             fields["updatedAt"],
             get("dueAt", ""),
@@ -113,9 +131,8 @@ def decode_task(fields: dict[str, str]) -> Task:
             **store_hooks.decode_state(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
-        raise CorruptTask(
-            f"task {fields.get('taskId', '?')!r} can't be read back: {_invalid_fields(fields, error)}"
-        ) from error
+        problems = _describe_invalid_fields(fields, error)
+        raise CorruptTask(f"task {fields.get('taskId', '?')!r} can't be read back: {problems}") from error
 
 
 _EXCERPTED = {f"truncated:{name}": name for name in ("content", "args", "kwargs", "env", "returned")}
@@ -126,12 +143,14 @@ def _is_json(name: str, fields: dict[str, str]) -> bool:
     return name != "content" or "argv" in fields
 
 
-def _excerpt(text: str, *, is_json: bool) -> str:
+def _repair_excerpt(text: str, *, is_json: bool) -> str:
     """Repair a value that was cut at any byte: remove an incomplete character, and close JSON."""
     text = as_bytes(text).decode(errors="ignore")
-    if not is_json:
-        return text if text.strip() else "..."
-    return compact_json(from_json(text, allow_partial="trailing-strings"))
+    if is_json:
+        return compact_json(from_json(text, allow_partial="trailing-strings"))
+    if not text.strip():
+        return "..."
+    return text
 
 
 def _waiting_reason(fields: dict[str, str]) -> str:
@@ -143,18 +162,20 @@ def _waiting_reason(fields: dict[str, str]) -> str:
     if "limitedBy" in fields:
         return limit_text(fields["limitedBy"])
     try:
-        return str(with_phrases(json.loads(fields["waiting"])["because"], decode_phrases(fields.get("waitingIds"))))
+        because = json.loads(fields["waiting"])["because"]
+        return str(with_phrases(because, decode_phrases(fields.get("waitingIds"))))
     except (ValueError, KeyError, TypeError):
         return ""
 
 
 _ALWAYS = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
-_ASKED = (*_ALWAYS, "labels", "strategy", *store_hooks.BRIEF_SPEC)
-BRIEF = (
-    *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
-    *(*store_hooks.BRIEF_STATE, *_ASKED),
-)
+"""The fields of a TaskSpec that are stored even if they have their default values."""
+_BRIEF_STATE = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent")
+_BRIEF_SPEC = (*_ALWAYS, "labels", "strategy", *store_hooks.BRIEF_SPEC)
+BRIEF = (*_BRIEF_STATE, *store_hooks.BRIEF_STATE, *_BRIEF_SPEC)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
+_FEATURES_START = len(_BRIEF_STATE)
+_SPEC_START = len(BRIEF) - len(_BRIEF_SPEC)
 
 
 def decode_brief(task_id: str, values: Sequence[str]) -> Task:
@@ -162,8 +183,9 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
 
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """
-    status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:8]
-    state, requirements = store_hooks.decode_brief_state(tuple(values[8 : -len(_ASKED)])), values[-len(_ASKED) :]
+    status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:_FEATURES_START]
+    state = store_hooks.decode_brief_state(tuple(values[_FEATURES_START:_SPEC_START]))
+    requirements = values[_SPEC_START:]
     try:
         if not (created_at and updated_at):
             raise ValueError("its times are missing")
@@ -189,15 +211,15 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
 
 @lru_cache(1024)
 def _spec_without_content(requirements: tuple[str, ...]) -> TaskSpec:
-    asked = {name: value for name, value in zip(_ASKED, requirements, strict=True) if value}
+    fields = {name: value for name, value in zip(_BRIEF_SPEC, requirements, strict=True) if value}
     # `paramFiles` is a command's `kwargs` without their values, which can be large.
-    return _spec({"content": "", "kwargs": asked.get("paramFiles", ""), **asked})
+    return _decode_spec({"content": "", "kwargs": fields.get("paramFiles", ""), **fields})
 
 
-_NEEDED = ("taskId", *_ALWAYS[:2], "content", "status", "attempt", "createdAt", "updatedAt", *_ALWAYS[2:])
+_REQUIRED = ("taskId", *_ALWAYS[:2], "content", "status", "attempt", "createdAt", "updatedAt", *_ALWAYS[2:])
 
 
-def _read_values(text: str) -> object:
+def _parse_large_json(text: str) -> object:
     """Parse JSON that can have megabytes. pydantic's parser is faster, but refuses lone surrogates and deep nesting."""
     try:
         return from_json(text)
@@ -205,31 +227,39 @@ def _read_values(text: str) -> object:
         return json.loads(text)
 
 
-def _invalid_fields(fields: dict[str, str], error: Exception) -> str:
+def _describe_invalid_fields(fields: dict[str, str], error: Exception) -> str:
     """Return a text that names the missing and invalid fields, for the person who repairs them."""
-    missing = [f"{name} is missing" for name in _NEEDED if name not in fields]
-    kinds = {**_KINDS, **({"content": json.loads} if "argv" in fields else {})}
-    odd = [f"{name} is {fields[name][:50]!r}" for name, read in kinds.items() if not _reads(read, fields.get(name, ""))]
-    return "; ".join(missing + odd) or repr(error)
+    problems = [f"{name} is missing" for name in _REQUIRED if name not in fields]
+    decoders = dict(_DECODERS)
+    if "argv" in fields:
+        decoders["content"] = json.loads
+    for name, decode in decoders.items():
+        if not _can_decode(decode, fields.get(name, "")):
+            problems.append(f"{name} is {fields[name][:50]!r}")
+    return "; ".join(problems) or repr(error)
 
 
-def _reads(read: Callable[[str], object], text: str) -> bool:
+def _can_decode(decode: Callable[[str], object], text: str) -> bool:
     try:
-        return not text or read(text) is not None
+        return not text or decode(text) is not None
     except (ValueError, RecursionError):
         return False
 
 
-def _spec(fields: dict[str, str]) -> TaskSpec:
-    values = _usual_values(_always_stored(fields)).copy()
+def _decode_spec(fields: dict[str, str]) -> TaskSpec:
+    values = _decode_common_fields(_get_common_fields(fields)).copy()
     values["name"] = fields["name"]
-    values["content"] = json.loads(fields["content"]) if "argv" in fields else fields["content"]
+    if "argv" in fields:
+        values["content"] = json.loads(fields["content"])
+    else:
+        values["content"] = fields["content"]
     # Each task has its own lists and dicts.
     for name, kind in _CONTAINERS:
         values[name] = kind()
     for name in fields.keys() & _OPTIONAL.keys():
         if text := fields[name]:
-            values[_OPTIONAL[name][0]] = _KINDS[name](text)
+            attribute = _OPTIONAL[name].attribute
+            values[attribute] = _DECODERS[name](text)
     for name in store_hooks.KEYED:
         if values[name]:
             values[name] = {store_hooks.written_limit(key): value for key, value in dict(values[name]).items()}
@@ -237,11 +267,11 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     return TaskSpec.trusted(values)
 
 
-_always_stored = itemgetter("type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
+_get_common_fields = itemgetter("type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
 
 
 @lru_cache(256)
-def _usual_values(stored: tuple[str, ...]) -> dict[str, Any]:
+def _decode_common_fields(stored: tuple[str, ...]) -> dict[str, Any]:
     """Return the values of a TaskSpec that most tasks have in common. The dict is cached, so don't change it."""
     type_, timeout, retries, delay, limit, on_lost = stored
     return DEFAULTS | {
@@ -254,31 +284,49 @@ def _usual_values(stored: tuple[str, ...]) -> dict[str, Any]:
     }
 
 
-def _result(fields: dict[str, str], status: Status) -> Result:
+def _decode_result(fields: dict[str, str], status: Status) -> Result:
+    reason = fields.get("reason")
+    exit_code = fields.get("exitCode")
+    output = fields.get("result", "")
     size = int(fields.get("outputBytes") or 0)
-    # After a cancel or a lost agent, the stored exception belongs to an earlier attempt, and is ignored.
-    raised = fields.get("exception") if fields.get("reason") == Reason.EXIT_CODE else None
-    # The excerpt of a lost attempt is made by a script, which can't convert encodings.
-    is_decoded = not (size and fields.get("outputEncoding") and fields.get("reason") == Reason.AGENT_LOST)
     limit = int(fields.get("outputLimit") or OUTPUT_LIMIT)
-    return Result(
+    exception = None
+    # After a cancel or a lost agent, the stored exception belongs to an earlier attempt, and is ignored.
+    if reason == Reason.EXIT_CODE and fields.get("exception"):
+        exception = exception_of(json.loads(fields["exception"]))
+    # The excerpt of a lost attempt is made by a script, which can't convert encodings.
+    is_undecoded = size and fields.get("outputEncoding") and reason == Reason.AGENT_LOST
+    if not status.final:
         # A task that waits for its next attempt shows the result of the last one.
-        status=status if status.final else Status.FAILED,
-        reason=Reason(fields["reason"]) if fields.get("reason") else None,
-        exit_code=int(fields["exitCode"]) if fields.get("exitCode") else None,
+        status = Status.FAILED
+    return Result(
+        status=status,
+        reason=Reason(reason) if reason else None,
+        exit_code=int(exit_code) if exit_code else None,
         error=decode_error(fields),
-        output=fields.get("result", ""),
+        output=output,
         output_bytes=size,
-        whole=is_decoded and is_complete(fields.get("result", ""), size, limit),
+        whole=not is_undecoded and is_complete(output, size, limit),
         background_ended=int(fields.get("backgroundEnded") or 0),
         returned_json=fields.get("returned", ""),
         gaps_json=fields.get("gaps", ""),
-        exception=exception_of(json.loads(raised)) if raised else None,
+        exception=exception,
     )
 
 
-def _number(value: float) -> str:
-    return str(int(value)) if value == int(value) else repr(value)
+def _encode_number(value: float) -> str:
+    """Return a number as text; a whole number has no ".0"."""
+    if value == int(value):
+        return str(int(value))
+    return repr(value)
+
+
+class _OptionalField(NamedTuple):
+    """A field of a TaskSpec that is stored only if it differs from its default."""
+
+    attribute: str
+    default: Any
+    encode: Callable[[Any], str]
 
 
 _TYPES = {
@@ -286,24 +334,24 @@ _TYPES = {
     for name, field in TaskSpec.model_fields.items()
     if name not in ("name", "type", "content")
 }
-_WRITERS: dict[type, Callable[[Any], str]] = {str: str, int: str, float: _number}
+_ENCODERS: dict[type, Callable[[Any], str]] = {str: str, int: str, float: _encode_number}
 """Texts and numbers are stored as they are, and all other values as JSON."""
-_KINDS: dict[str, Callable[[str], object]] = {
+_DECODERS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("attempt", "failures", "lost", "exitCode", "outputBytes", "backgroundEnded"), int),
-    **{to_camel(name): kind if kind in _WRITERS else json.loads for name, kind in _TYPES.items()},
+    **{to_camel(name): kind if kind in _ENCODERS else json.loads for name, kind in _TYPES.items()},
     **dict.fromkeys(("returned", "exception", "jobParams", "approval"), json.loads),
     **dict.fromkeys(("jobNumber", "jobRevision"), int),
-    "kwargs": _read_values,
+    "kwargs": _parse_large_json,
     "status": Status,
     "reason": Reason,
 }
 """The function that reads each field of the hash."""
 _CONTAINERS = [(name, type(default)) for name, default in DEFAULTS.items() if default in ([], {})]
 _OPTIONAL = {
-    to_camel(name): (name, DEFAULTS[name], _WRITERS.get(kind, compact_json))
+    to_camel(name): _OptionalField(name, DEFAULTS[name], _ENCODERS.get(kind, compact_json))
     for name, kind in _TYPES.items()
     if to_camel(name) not in _ALWAYS
 }
-"""Maps a field of the hash to its attribute, its default value (not stored), and the function that writes others."""
-_optional = itemgetter(*(attribute for attribute, _, _ in _OPTIONAL.values()))
-_USUAL = tuple(usual for _, usual, _ in _OPTIONAL.values())
+"""The optional fields, by their names in the hash."""
+_get_optional_values = itemgetter(*(field.attribute for field in _OPTIONAL.values()))
+_OPTIONAL_DEFAULTS = tuple(field.default for field in _OPTIONAL.values())

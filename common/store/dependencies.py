@@ -25,13 +25,16 @@ def marked_end(end: bytes, size: int) -> bytes:
     """
     if len(end) >= size:
         return end
-    lines = end.partition(b"\n")[2] or end
-    return truncation_marker(size - len(lines)).lstrip().encode() + lines
+    _first_line, _, whole_lines = end.partition(b"\n")
+    kept = whole_lines or end
+    marker = truncation_marker(size - len(kept))
+    return marker.lstrip().encode() + kept
 
 
 def encode_dependency_results(ended: Iterable[DependencyResult]) -> str:
     """Convert the results of needed tasks to JSON, which can be sent to another process."""
-    return json.dumps([[one.name, one.status, one.exit_code, b64encode(one.output).decode()] for one in ended])
+    rows = [[result.name, result.status, result.exit_code, b64encode(result.output).decode()] for result in ended]
+    return json.dumps(rows)
 
 
 def decode_dependency_results(text: str) -> list[DependencyResult]:
@@ -45,7 +48,7 @@ def decode_dependency_results(text: str) -> list[DependencyResult]:
 def needs_text(task_id: str, workflow_id: str, *, behind: str = "") -> str:
     """Return the reason to show for a task that waits for the task `task_id`.
 
-    If `task_id` is empty, the task waits for the run `behind`, or else for a place in its group.
+    If `task_id` is empty, the task waits for the run `behind`, or else for a slot in its group.
     """
     if behind and not task_id:
         return phrase("behind", "waits for the run {} (oneAtATime)", behind)
@@ -55,5 +58,5 @@ def needs_text(task_id: str, workflow_id: str, *, behind: str = "") -> str:
 
 
 def limit_text(key: str) -> str:
-    """Return the reason to show for a task that waits for a place under the limit `key`."""
+    """Return the reason to show for a task that waits for a slot of the limit `key`."""
     return phrase("limit", "waits for the limit {}", store_hooks.written_limit(key))

@@ -65,7 +65,7 @@
     workflow:<id>              hash     a workflow: what was submitted (spec, JSON) and the names of its tasks
     workflows:all              zset     ids of all workflows, by when they were created (ms)
     limit:<key>                set      ids of the tasks with agents that have this key in their limits
-    limit:<key>:waiting        zset     ids of the tasks that wait for a place under this limit, by their turn (ms)
+    limit:<key>:waiting        zset     ids of the tasks that wait for a slot of this limit, by their turn (ms)
     notifications:ended        list     JSON notes on ends of tasks, from which notifications may follow, oldest first
     audit                      stream   who changed what, and who was refused; trimmed by time and size
     restore:hold               hash     exists after a restore, until `dts server resume`: nothing starts meanwhile
@@ -109,7 +109,8 @@ class Keys:
         self.heartbeats = f"{namespace}heartbeats"
         self.applied = f"{namespace}reports:applied"
         self.refused = f"{namespace}reports:refused"
-        self.pending, self.retry_reserved = f"{namespace}queue:pending", f"{namespace}retry:reserved"
+        self.pending = f"{namespace}queue:pending"
+        self.retry_reserved = f"{namespace}retry:reserved"
         self.delayed = f"{namespace}queue:delayed"
         self.agent_lines = f"{namespace}parking:agents"
         self.line_reasons = f"{namespace}parking:reasons"
@@ -118,8 +119,10 @@ class Keys:
         self.last_starts = f"{namespace}rates:last"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
-        self.project_lanes, self.owner_log = f"{namespace}projects:lanes", f"{namespace}agents:projects:log"
-        self.projects, self.agent_projects = f"{namespace}projects:all", f"{namespace}agents:projects"
+        self.project_lanes = f"{namespace}projects:lanes"
+        self.owner_log = f"{namespace}agents:projects:log"
+        self.projects = f"{namespace}projects:all"
+        self.agent_projects = f"{namespace}agents:projects"
         self.joined_agents = f"{namespace}agents:joined"
         self.agent_credentials = f"{namespace}agents:credentials"
         self.drained = f"{namespace}agents:drained"

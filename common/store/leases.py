@@ -17,7 +17,8 @@ class Leases:
     """Takes, renews and releases the leases of agents. Thread-safe; raises Unavailable."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._redis, self._keys = redis, keys
+        self._redis = redis
+        self._keys = keys
         self._scripts = Scripts(redis, keys)
 
     def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool:
@@ -25,26 +26,28 @@ class Leases:
 
         Raises DuplicateAgent if a direct agent asks for the name of a joined one.
         """
-        members = [part for pair in info.items() for part in pair]
-        return self._ask("lease", agent, [boot, int(seconds * 1000), "new", *members])
+        args: list[str | int] = [boot, int(seconds * 1000), "new"]
+        for name, value in info.items():
+            args += [name, value]
+        return self._run_script("lease", agent, args)
 
     def renew(self, agent: str, boot: str, seconds: float) -> bool:
         """Extend the lease to `seconds` from now.
 
         Returns False if the lease has expired or another boot has it. The caller must then stop all tasks.
         """
-        return self._ask("lease", agent, [boot, int(seconds * 1000), "renew"])
+        return self._run_script("lease", agent, [boot, int(seconds * 1000), "renew"])
 
     def release(self, agent: str, boot: str) -> None:
         """Release the lease at once, if this boot holds it."""
-        self._ask("release", agent, [boot])
+        self._run_script("release", agent, [boot])
 
     def set_unready(self, agent: str, boot: str, reason: str) -> None:
-        """Store in the lease why this boot can't start tasks. An empty `reason` says that it can.
+        """Store in the lease why this boot can't start tasks. An empty `reason` means that it can.
 
         Does nothing if the boot does not hold the lease.
         """
-        self._ask("unready", agent, [boot, reason, encode_phrases([reason])])
+        self._run_script("unready", agent, [boot, reason, encode_phrases([reason])])
 
     def server(self) -> str:
         """Return the id of the Redis process. It changes with each restart and failover; '' if unknown."""
@@ -54,9 +57,11 @@ class Leases:
         except ResponseError:
             return ""
 
-    def _ask(self, script: str, agent: str, args: list[str | int]) -> bool:
-        keys = [self._keys.agent(agent), self._keys.known_agents, self._keys.evicted, self._keys.seen_agents]
-        answer = self._scripts.call(script, agent, [*keys, self._keys.joined_agents], args)
-        if Answer(answer) is Answer.CONFLICT:
+    def _run_script(self, script: str, agent: str, args: list[str | int]) -> bool:
+        """Run a script on the agent's lease. Returns False if it answers FENCED."""
+        keys = self._keys
+        script_keys = [keys.agent(agent), keys.known_agents, keys.evicted, keys.seen_agents, keys.joined_agents]
+        answer = Answer(self._scripts.call(script, agent, script_keys, args))
+        if answer is Answer.CONFLICT:
             raise DuplicateAgent(f"{agent!r} is the name of a joined agent; start this agent with another --id")
-        return Answer(answer) is not Answer.FENCED
+        return answer is not Answer.FENCED

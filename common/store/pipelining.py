@@ -19,7 +19,8 @@ Pipelined = Generator[ScriptCall, Any, T]
 def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
     """Return the result or the error of each operation.
 
-    Raises Unanswered if one of them does, because each of the others could also wait for its time limit.
+    If an operation raises Unanswered, this raises it at once, because each other operation could also run into its
+    timeout.
     """
     results: dict[int, T | Exception] = {}
     answers: dict[int, Any] = dict.fromkeys(range(len(operations)))
@@ -46,17 +47,20 @@ def run_alone(operation: Pipelined[T]) -> T:
     try:
         call = next(operation)
         while True:
-            call = operation.send(call.scripts.call(call.name, call.by, call.keys, call.args))
+            answer = call.scripts.call(call.name, call.by, call.keys, call.args)
+            call = operation.send(answer)
     except StopIteration as end:
         result: T = end.value
         return result
 
 
 def _call_all(calls: dict[int, ScriptCall]) -> dict[int, Any]:
+    """Run the calls in one round trip for each folder of scripts. Calls and answers are keyed by operation number."""
     by_folder: defaultdict[Scripts, dict[int, ScriptCall]] = defaultdict(dict)
     for number, call in calls.items():
         by_folder[call.scripts][number] = call
     answers: dict[int, Any] = {}
     for scripts, batch in by_folder.items():
-        answers.update(zip(batch, scripts.call_all(list(batch.values())), strict=True))
+        replies = scripts.call_all(list(batch.values()))
+        answers.update(zip(batch, replies, strict=True))
     return answers

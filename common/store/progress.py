@@ -20,7 +20,7 @@ def relies_on_progress(spec: TaskSpec) -> bool:
 
 
 def progress_argument(update: ProgressUpdate | None) -> str:
-    """Return an update as scripts take it; '' for None."""
+    """Convert an update to the JSON argument of a script; '' for None."""
     if update is None:
         return ""
     fields = {"number": update.number, "text": update.text, "left": update.seconds_left or 0}
@@ -31,9 +31,11 @@ def progress_argument(update: ProgressUpdate | None) -> str:
 
 def stored_progress(fields: Mapping[str, str]) -> TaskProgress | None:
     """Return the progress in a task's hash."""
-    if not (text := fields.get("progress")):
+    text = fields.get("progress")
+    if not text:
         return None
     info = json_object(fields.get("progressInfo") or "{}")
     attempt = info.get("attempt", 0)
     is_running = fields["status"] == "RUNNING" and fields["attempt"] == str(attempt)
-    return TaskProgress(text, attempt, info.get("at", ""), info.get("secondsLeft") if is_running else None)
+    seconds_left = info.get("secondsLeft") if is_running else None
+    return TaskProgress(text, attempt, info.get("at", ""), seconds_left)

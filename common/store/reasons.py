@@ -14,13 +14,18 @@ from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_ph
 
 def encode_choice_id(why: str) -> bytes:
     """Return the id and the values of the reason in an Assignment's `why`, as JSON; empty if the reason has no id."""
-    because, *_ = values_of(why) or ("",)
-    return to_json(because.encoded()[1:]) if id_of(because) else b""
+    messages = values_of(why)
+    if not messages or not id_of(messages[0]):
+        return b""
+    _english, *id_and_values = messages[0].encoded()
+    return to_json(id_and_values)
 
 
 def encode_line_reason(why: str) -> str:
-    """Return the reason of a line of parked tasks as JSON, with the fields in which a single task has its reason."""
-    return json.dumps({"waiting": why, "waitingIds": encode_phrases(values_of(why))}) if why else ""
+    """Convert the reason why a line of parked tasks waits to JSON. Its field names are those of a task's hash."""
+    if not why:
+        return ""
+    return json.dumps({"waiting": why, "waitingIds": encode_phrases(values_of(why))})
 
 
 def decode_line_reason(stored: str | bytes | None) -> dict[str, str]:
@@ -47,8 +52,11 @@ def decode_entry(text: str | bytes) -> dict[str, Any]:
 
 def load_phrase(load: str) -> str:
     """Return the load of an agent, like "3/4" or "3/4 busy 50%". The second form becomes a Phrase with an id."""
-    tasks, *busy = load.split()
-    return Phrase(load, "load", tasks, busy[-1]) if busy else load
+    tasks, *busy_words = load.split()
+    if not busy_words:
+        return load
+    percent = busy_words[-1]
+    return Phrase(load, "load", tasks, percent)
 
 
 def quota_reason(encoded: str) -> str:
@@ -58,9 +66,11 @@ def quota_reason(encoded: str) -> str:
 
 def within_quota(answer: str | list[str]) -> str:
     """Return the answer of a script. Raises QueueFull for a quota, and InvalidTask for a retry in a stopped step."""
-    if isinstance(answer, list) and answer[0] == "STOPPED":
+    if not isinstance(answer, list):
+        return answer
+    refusal = answer[0]
+    detail = answer[1]
+    if refusal == "STOPPED":
         english = "it would be skipped, because {0} has stopped its step. Retry the whole run, or: `dts retry {0}`"
-        raise InvalidTask(phrase("flow.stopped", english, answer[1]))
-    if isinstance(answer, list):
-        raise QueueFull(quota_reason(answer[1]))
-    return answer
+        raise InvalidTask(phrase("flow.stopped", english, detail))
+    raise QueueFull(quota_reason(detail))

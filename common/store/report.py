@@ -11,7 +11,7 @@ from common.domain.result import Result
 from common.domain.status import ANSWERS, STATUSES, Answer, Status
 from common.domain.task_fields import MAX_TIMEOUT
 from common.features import store_hooks
-from common.store.base import BaseWriter, decode_answers, milliseconds
+from common.store.base import BaseWriter, ScriptInput, decode_answers, join_inputs, milliseconds
 from common.store.pipelining import Pipelined
 from common.store.progress import progress_argument
 from common.store.scripts import ScriptCall
@@ -30,32 +30,37 @@ class ReportOperations(BaseWriter):
         Returns the answer and the new status for each attempt. `ungated` says that agents start without the start gate,
         so that a result also means that the attempt has started.
         """
-        items = (self._end(end, milliseconds(end.seconds) if ungated else "") for end in ends)
-        return decode_reports(self._batch("report", by, *self._for_report(), items))
+        keys, args = self._encode_report_header()
+        items = (self._encode_result(end, ungated=ungated) for end in ends)
+        return decode_reports(self._batch("report", by, keys, args, items))
 
     def log(self, chunks: Sequence[LogChunk], by: str) -> list[Answer]:
         """Append output of attempts. Parts that are already stored are ignored."""
-
-        def item(chunk: LogChunk) -> tuple[list[str], list[Any]]:
-            task = chunk.task
-            keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
-            progress = progress_argument(chunk.progress)
-            return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text), progress]
-
-        # Heads come first, because a live tail can only follow a full one.
-        logs = iter(self._batch("log", by, [], [], (item(chunk) for chunk in chunks if not chunk.tail)))
-        parts = (self._tail(chunk, chunk.tail) for chunk in chunks if chunk.tail)
-        tails = iter(self._batch("write_tail", by, [], [], parts))
-        return decode_answers([next(tails if chunk.tail else logs) for chunk in chunks])
+        heads = (self._encode_head(chunk) for chunk in chunks if not chunk.tail)
+        tails = (self._encode_tail(chunk, chunk.tail) for chunk in chunks if chunk.tail)
+        # The head of a log is written first, because the store accepts a live tail only once the head is full.
+        head_answers = iter(self._batch("log", by, [], [], heads))
+        tail_answers = iter(self._batch("write_tail", by, [], [], tails))
+        answers = []
+        for chunk in chunks:
+            if chunk.tail:
+                answers.append(next(tail_answers))
+            else:
+                answers.append(next(head_answers))
+        return decode_answers(answers)
 
     def write_tails(self, chunks: Sequence[LogChunk], by: str) -> Pipelined[None]:
         """Like `log`, for one batch of live tails."""
-        items = [self._tail(chunk, chunk.tail) for chunk in chunks if chunk.tail]
-        keys = [key for own_keys, _ in items for key in own_keys]
-        args = [arg for _, own_args in items for arg in own_args]
+        keys, args = join_inputs(self._encode_tail(chunk, chunk.tail) for chunk in chunks if chunk.tail)
         yield ScriptCall(self._scripts, "write_tail", by, keys, args)
 
-    def _tail(self, chunk: LogChunk, part: TailPart) -> tuple[list[str], list[Any]]:
+    def _encode_head(self, chunk: LogChunk) -> ScriptInput:
+        task = chunk.task
+        keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
+        progress = progress_argument(chunk.progress)
+        return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text), progress]
+
+    def _encode_tail(self, chunk: LogChunk, part: TailPart) -> ScriptInput:
         task = chunk.task
         keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
         attempt = [task.task_id, task.attempt, task.agent, task.boot]
@@ -68,56 +73,72 @@ class ReportOperations(BaseWriter):
         """
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             if numbers:
-                pipe.hset(
-                    self.keys.applied, mapping={agent: f"{boot} {number}" for agent, (boot, number) in numbers.items()}
-                )
+                newest: dict[Any, str] = {agent: f"{boot} {number}" for agent, (boot, number) in numbers.items()}
+                pipe.hset(self.keys.applied, mapping=newest)
             for answer, count in refused.items():
                 pipe.hincrby(self.keys.refused, answer, count)
             pipe.execute()
 
-    def _for_report(self) -> tuple[list[str], list[Any]]:
-        limits, keys = self._limits, self.keys
-        shared = [keys.pending, keys.delayed, keys.bell, keys.dead, keys.cancelling]
-        return shared, [limits.lost, int(limits.longest_backoff * 1000)]
+    def _encode_report_header(self) -> ScriptInput:
+        """Return the keys and arguments that all results in a call of the script `report` share."""
+        keys = [self.keys.pending, self.keys.delayed, self.keys.bell, self.keys.dead, self.keys.cancelling]
+        return keys, [self._limits.lost, int(self._limits.longest_backoff * 1000)]
 
-    def _end(self, end: FinishedAttempt, ran: str | int) -> tuple[list[str], list[Any]]:
-        task, result = end.task, end.result
+    def _encode_result(self, end: FinishedAttempt, *, ungated: bool = False) -> ScriptInput:
+        """Return the keys and arguments of one result for the script `report`. A value that is not set becomes ''."""
+        task = end.task
+        result = end.result
         exit_code = "" if result.exit_code is None else result.exit_code
-        budget = _budget(result) if result.reason else ""
-        return (
-            [*self.keys.own(task.task_id), self.keys.log(task.task_id, task.attempt), self.keys.held_tasks(task.agent)],
-            [
-                task.task_id, task.attempt, task.agent, task.boot,
-                result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
-                budget, self._jitter() if budget else "", end.log.offset, as_bytes(end.log.text),
-                to_json(result.proof.record()).decode() if result.proof else "",
-                ran,
-                result.background_ended or "",
-                result.returned_json,
-                "1" if result.has_artifacts else "",
-                store_hooks.encode_warnings(warning_documents(result.warnings)) if result.warnings else "",
-                milliseconds(end.seconds) if 0 < end.seconds < 2 * MAX_TIMEOUT else 0,
-                to_json(result.exception).decode() if result.exception else "",
-                result.gaps_json,
-                progress_argument(end.progress),
-            ],
-        )  # fmt: skip
+        budget = _encode_budget(result)
+        jitter = self._jitter() if budget else ""
+        proof = to_json(result.proof.record()).decode() if result.proof else ""
+        ms_since_start = milliseconds(end.seconds) if ungated else ""
+        has_artifacts = "1" if result.has_artifacts else ""
+        exception = to_json(result.exception).decode() if result.exception else ""
+        warnings = ""
+        if result.warnings:
+            warnings = store_hooks.encode_warnings(warning_documents(result.warnings))
+        duration_ms = 0
+        if 0 < end.seconds < 2 * MAX_TIMEOUT:
+            duration_ms = milliseconds(end.seconds)
+        keys = [
+            *self.keys.own(task.task_id),
+            self.keys.log(task.task_id, task.attempt),
+            self.keys.held_tasks(task.agent),
+        ]
+        args = [
+            task.task_id, task.attempt, task.agent, task.boot,
+            result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
+            budget, jitter, end.log.offset, as_bytes(end.log.text),
+            proof, ms_since_start, result.background_ended or "", result.returned_json, has_artifacts, warnings,
+            duration_ms, exception, result.gaps_json, progress_argument(end.progress),
+        ]  # fmt: skip
+        return keys, args
 
 
 def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Status | None]]:
     """Convert the answers of the script `report`."""
-    return [(ANSWERS[one[0]], STATUSES[one[1]] if one[1] else None) for one in answers]
+    reports = []
+    for reply in answers:
+        answer = ANSWERS[reply[0]]
+        new_status = STATUSES[reply[1]] if reply[1] else None
+        reports.append((answer, new_status))
+    return reports
 
 
-def _budget(result: Result) -> str:
+def _encode_budget(result: Result) -> str:
     """Return the budget that this result uses up: "retries", "lost" or "none"; '' if the result is final.
 
     The time of a RetryAfter follows "retries" as JSON, because an argument of its own would slow every report.
     """
+    if not result.reason:
+        return ""
     if result.charged and result.retry_after:
         return f"retries {to_json(result.retry_after.document()).decode()}"
     if result.charged:
         return "retries"
     if result.reason in ("AGENT_ERROR", "AGENT_LOST"):
         return "lost"
-    return "none" if result.handed_back else ""
+    if result.handed_back:
+        return "none"
+    return ""

@@ -3,7 +3,7 @@
 import json
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from redis import Redis
 
@@ -17,10 +17,7 @@ from common.domain.task import DependencyResult, Task
 from common.domain.tracing import remember_trace, trace_id_of
 from common.features import store_hooks
 from common.store import BATCH
-from common.store.base import (
-    decode_answers,
-    milliseconds,
-)
+from common.store.base import ScriptInput, decode_answers, milliseconds
 from common.store.codec import decode_task
 from common.store.dependencies import ENDED, encode_dependency_results, marked_end
 from common.store.keys import Keys
@@ -29,8 +26,10 @@ from common.transports.redis.client import redis_errors
 
 log = logging.getLogger(__name__)
 
-OUTPUT, ALL_OUTPUT = 65_536, 1_048_576
-"""How many bytes of output `Task.needed` has from one needed task, and from all needed tasks together.
+OUTPUT = 65_536
+"""How many bytes of output `Task.needed` has from one needed task."""
+ALL_OUTPUT = 1_048_576
+"""How many bytes of output `Task.needed` has from all needed tasks together.
 
 Agents of version 0.2.0 write this output to $TASK_NEEDS. Newer agents read the whole output.
 """
@@ -41,8 +40,23 @@ VALUES_AT_ONCE = 2 * 1_048_576
 
 For further attempts the gate answers FULL, and the agent asks for them again.
 """
-Grant = tuple[Answer, dict[str, str]]
-"""An answer of the start gate and, with OK and SAME, the fields of the task's hash."""
+
+
+class Grant(NamedTuple):
+    """The start gate's answer for one attempt."""
+
+    answer: Answer
+    fields: dict[str, str]
+    """The fields of the task's hash if the answer is OK or SAME; otherwise empty."""
+
+
+class _NeededTask(NamedTuple):
+    """Fields from the hash of a needed task. All are None if the task was deleted."""
+
+    status: str | None
+    exit_code: str | None
+    attempt: Any
+    trusted: str | None
 
 
 class StartOperations(ReportOperations):
@@ -62,74 +76,90 @@ class StartOperations(ReportOperations):
         The answers OK and SAME come with the task to run. A task whose data is invalid is FAILED at once, as with
         `claim`, and its answer is TERMINAL.
         """
-        return self._with_tasks(attempts, self.grants(attempts, agent, boot), agent, boot)
+        grants = self.grants(attempts, agent, boot)
+        return self._decode_granted_tasks(attempts, grants, agent, boot)
 
-    def _with_tasks(
-        self, attempts: Sequence[Attempt], answers: Sequence[Grant], agent: str, boot: str
+    def _decode_granted_tasks(
+        self, attempts: Sequence[Attempt], grants: Sequence[Grant], agent: str, boot: str
     ) -> list[tuple[Answer, Task | None]]:
-        tasks = self._read_back(
-            ((a.task_id, fields) for a, (_, fields) in zip(attempts, answers, strict=True)), agent, boot
-        )
-        return [
-            (Answer.TERMINAL if fields and not task else answer, task)
-            for (answer, fields), task in zip(answers, tasks, strict=True)
-        ]
+        """Return the answer of each grant, with its task in place of the fields."""
+        hashes = [(attempt.task_id, grant.fields) for attempt, grant in zip(attempts, grants, strict=True)]
+        tasks = self._decode_or_fail_tasks(hashes, agent, boot)
+        answers: list[tuple[Answer, Task | None]] = []
+        for grant, task in zip(grants, tasks, strict=True):
+            if grant.fields and not task:
+                # The task's data is invalid, so it has just been failed.
+                answers.append((Answer.TERMINAL, None))
+            else:
+                answers.append((grant.answer, task))
+        return answers
 
     def grants(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Grant]:
         """Like `start`, but return the fields of each task's hash, so that they can be sent to an agent.
 
         codec.decode_task converts the fields to a Task.
         """
-        granted: list[Grant] = []
+        grants: list[Grant] = []
         for batch in batches(attempts, BATCH):
-            full = any(answer is Answer.FULL for answer, _ in granted[-BATCH:])
-            granted += self._ask_gate(batch, agent, boot, 0 if full else VALUES_AT_ONCE)
-        return self._completed(attempts, granted, agent, boot)
+            last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-BATCH:])
+            max_bytes = 0 if last_batch_was_full else VALUES_AT_ONCE
+            grants += self._ask_gate(batch, agent, boot, max_bytes)
+        return self._complete_grants(attempts, grants, agent, boot)
 
-    def _completed(self, attempts: Sequence[Attempt], granted: list[Grant], agent: str, boot: str) -> list[Grant]:
-        """Add the results of needed tasks, and the values of secrets, to the grants."""
-        self.add_ended(fields for _, fields in granted)
-        for one, (_, fields) in zip(attempts, granted, strict=True):
-            if traceparent := fields.get("traceparent"):
-                remember_trace(one.task_id, trace_id_of(traceparent))
+    def _complete_grants(self, attempts: Sequence[Attempt], grants: list[Grant], agent: str, boot: str) -> list[Grant]:
+        """Add the results of needed tasks, the variables of runs and the values of secrets to the grants."""
+        self.add_ended(grant.fields for grant in grants)
+        for attempt, grant in zip(attempts, grants, strict=True):
+            if traceparent := grant.fields.get("traceparent"):
+                remember_trace(attempt.task_id, trace_id_of(traceparent))
         if self.add_run_variables:
-            self.add_run_variables([fields for _, fields in granted if fields])
-        if self.secret_gate and not all(fields.keys().isdisjoint(store_hooks.GATED) for _, fields in granted):
-            return self.secret_gate([Attempt(one.task_id, one.attempt, agent, boot) for one in attempts], granted)
-        return granted
+            self.add_run_variables([grant.fields for grant in grants if grant.fields])
+        if self.secret_gate and any(map(_needs_secret_gate, grants)):
+            own_attempts = [Attempt(attempt.task_id, attempt.attempt, agent, boot) for attempt in attempts]
+            return self.secret_gate(own_attempts, grants)
+        return grants
 
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
         """Ask the start gate again for attempts that already run.
 
         Returns only the answers, without tasks or secrets.
         """
-        return [answer for answer, _ in self._ask_gate(attempts, agent, boot)]
+        return [grant.answer for grant in self._ask_gate(attempts, agent, boot)]
 
-    def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str, room: int | str = "") -> list[Grant]:
-        return decode_grants(
-            self._batch("start", agent, *self._for_gate(agent, boot, room), map(self._to_start, attempts))
-        )
+    def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str, max_bytes: int | str = "") -> list[Grant]:
+        """Run the script `start`. `max_bytes` limits the answer as VALUES_AT_ONCE describes; '' means no limit."""
+        keys, args = self._encode_start_header(agent, boot, max_bytes)
+        replies = self._batch("start", agent, keys, args, map(self._encode_start, attempts))
+        return decode_grants(replies)
 
-    def _for_gate(self, agent: str, boot: str, room: int | str) -> tuple[list[str], list[Any]]:
-        return [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot, room]
+    def _encode_start_header(self, agent: str, boot: str, max_bytes: int | str) -> ScriptInput:
+        """Return the keys and arguments that all attempts in a call of the script `start` share."""
+        return [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot, max_bytes]
 
-    def _to_start(self, attempt: Attempt) -> tuple[list[str], list[Any]]:
+    def _encode_start(self, attempt: Attempt) -> ScriptInput:
         return self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]
 
-    def _read_back(self, granted: Iterable[tuple[str, dict[str, str]]], agent: str, boot: str) -> list[Task | None]:
-        """Convert the fields of granted tasks to Task objects.
+    def _decode_or_fail_tasks(
+        self, hashes: Iterable[tuple[str, dict[str, str]]], agent: str, boot: str
+    ) -> list[Task | None]:
+        """Convert granted tasks, each given as its id and its fields, to Task objects.
 
         The result has None for a task without fields, and for a task whose data is invalid. An invalid task is FAILED
         at once, with the reason.
         """
         tasks: list[Task | None] = []
         corrupt: list[FinishedAttempt] = []
-        for task_id, fields in granted:
+        for task_id, fields in hashes:
+            if not fields:
+                tasks.append(None)
+                continue
             try:
-                tasks.append(decode_task(fields) if fields else None)
+                tasks.append(decode_task(fields))
             except CorruptTask as error:
                 tasks.append(None)
-                corrupt.append(_unreadable(Attempt(task_id, int(fields["attempt"]), agent, boot), error))
+                attempt = Attempt(task_id, int(fields["attempt"]), agent, boot)
+                log.warning("given up: %s", error, extra={"task_id": task_id, "attempt": attempt.attempt})
+                corrupt.append(corrupt_task_result(attempt, error))
         if corrupt:
             self.report(corrupt, agent)
         return tasks
@@ -146,10 +176,11 @@ class StartOperations(ReportOperations):
             if fields.get(store_hooks.SHARED):
                 # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
                 fields["kwargs"] = "gone from the store; retry the workflow"
-        needing = [fields for fields in hashes if fields.get("needs")]
-        for fields in needing:
-            share = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(needing))
-            fields[ENDED] = encode_dependency_results(_needed_results(self._redis, self.keys, fields, share))
+        with_needs = [fields for fields in hashes if fields.get("needs")]
+        for fields in with_needs:
+            max_bytes = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(with_needs))
+            results = _read_needed_results(self._redis, self.keys, fields, max_bytes)
+            fields[ENDED] = encode_dependency_results(results)
 
     def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], by: str) -> list[Answer]:
         """Store the starts of attempts that did not use the start gate: SCHEDULED or DISPATCHED -> RUNNING.
@@ -157,49 +188,56 @@ class StartOperations(ReportOperations):
         Each attempt comes with the number of seconds since its start.
         """
 
-        def item(task: Task | Attempt, seconds: float) -> tuple[list[str], list[Any]]:
+        def encode(task: Task | Attempt, seconds: float) -> ScriptInput:
             args = [task.task_id, task.attempt, task.agent, task.boot, milliseconds(seconds)]
             return self.keys.own(task.task_id), args
 
-        return decode_answers(self._batch("begun", by, [], [], (item(*attempt) for attempt in attempts)))
+        items = (encode(task, seconds) for task, seconds in attempts)
+        return decode_answers(self._batch("begun", by, [], [], items))
 
 
-def _unreadable(claimed: Attempt, error: CorruptTask) -> FinishedAttempt:
-    log.warning("given up: %s", error, extra={"task_id": claimed.task_id, "attempt": claimed.attempt})
-    return corrupt_task_result(claimed, error)
+def _needs_secret_gate(grant: Grant) -> bool:
+    return not grant.fields.keys().isdisjoint(store_hooks.GATED)
 
 
 def decode_grants(answers: Iterable[Sequence[Any]]) -> list[Grant]:
     """Convert the answers of the script `start`. Internal."""
-    return [(ANSWERS[answer], fields_of(flat)) for answer, flat in answers]
+    return [Grant(ANSWERS[answer], fields_of(flat)) for answer, flat in answers]
 
 
 def fields_of(flat: list[str]) -> dict[str, str]:
-    """Convert a list of names and values to a dict. Internal."""
+    """Convert a list of alternating names and values to a dict. Internal."""
     texts = iter(flat)
     return dict(zip(texts, texts, strict=True))
 
 
-def _needed_results(redis: Redis, keys: Keys, needing: Mapping[str, str], share: int) -> Iterable[DependencyResult]:
-    """Yield the result of each task that this task needs. Deleted tasks are left out.
+def _read_needed_results(
+    redis: Redis, keys: Keys, fields: Mapping[str, str], max_bytes: int
+) -> Iterable[DependencyResult]:
+    """Yield the result of each task that the task with these fields needs. Deleted tasks are left out.
 
-    Together the results have about `share` bytes of output at most.
+    Together the results have about `max_bytes` bytes of output at most.
     """
-    task_ids, workflow_id = json.loads(needing["needs"]), needing.get("workflow", "")
-    most = min(OUTPUT, share // max(1, len(task_ids)))
+    task_ids = json.loads(fields["needs"])
+    workflow_id = fields.get("workflow", "")
+    bytes_per_task = min(OUTPUT, max_bytes // max(1, len(task_ids)))
     with redis_errors(), redis.pipeline(transaction=False) as pipe:
         for task_id in task_ids:
             pipe.hmget(keys.task(task_id), "status", "exitCode", "attempt", "trusted")
-        standings = pipe.execute()
-        for task_id, (_, _, attempt, _) in zip(task_ids, standings, strict=True):
-            pipe.getrange(keys.log(task_id, attempt or 0), -most, -1)
-            pipe.strlen(keys.log(task_id, attempt or 0))
-        logs = pipe.execute()
-    for task_id, (status, exit_code, _, trusted), end, size in zip(
-        task_ids, standings, logs[::2], logs[1::2], strict=True
-    ):
-        if status:
-            code = int(exit_code) if exit_code else None
-            given = store_hooks.gives(needing.get("input"), trusted == "1")
-            output = marked_end(as_bytes(str(end)), size) if given else b""
-            yield DependencyResult(name_of(task_id, workflow_id), Status(status), code, output)
+        needed_tasks = [_NeededTask(*values) for values in pipe.execute()]
+        for task_id, needed in zip(task_ids, needed_tasks, strict=True):
+            log_key = keys.log(task_id, needed.attempt or 0)
+            pipe.getrange(log_key, -bytes_per_task, -1)
+            pipe.strlen(log_key)
+        replies = pipe.execute()
+    log_ends = replies[::2]
+    log_sizes = replies[1::2]
+    for task_id, needed, log_end, log_size in zip(task_ids, needed_tasks, log_ends, log_sizes, strict=True):
+        if not needed.status:
+            continue
+        exit_code = int(needed.exit_code) if needed.exit_code else None
+        output = b""
+        may_read_output = store_hooks.gives(fields.get("input"), needed.trusted == "1")
+        if may_read_output:
+            output = marked_end(as_bytes(str(log_end)), log_size)
+        yield DependencyResult(name_of(task_id, workflow_id), Status(needed.status), exit_code, output)

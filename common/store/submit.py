@@ -1,7 +1,6 @@
 """The operations of clients: submit, cancel and retry."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any
 
 from common.domain.batches import batches
 from common.domain.errors import Unready
@@ -11,10 +10,7 @@ from common.domain.task import Submission
 from common.domain.tracing import caller
 from common.features import store_hooks
 from common.store import BATCH
-from common.store.base import (
-    BaseWriter,
-    decode_answers,
-)
+from common.store.base import BaseWriter, ScriptInput, decode_answers
 from common.store.codec import encode_submission
 from common.store.reasons import quota_reason
 from dts_client.status import Submitted
@@ -36,28 +32,32 @@ class SubmitOperations(BaseWriter):
         """
         keys = self.keys
 
-        def item(submission: Submission, task_id: str) -> tuple[list[str], list[Any]]:
-            request, fields = (
-                store_hooks.stored_key(submission.project, submission.request_id or ""),
-                self._fields(submission),
-            )
-            task = keys.task(task_id)
+        def encode(submission: Submission, task_id: str) -> ScriptInput:
+            request_id = store_hooks.stored_key(submission.project, submission.request_id or "")
+            fields = self._fields(submission)
+            task_key = keys.task(task_id)
+            # The script takes three keys for each task. Without a request_id, it ignores the third.
+            request_key = keys.request(request_id) if request_id else task_key
             return (
-                [task, keys.history(task_id), keys.request(request) if request else task],
-                [task_id, submission.digest(), request, len(fields), *fields],
+                [task_key, keys.history(task_id), request_key],
+                [task_id, submission.digest(), request_id, len(fields), *fields],
             )
 
-        def items() -> Iterator[tuple[list[str], list[Any]]]:
-            for part in batches(submissions, BATCH):
-                new = iter(ids.batch(sum(submission.task_id is None for submission in part)))
-                for submission in part:
-                    yield item(submission, submission.task_id or next(new))
+        def encode_all() -> Iterator[ScriptInput]:
+            for batch in batches(submissions, BATCH):
+                without_id = [submission for submission in batch if submission.task_id is None]
+                new_ids = iter(ids.batch(len(without_id)))
+                for submission in batch:
+                    task_id = submission.task_id or next(new_ids)
+                    yield encode(submission, task_id)
 
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
-        answers = self._batch("submit", by, shared, [self._limits.pending, int(quotas), self.run_budget], items())
-        return [
-            Submitted(task_id, Answer(answer), quota_reason(*why) if why else "") for answer, task_id, *why in answers
-        ]
+        bounds = [self._limits.pending, int(quotas), self.run_budget]
+        submitted = []
+        for answer, task_id, *refusal in self._batch("submit", by, shared, bounds, encode_all()):
+            reason = quota_reason(*refusal) if refusal else ""
+            submitted.append(Submitted(task_id, Answer(answer), reason))
+        return submitted
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks.
@@ -74,10 +74,19 @@ class SubmitOperations(BaseWriter):
         The old result stays in the history. Of several tasks, those that don't fit into the queue get the answer FULL.
         """
         shared = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
-        args = [int(caller.get().trusted), 0] if len(task_ids) == 1 else [0, self._limits.pending]
-        return self._retried(
-            task_ids, lambda ids: self._batch("retry", by, shared, args, ((self.keys.own(one), [one]) for one in ids))
-        )
+        # Only the retry of a single task carries the caller's trust, and ignores the bound of the queue.
+        if len(task_ids) == 1:
+            is_trusted = caller.get().trusted
+            max_waiting = 0
+        else:
+            is_trusted = False
+            max_waiting = self._limits.pending
+
+        def call_script(ids: Sequence[str]) -> list[str]:
+            items = ((self.keys.own(task_id), [task_id]) for task_id in ids)
+            return self._batch("retry", by, shared, [int(is_trusted), max_waiting], items)
+
+        return self._retried(task_ids, call_script)
 
     def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
         """Run the script `retry` through `call`. Raises Unready if a task is in the archive.
@@ -86,15 +95,16 @@ class SubmitOperations(BaseWriter):
         """
         answers = call(task_ids)
         if "ARCHIVED" in answers:
+            archived_id = task_ids[answers.index("ARCHIVED")]
             raise Unready(
-                f"task {task_ids[answers.index('ARCHIVED')]!r} was not retried, because it is in the archive. "
+                f"task {archived_id!r} was not retried, because it is in the archive. "
                 "Retry it through the API, or set DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
             )
         return decode_answers(answers)
 
     def _fields(self, submission: Submission) -> list[str]:
         """Return the fields of a new task outside of workflows."""
-        notified, of_success = self._limits.notified, self._limits.notified_of_success
-        return encode_submission(submission) + store_hooks.default_marks(
-            submission, notified=notified, of_success=of_success
-        )
+        limits = self._limits
+        fields = encode_submission(submission)
+        fields += store_hooks.default_marks(submission, notified=limits.notified, of_success=limits.notified_of_success)
+        return fields

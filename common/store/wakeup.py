@@ -14,7 +14,8 @@ class WakeupSignal:
     """
 
     def __init__(self, redis: Redis, keys: Keys, bell: str = "") -> None:
-        self._commands, self._bell = BlockingCommands(redis), bell or keys.bell
+        self._commands = BlockingCommands(redis)
+        self._bell = bell or keys.bell
         self.interrupt = self._commands.interrupt
         """A function that ends a wait early; None if this client can't do that."""
 

@@ -72,9 +72,15 @@ class Scripts:
         """
         # An upgrade replaces the files under a running process, and the new scripts may take other arguments.
         snapshot(folder)
-        self._redis, self._folder = redis, folder
-        self._reading = READING if folder in (__name__, STAGE5_SCRIPTS) else frozenset()
-        self._direct = redis if isinstance(redis, ReplicatedClient) and not only_read else None
+        self._redis = redis
+        self._folder = folder
+        self._reading: frozenset[str] = frozenset()
+        if folder in (__name__, STAGE5_SCRIPTS):
+            self._reading = READING
+        self._direct: ReplicatedClient | None = None
+        """The client, if it is one that can wait for replicas and these scripts may need that."""
+        if isinstance(redis, ReplicatedClient) and not only_read:
+            self._direct = redis
         self._indexes = keys.indexes
         self._registered: dict[str, Any] = {}
 
@@ -96,12 +102,14 @@ class Scripts:
         `after` is a blocking Redis command; the script runs when that command has returned. `meanwhile` may be called
         while the script runs, also more than once.
         """
-        script = self._script(name)
+        script = self._get_script(name)
+        all_keys = [*self._indexes, *keys]
+        all_args = [_FINAL, by, *args]
         with redis_errors():
             try:
-                return self._send(name, script, ([*self._indexes, *keys], [_FINAL, by, *args]), after, meanwhile)
+                return self._send(name, script, (all_keys, all_args), after, meanwhile)
             except ResponseError as error:
-                self._add_places(name, error)
+                self._add_source_locations(name, error)
                 raise
 
     def call_all(self, calls: Sequence[ScriptCall]) -> list[Any]:
@@ -111,28 +119,34 @@ class Scripts:
         """
         client = self._redis
         if len(calls) == 1 or not isinstance(client, ReplicatedClient):
-            return [self._outcome(call) for call in calls]
-        commands = [self._command(call) for call in calls]
+            return [self._answer_or_error(call) for call in calls]
+        commands = [self._build_command(call) for call in calls]
         with redis_errors():
             if self._direct and client.copies:
                 answers = run_confirmed(client, self._indexes[0], commands)
             else:
                 answers = client.execute_all(commands)
-        return [
-            self._outcome(call, answer) if isinstance(answer, ResponseError) else answer
-            for call, answer in zip(calls, answers, strict=True)
-        ]
+        outcomes = []
+        for call, answer in zip(calls, answers, strict=True):
+            if isinstance(answer, ResponseError):
+                outcomes.append(self._answer_or_error(call, answer))
+            else:
+                outcomes.append(answer)
+        return outcomes
 
-    def _command(self, call: ScriptCall) -> list[Any]:
+    def _build_command(self, call: ScriptCall) -> list[Any]:
         keys = [*self._indexes, *call.keys]
-        return ["EVALSHA", self._script(call.name).sha, len(keys), *keys, _FINAL, call.by, *call.args]
+        return ["EVALSHA", self._get_script(call.name).sha, len(keys), *keys, _FINAL, call.by, *call.args]
 
-    def _outcome(self, call: ScriptCall, refusal: ResponseError | None = None) -> Any:
-        """Return the answer or error of a script. It is called now, unless it has failed with `refusal` already."""
+    def _answer_or_error(self, call: ScriptCall, refusal: ResponseError | None = None) -> Any:
+        """Run a script, and return its answer or its error.
+
+        `refusal` is the error of an earlier try. The script then runs again only if Redis did not have it.
+        """
         try:
             if refusal is None or isinstance(refusal, NoScriptError):
                 return self.call(call.name, call.by, call.keys, call.args)
-            self._add_places(call.name, refusal)
+            self._add_source_locations(call.name, refusal)
             with redis_errors():
                 raise refusal
         except Unanswered:
@@ -140,15 +154,16 @@ class Scripts:
         except (DtsError, ResponseError) as error:
             return error
 
-    def _script(self, name: str) -> Any:
+    def _get_script(self, name: str) -> Any:
         script = self._registered.get(name)
         if script is None:
-            script = self._registered[name] = self._redis.register_script(source(name, self._folder))
+            script = self._redis.register_script(source(name, self._folder))
+            self._registered[name] = script
         return script
 
-    def _add_places(self, name: str, error: ResponseError) -> None:
+    def _add_source_locations(self, name: str, error: ResponseError) -> None:
         if _LINE.search(str(error)):
-            error.args = (_with_places(str(error), link(name, self._folder)),)
+            error.args = (_with_source_locations(str(error), link(name, self._folder)),)
 
     def _send(
         self,
@@ -159,6 +174,7 @@ class Scripts:
         meanwhile: Callable[[], object] | None,
     ) -> Any:
         all_keys, all_args = request
+        # Only the plain call at the end can send `after` in the same round trip as the script.
         if after and (self._direct is None or self._direct.copies):
             self._redis.execute_command(*after)  # type: ignore[no-untyped-call]
         if self._direct is None:
@@ -174,13 +190,16 @@ class Scripts:
             return script(keys=all_keys, args=all_args)
         except UnicodeEncodeError:
             # Somebody stored bytes that are not UTF-8, and hiredis takes them only as bytes.
-            return script(
-                keys=[as_bytes(key) for key in all_keys],
-                args=[as_bytes(value) if isinstance(value, str) else value for value in all_args],
-            )
+            return script(keys=list(map(as_bytes, all_keys)), args=list(map(_text_as_bytes, all_args)))
 
 
-def _with_places(message: str, lines: Sequence[Line]) -> str:
+def _text_as_bytes(value: Any) -> Any:
+    if isinstance(value, str):
+        return as_bytes(value)
+    return value
+
+
+def _with_source_locations(message: str, lines: Sequence[Line]) -> str:
     """Replace the numbers of linked lines in an error of Redis by their source files and lines."""
-    places = {str(number): line.place for number, line in enumerate(lines, 1)}
-    return _LINE.sub(lambda found: places.get(found[1]) or found[0], message)
+    locations = {str(number): line.location for number, line in enumerate(lines, 1)}
+    return _LINE.sub(lambda found: locations.get(found[1]) or found[0], message)

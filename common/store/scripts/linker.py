@@ -22,6 +22,8 @@ _TOKEN = re.compile(
     re.DOTALL,
 )
 """A comment, a string, or a name with its members."""
+_VARIABLE = re.compile(r"(?<![\w'])(?<![^.]\.)\w+")
+"""A name that is not a member of a table. It may follow the operator `..`."""
 _MOST_LOADED = ("hooks", "lib.history", "lib.status", "lib.time", "stage5.used")
 """Nearly each call loads these modules. Branches are tried in their order, so theirs come first."""
 _ON_FIRST_USE = "setmetatable(modules, { __index = function(t, name) t[name] = load_module(name) return t[name] end })"
@@ -31,7 +33,7 @@ class Line(NamedTuple):
     """A line of Lua, and the file and line that it comes from."""
 
     text: str
-    place: str = ""
+    location: str = ""
 
 
 class File:
@@ -46,37 +48,48 @@ class File:
         offered = _OFFERS.search(text)
         numbered = enumerate(text.split("\n"), 1)
         self.code = [Line(line.rstrip(), f"{path}:{number}") for number, line in numbered if line.strip()]
-        if offered or (folder, name) == (CORE, "hooks"):
+        if offered:
             self.definitions = _definitions(self.code)
-            self.offers = set(re.findall(r"\w+", offered[1]) if offered else self.definitions) & set(self.definitions)
+            self.offers = set(re.findall(r"\w+", offered[1])) & set(self.definitions)
+        elif (folder, name) == (CORE, "hooks"):
+            self.definitions = _definitions(self.code)
+            self.offers = set(self.definitions)
         else:
             # Another script can call a whole script.
             self.definitions = {"run": [Line("local function run(KEYS, ARGV)"), *self.code, Line("end")]}
             self.offers = {"run"}
 
     def _resolve(self, token: re.Match[str]) -> str:
-        """Return what Redis gets for a token. It has as many lines, so that their numbers stay."""
-        text, breaks = token[0], "\n " * token[0].count("\n")
+        """Return what Redis gets for a token. The result has as many lines as the token, so line numbers stay."""
+        text = token[0]
+        breaks = "\n " * token[0].count("\n")
         if token["comment"]:
             return breaks
         if token["long"]:
-            content = text[len(token[4]) + 2 : -len(token[4]) - 2].removeprefix("\n")
-            return "'" + "".join(f"\\{byte:03}" for byte in content.encode()) + "'" + breaks
+            bracket_length = len(token[4]) + 2  # like [[ or [==[
+            content = text[bracket_length:-bracket_length].removeprefix("\n")
+            escaped = "".join(f"\\{byte:03}" for byte in content.encode())
+            return f"'{escaped}'{breaks}"
         # A hook is a plain definition, with both words in its name.
-        variable, dot, member = re.sub(r"^(Hooks\.\w+)\.", r"\1_", text).partition(".")
-        return (
-            (f"modules['{self.requires[variable]}']" if dot and variable in self.requires else variable) + dot + member
-        )
+        text = re.sub(r"^(Hooks\.\w+)\.", r"\1_", text)
+        variable, dot, member = text.partition(".")
+        if dot and variable in self.requires:
+            return f"modules['{self.requires[variable]}'].{member}"
+        return text
 
 
 def _definitions(code: list[Line]) -> dict[str, list[Line]]:
     """Return the lines of each name that a module defines."""
-    definitions, lines = dict[str, list[Line]](), list[Line]()
+    definitions: dict[str, list[Line]] = {}
+    lines: list[Line] = []
     for line in takewhile(lambda line: not line.text.startswith("return"), code):
         if found := _DEFINITION.match(line.text):
-            definitions |= dict.fromkeys(re.findall(r"\w+", found[1]), lines := [])
+            # The names of `local a, b = …` share one list, which the following lines fill.
+            lines = []
+            for name in re.findall(r"\w+", found[1]):
+                definitions[name] = lines
         elif re.match(r"(?!end\b)\w", line.text):
-            raise LookupError(f"{line.place}: a module can have only `local` definitions")
+            raise LookupError(f"{line.location}: a module can have only `local` definitions")
         lines.append(line)
     return definitions
 
@@ -98,52 +111,81 @@ def snapshot(folder: str) -> dict[str, bytes]:
 @cache
 def read(folder: str, name: str) -> File:
     """Return a file of this package, or else of the core. `name` is like lib.queue."""
-    for package in (folder, CORE):
-        if name.replace(".", "/") in snapshot(package):
-            return File(folder, name) if package == folder else read(CORE, name)
+    path = name.replace(".", "/")
+    if path in snapshot(folder):
+        return File(folder, name)
+    if path in snapshot(CORE):
+        return read(CORE, name)
     raise FileNotFoundError(f"there is no script or module {name} in {folder} or in the core")
 
 
 def link(name: str, folder: str = CORE) -> list[Line]:
     """Return the lines that Redis gets for a script. Raises LookupError if it uses what a module does not offer."""
     script = _former_prelude(name, folder) + read(folder, name).code
-    used, kept = dict[str, set[str]](), set[tuple[str, str]]()
+    modules = _UsedModules(name, folder)
+    modules.follow(script)
+    return [Line(f"-- {name}: linked"), *read(CORE, "prelude").code, *modules.build_loader(), *script]
 
-    def find(module: str) -> File:
-        # The guards are in the hooks, so a plug-in's file of that name must not replace them.
-        return read(CORE if module == "hooks" else folder, module)
 
-    def follow(lines: list[Line], module: str = "") -> None:
+class _UsedModules:
+    """Collects the definitions that a script can reach in its modules."""
+
+    def __init__(self, script_name: str, folder: str) -> None:
+        self._script_name = script_name
+        self._folder = folder
+        self._used_offers: dict[str, set[str]] = {}
+        """For each module, the names that other files use."""
+        self._reached: set[tuple[str, str]] = set()
+        """The module and name of each definition that the script can reach."""
+
+    def follow(self, lines: list[Line], module: str = "") -> None:
+        """Add the definitions that these lines use, directly or not. `module` is '' for the script's own lines."""
         text = "\n".join(line.text for line in lines)
-        wanted = re.findall(r"modules\['([\w.]+)'\]\.(\w+)", text)
-        for other, offer in wanted:
-            if offer not in find(other).offers:
-                raise LookupError(f"{module or name} uses {offer}, which {other} does not offer as `{offer} = {offer}`")
-            used.setdefault(other, set()).add(offer)
-        own = find(module).definitions if module else {}
-        for other, word in [
-            *wanted,
-            *((module, word) for word in re.findall(r"(?<![\w'])(?<![^.]\.)\w+", text) if word in own),
-        ]:
-            if (other, word) not in kept:
-                kept.add((other, word))
-                follow(find(other).definitions[word], other)
+        references = re.findall(r"modules\['([\w.]+)'\]\.(\w+)", text)
+        for other, offer in references:
+            if offer not in self._read(other).offers:
+                user = module or self._script_name
+                raise LookupError(f"{user} uses {offer}, which {other} does not offer as `{offer} = {offer}`")
+            self._used_offers.setdefault(other, set()).add(offer)
+        if module:
+            own_definitions = self._read(module).definitions
+            references += [(module, name) for name in _VARIABLE.findall(text) if name in own_definitions]
+        for other, name in references:
+            if (other, name) not in self._reached:
+                self._reached.add((other, name))
+                self.follow(self._read(other).definitions[name], other)
 
-    follow(script)
-    loader = [Line("local modules = {}"), Line("local function load_module(module_name)")]
-    for module in sorted(used, key=lambda module: (module not in _MOST_LOADED, module)):
-        offers = used[module]
-        definitions = find(module).definitions.items()
-        loader.append(Line(f"if module_name == '{module}' then"))
-        loader += dict.fromkeys(line for word, lines in definitions if (module, word) in kept for line in lines)
-        loader.append(Line(f"return {{ {', '.join(f'{offer} = {offer}' for offer in sorted(offers))} }} end"))
-    loader += [Line("end"), Line(_ON_FIRST_USE)]
-    return [Line(f"-- {name}: linked"), *read(CORE, "prelude").code, *(loader if used else ()), *script]
+    def build_loader(self) -> list[Line]:
+        """Return the Lua that defines `modules`, with one branch for each module; nothing if no module is used."""
+        if not self._used_offers:
+            return []
+        loader = [Line("local modules = {}"), Line("local function load_module(module_name)")]
+        for module in sorted(self._used_offers, key=lambda module: (module not in _MOST_LOADED, module)):
+            loader += self._build_branch(module)
+        return [*loader, Line("end"), Line(_ON_FIRST_USE)]
+
+    def _build_branch(self, module: str) -> list[Line]:
+        lines = []
+        for name, definition in self._read(module).definitions.items():
+            if (module, name) in self._reached:
+                lines += definition
+        # Names that are defined together share their lines.
+        unique_lines = dict.fromkeys(lines)
+        offers = ", ".join(f"{offer} = {offer}" for offer in sorted(self._used_offers[module]))
+        return [Line(f"if module_name == '{module}' then"), *unique_lines, Line(f"return {{ {offers} }} end")]
+
+    def _read(self, module: str) -> File:
+        if module == "hooks":
+            # The safety checks are in the hooks, so a plug-in's file of that name must not replace them.
+            return read(CORE, module)
+        return read(self._folder, module)
 
 
 def _former_prelude(name: str, folder: str) -> list[Line]:
     """Another package's script that requires nothing gets the names that all scripts had until 0.14.0."""
     if folder.startswith((CORE, "stage5_ops.")) or read(folder, name).requires:
         return []
-    has_shared = "shared" in snapshot(folder)
-    return read(CORE, "lib.former_prelude").code + (read(folder, "shared").code if has_shared else [])
+    prelude = read(CORE, "lib.former_prelude").code
+    if "shared" in snapshot(folder):
+        return prelude + read(folder, "shared").code
+    return prelude

@@ -47,12 +47,12 @@ class SecretGate:
                 # Not retried: somebody has to mend the cause first.
                 result = Result(Status.FAILED, Reason.SPAWN_ERROR, error=f"not started: {error}", retryable=False)
                 failed.append(FinishedAttempt(attempt, result, LogChunk(attempt, 0, "")))
-                answers[at] = Answer.TERMINAL, {}
+                answers[at] = Grant(Answer.TERMINAL, {})
                 continue
             if values:
                 if stored := {name: value for name, value in values.items() if name != ATTEMPT_TOKEN}:
                     given[attempt] = SecretValues(stored)
-                answers[at] = answer, fields | {GRANTED: json.dumps(dict(values), ensure_ascii=False)}
+                answers[at] = Grant(answer, fields | {GRANTED: json.dumps(dict(values), ensure_ascii=False)})
         if failed:
             self._store.report(failed, self.keyring.manager)
         if given:
