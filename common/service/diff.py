@@ -13,6 +13,8 @@ from common.text.passwords import hide_passwords, is_password
 Path = tuple[str, ...]
 _NULL = object()
 """A null that a task gets as a value. In any other field, null is the same as leaving the field out."""
+_FIELDS_WITH_VALUES = frozenset({"params", "kwargs", "forEach", "onlyIf", "args"})
+"""The fields in which a null is such a value."""
 
 
 class FieldChange(TypedDict):
@@ -25,15 +27,19 @@ class FieldChange(TypedDict):
 
 def changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[FieldChange]:
     """Return each field that differs. Its two values are equal if only a hidden part differs."""
-    before, after = dict(_leaves(old)), dict(_leaves(new))
+    before = dict(_leaves(old))
+    after = dict(_leaves(new))
     paths = [path for path in after | before if _differs(before.get(path), after.get(path))]
     if not paths:
         return []
-    before, after = (dict(_leaves(hide_urls(hide_headers(one)))) for one in (old, new))
-    return [
-        {"field": ".".join(path), "old": _shown(path, before.get(path)), "new": _shown(path, after.get(path))}
-        for path in paths
-    ]
+    masked_before = dict(_leaves(hide_urls(hide_headers(old))))
+    masked_after = dict(_leaves(hide_urls(hide_headers(new))))
+    changes: list[FieldChange] = []
+    for path in paths:
+        old_value = _mask_value(path, masked_before.get(path))
+        new_value = _mask_value(path, masked_after.get(path))
+        changes.append({"field": ".".join(path), "old": old_value, "new": new_value})
+    return changes
 
 
 def _differs(old: Any, new: Any) -> bool:
@@ -42,22 +48,33 @@ def _differs(old: Any, new: Any) -> bool:
 
 
 def _leaves(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
-    if isinstance(value, list) and any(isinstance(one, Mapping) for one in value):
-        value = {str(index): one for index, one in enumerate(value)}
+    """Yield the path and value of each innermost field. A list without mappings counts as one value."""
+    if isinstance(value, list) and any(isinstance(item, Mapping) for item in value):
+        value = {str(index): item for index, item in enumerate(value)}
     if isinstance(value, Mapping) and (value or not path):
-        for name, one in value.items():
-            yield from _leaves(one, (*path, name))
+        for name, child in value.items():
+            yield from _leaves(child, (*path, name))
+    elif value is None and _FIELDS_WITH_VALUES.intersection(path):
+        yield path, _NULL
     else:
-        yield path, _NULL if value is None and {"params", "kwargs", "forEach", "onlyIf", "args"} & {*path} else value
+        yield path, value
 
 
-def _shown(path: Path, value: Any) -> Any:
-    """Diffs end up in the logs of CI systems, which more people read than the server's jobs."""
+def _mask_value(path: Path, value: Any) -> Any:
+    """Return the value to show for a field, without passwords.
+
+    Diffs end up in the logs of CI systems, which more people can read than the server's jobs.
+    """
     if value is _NULL:
         return "null"
     if isinstance(value, list):
-        return [_shown(path, one) for one in value]
+        return [_mask_value(path, item) for item in value]
+    if isinstance(value, float) and value.is_integer():
+        return int(value)
     if not isinstance(value, str):
-        return int(value) if isinstance(value, float) and value.is_integer() else value
-    hidden = hide_passwords(value)
-    return HIDDEN if path[-2:-1] == ("env",) and hidden == value and is_password(path[-1], value) else hidden
+        return value
+    masked = hide_passwords(value)
+    is_variable = path[-2:-1] == ("env",)
+    if is_variable and masked == value and is_password(path[-1], value):
+        return HIDDEN
+    return masked

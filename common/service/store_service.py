@@ -50,11 +50,14 @@ SOON = 20
 _UNKNOWN = Cluster(leader=None, schedulers=None, managers=None, apis=None, traffic=None, letters=None, health=[])
 
 
-def _known_agent(store: TaskStore, agent: str, _by: str) -> Answer | None:
-    return None if agent in store.agents() else Answer.NOT_FOUND
+def _check_agent(store: TaskStore, agent: str, _by: str) -> Answer | None:
+    """Return NOT_FOUND for an agent that never ran here, and None to let the operation proceed."""
+    if agent not in store.agents():
+        return Answer.NOT_FOUND
+    return None
 
 
-def _by_queue(verb: str) -> Audited:
+def _audit_by_queue(verb: str) -> Audited:
     return Audited(verb, changed=lambda _, handled: handled["queues"], attempted=lambda _: [])
 
 
@@ -82,16 +85,21 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         """
         self._audit = AuditRecorder(store, SystemClock())
         super().__init__(store, self._audit)
-        self._ids, self._cluster, self._manager, self._letters = ids, cluster, manager, letters
+        self._ids = ids
+        self._cluster = cluster
+        self._manager = manager
+        self._letters = letters
         self._handled: deque[str] = deque(maxlen=10 * LETTERS)
         """The newest dead letters that were handled here. `cluster` may still list them for a moment."""
-        self._groups = {type(group): group for group in (create(store, self._audit) for create in groups)}
+        created_groups = [create(store, self._audit) for create in groups]
+        self._groups = {type(group): group for group in created_groups}
 
     if not TYPE_CHECKING:
         # Hidden from mypy, which would otherwise accept any name. `Operations.on` gives these calls their types.
         def __getattr__(self, name: str) -> Callable[..., Any]:
             """Return an operation of a plug-in."""
-            for group in () if name.startswith("_") else _plugin_groups():
+            groups = [] if name.startswith("_") else _plugin_groups()
+            for group in groups:
                 if name in group._operation_names:  # noqa: SLF001
                     operations = self._groups.get(group) or group(self._store, self._audit)
                     setattr(self, name, getattr(operations, name))
@@ -104,7 +112,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         return agent_documents(self._store, scope())
 
     @changes(
-        "agent.drain", Role.ADMIN, f"POST {AGENT}/drain", project=From.AGENT, check=_known_agent, result=codecs.ANSWER
+        "agent.drain", Role.ADMIN, f"POST {AGENT}/drain", project=From.AGENT, check=_check_agent, result=codecs.ANSWER
     )
     def drain(self, agent: str, by: str) -> Answer:
         """Give an agent no new tasks until it is resumed. Its running tasks continue.
@@ -114,7 +122,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         return self._store.drain(agent, by)
 
     @changes(
-        "agent.resume", Role.ADMIN, f"POST {AGENT}/resume", project=From.AGENT, check=_known_agent, result=codecs.ANSWER
+        "agent.resume", Role.ADMIN, f"POST {AGENT}/resume", project=From.AGENT, check=_check_agent, result=codecs.ANSWER
     )
     def resume(self, agent: str, by: str) -> Answer:
         """Give an agent new tasks again, after a drain or a quarantine.
@@ -136,7 +144,8 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
 
         A page can be shorter and still be followed by others. Raises InvalidTask for an invalid time or cursor.
         """
-        if (projects := scope()) is not None:
+        projects = scope()
+        if projects is not None:
             return stage5.AUDIT_PAGE.target(self._store, projects, query, limit, cursor)
         return self._store.audit_page(query, limit, cursor)
 
@@ -146,63 +155,71 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         self._audit.record(entries)
 
     # Not repeatable: a second call would find nothing, and report that.
-    @changes(_by_queue("letter.replay"), Role.ADMIN, project=From.SERVER, repeatable=False, first="letters")
+    @changes(_audit_by_queue("letter.replay"), Role.ADMIN, project=From.SERVER, repeatable=False, first="letters")
     def replay_letters(self, chosen: Sequence[str] | None, by: str) -> HandledLetters:
         """Send dead letters again to their first destination, unchanged.
 
         `chosen` has their keys from the overview, or is None for all letters. A call handles up to LETTERS of them.
         """
-        return self._handle_letters(chosen, f"sent again by {by}", AllDeadLetters.replay, cut=False)
+        return self._handle_letters(chosen, f"sent again by {by}", AllDeadLetters.replay, include_truncated=False)
 
-    @changes(_by_queue("letter.drop"), Role.ADMIN, project=From.SERVER, repeatable=False, first="letters")
+    @changes(_audit_by_queue("letter.drop"), Role.ADMIN, project=From.SERVER, repeatable=False, first="letters")
     def drop_letters(self, chosen: Sequence[str] | None, by: str) -> HandledLetters:
         """Delete dead letters. The arguments and the result are those of `replay_letters`."""
-        return self._handle_letters(chosen, f"deleted by {by}", AllDeadLetters.drop, cut=True)
+        return self._handle_letters(chosen, f"deleted by {by}", AllDeadLetters.drop, include_truncated=True)
 
     def _handle_letters(
         self,
         chosen: Sequence[str] | None,
-        what: str,
-        act: Callable[[AllDeadLetters, Sequence[DeadLetter]], int],
+        log_text: str,
+        handle: Callable[[AllDeadLetters, Sequence[DeadLetter]], int],
         *,
-        cut: bool,
+        include_truncated: bool,
     ) -> HandledLetters:
-        """`cut`: whether to handle those of which only the beginning was stored."""
-        wanted = None if chosen is None else frozenset(chosen)
+        """Call `handle` with up to LETTERS of the chosen dead letters.
+
+        A letter is truncated if only its beginning was stored.
+        """
+        chosen_keys = None if chosen is None else frozenset(chosen)
         with closing(AllDeadLetters(self._letters())) as letters:
-            found = [letter for letter in letters.newest() if wanted is None or letter.key in wanted]
-            able = [letter for letter in found if cut or letter.whole]
-            now = able[:LETTERS]
-            done = act(letters, now)
-        self._handled += [letter.key for letter in now]
-        queues = sorted({letter.queue for letter in now}) if done else []
-        log.info("%d dead letters %s", done, what)
-        return {"done": done, "left": len(able) - len(now), "cut": len(found) - len(able), "queues": queues}
+            found = [letter for letter in letters.newest() if chosen_keys is None or letter.key in chosen_keys]
+            eligible = [letter for letter in found if include_truncated or letter.whole]
+            batch = eligible[:LETTERS]
+            done = handle(letters, batch)
+        self._handled += [letter.key for letter in batch]
+        queues = []
+        if done:
+            queues = sorted({letter.queue for letter in batch})
+        log.info("%d dead letters %s", done, log_text)
+        return {"done": done, "left": len(eligible) - len(batch), "cut": len(found) - len(eligible), "queues": queues}
 
     @reads(Role.VIEWER, project=From.SCOPE, fresh=0.4)
     def overview(self) -> Overview:
         """Return the state of the whole system, for the console."""
-        store, cluster = self._store, self._cluster() if self._cluster else _UNKNOWN.copy()
-        if (projects := scope()) is not None:
+        store = self._store
+        cluster = self._cluster() if self._cluster else _UNKNOWN.copy()
+        projects = scope()
+        if projects is not None:
             return stage5.PROJECT_OVERVIEW.target(self, store, cluster, projects)
         loads = cluster.pop("loads", None) or {}
         if cluster["letters"]:
             handled = frozenset(self._handled)
-            cluster["letters"] = [one for one in cluster["letters"] if one["key"] not in handled]
+            cluster["letters"] = [letter for letter in cluster["letters"] if letter["key"] not in handled]
         server = store.server()
         health = Health(name="store", kind="Redis", ok=True, why="", age=0.0)
         health |= {"version": server["version"], "memory": server["memory"], "took": server["took"]}
-        unplaceable, longest = store.unplaceable_waits()
+        unplaceable, longest_wait = store.unplaceable_waits()
+        hold = store.hold()
         return {
             "manager": self._manager,
             "counts": store.counts(),
             "failed": store.failed_lately(),
             "waits": store.next_waits(),
-            "unplaceable": {"count": unplaceable, "seconds": longest},
+            "unplaceable": {"count": unplaceable, "seconds": longest_wait},
             "refused": store.refused(),
             "unreachable": stage5.UNREACHABLE_AGENTS.target(store.redis, store.keys),
             "calendars": stage5.EXPIRING_CALENDARS.target(store),
-            "hold": hold.document() if (hold := store.hold()) else None,
+            "hold": hold.document() if hold else None,
             "agents": [{**agent, "load": loads.get(agent["agent"])} for agent in self.agents()],
             **cluster,
             "health": [health, *(cluster["health"] or ())],
@@ -213,10 +230,14 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         """Return what happened in the last day, and what comes next, for the console."""
         # Schedules are sorted by when the leader checks them next.
         ids = Names(self._store, scope()).among(self._store.schedule_ids())
-        now, soon = self._store.now(), self._store.schedules(ids[:SOON])
+        now = self._store.now()
+        schedules = self._store.schedules(ids[:SOON])
         calendars = stored_calendars(self._store.redis, self._store.keys)
-        documents = [schedule_document(one, now, calendars) for one in soon if one]
-        runs = [UpcomingRun(scheduleId=one["scheduleId"], at=one["next"][0]["utc"]) for one in documents if one["next"]]
+        runs = []
+        for schedule in filter(None, schedules):
+            document = schedule_document(schedule, now, calendars)
+            if next_times := document["next"]:
+                runs.append(UpcomingRun(scheduleId=document["scheduleId"], at=next_times[0]["utc"]))
         return {"minutes": self._store.minutes(scope()), "upcoming": sorted(runs, key=lambda run: run["at"])}
 
 
@@ -226,11 +247,12 @@ OPERATIONS = operations_of(StoreService)
 
 @cache
 def all_operations() -> Mapping[str, Operation]:
-    """Return the built-in operations and those of plug-ins, which it loads. Raises TypeError if a name is taken."""
+    """Load the plug-ins, and return their operations and the built-in ones. Raises TypeError for a duplicate name."""
     found = dict(OPERATIONS)
     for group in _plugin_groups():
         for name, operation in operations_of(group).items():
-            if name in found or any(operation.call.name == other.call.name for other in found.values()):
+            rpc_name_is_used = any(operation.call.name == other.call.name for other in found.values())
+            if name in found or rpc_name_is_used:
                 raise TypeError(f"{group.__module__}: an operation named {name} exists already; choose another name")
             found[name] = operation
     return found

@@ -36,8 +36,8 @@ log = logging.getLogger("dts.manager")
 PATH = "/api/v1/tasks/{taskId}"
 _SUBMITS = Audited(
     "task.submit",
-    changed=lambda _, submitted: [one.task_id for one in submitted if is_new(one)],
-    attempted=lambda submissions: [one.task_id for one in submissions if one.task_id],
+    changed=lambda _, submitted: [task.task_id for task in submitted if is_new(task)],
+    attempted=lambda submissions: [task.task_id for task in submissions if task.task_id],
 )
 
 
@@ -45,14 +45,22 @@ def _in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submissio
     """Give the caller's project to the new tasks that name none. Raises NeedsProject."""
     if scope() is None:
         return submissions
-    return [task if task.project else task.in_project(callers_project()) for task in submissions]
+    with_projects = []
+    for submission in submissions:
+        if submission.project:
+            with_projects.append(submission)
+        else:
+            with_projects.append(submission.in_project(callers_project()))
+    return with_projects
 
 
-def _each_task(verb: str) -> Audited:
+def _audit_each_task(verb: str) -> Audited:
     """Audit an operation that takes ids and returns an answer for each."""
-    return Audited(
-        verb, lambda ids, answers: [one for one, answer in zip(ids, answers, strict=True) if is_new(answer)], list
-    )
+
+    def changed_ids(task_ids: Sequence[str], answers: Sequence[Answer]) -> list[str]:
+        return [task_id for task_id, answer in zip(task_ids, answers, strict=True) if is_new(answer)]
+
+    return Audited(verb, changed=changed_ids, attempted=list)
 
 
 def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
@@ -60,7 +68,7 @@ def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> Non
 
 
 def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
-    # Of many tasks, one must not stop the retry of the others. The start gate fails it.
+    # In a bulk retry, one task that is not admitted must not stop the others. The start gate fails that task later.
     if len(task_ids) == 1:
         admit_retry(store, task_ids)
     elif PARAMS_0_7 in store.used_features():
@@ -95,10 +103,11 @@ class StoreTaskOperations(Operations):
         """
         submissions = _in_callers_project(submissions)
         submitted = self._store.submit(submissions, by, self._ids)
-        refused = len(submitted) == 1 and submitted[0].answer is Answer.CONFLICT
-        if refused and (why := why_id_is_foreign(self._store, submissions[0].task_id or "", submissions[0].project)):
-            raise InvalidTask(why)
-        log_by_outcome(log, f"submitted by {by}", [(one.answer, one.task_id, 0) for one in submitted])
+        if len(submitted) == 1 and submitted[0].answer is Answer.CONFLICT:
+            refused = submissions[0]
+            if why := why_id_is_foreign(self._store, refused.task_id or "", refused.project):
+                raise InvalidTask(why)
+        log_by_outcome(log, f"submitted by {by}", [(task.answer, task.task_id, 0) for task in submitted])
         return submitted
 
     @reads(Role.VIEWER, project=From.TASK, rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.TASK)
@@ -107,10 +116,13 @@ class StoreTaskOperations(Operations):
         task = self._store.get(task_id)
         if task is None or not task.result or task.result.whole:
             return task
-        output = full_output(lambda at: self._store.read_log(task_id, task.attempt, at, LARGEST_RESULT))
-        return task if output is None else replace(task, result=replace(task.result, output=output, whole=True))
+        output = full_output(lambda offset: self._store.read_log(task_id, task.attempt, offset, LARGEST_RESULT))
+        if output is None:
+            return task
+        whole_result = replace(task.result, output=output, whole=True)
+        return replace(task, result=whole_result)
 
-    # The same call as `get`, for task-apis, which send the document on.
+    # The same call as `get`, for task-apis, which forward the document.
     @reads(
         Role.VIEWER,
         f"GET {PATH}",
@@ -158,17 +170,22 @@ class StoreTaskOperations(Operations):
         if task is None:
             return None
         decision = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
-        if task.status is Status.PENDING and (holders := stage5.SLOT_HOLDERS.target(self._store, task_id)):
-            decision["heldBy"] = holders
+        if task.status is Status.PENDING:
+            holders = stage5.SLOT_HOLDERS.target(self._store, task_id)
+            if holders:
+                decision["heldBy"] = holders
         # The leader looks for an agent only when the rate allows a start.
-        if find_phrase(decision.get("because", ""), "rate-wait") and not stage5.HAS_AGENT.target(self._store, task):
+        waits_for_rate = find_phrase(decision.get("because", ""), "rate-wait")
+        if waits_for_rate and not stage5.HAS_AGENT.target(self._store, task):
             decision["because"] = phrase("rate-no-agent", "{}; but no agent can run it now", decision["because"])
-        if task.late or (task.late_at and not task.status.final):
-            decision["lateSince" if task.late else "lateAt"] = task.late_at
+        if task.late:
+            decision["lateSince"] = task.late_at
+        elif task.late_at and not task.status.final:
+            decision["lateAt"] = task.late_at
         return cast(Explanation, decision)
 
     @changes(
-        _each_task("task.cancel"),
+        _audit_each_task("task.cancel"),
         Role.OPERATOR,
         f"DELETE {PATH}",
         project=From.TASK,
@@ -177,11 +194,13 @@ class StoreTaskOperations(Operations):
     )
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks: OK, REQUESTED if its agent will stop it, SAME, TERMINAL or NOT_FOUND for each."""
-        return _logged(f"cancelled by {by}", task_ids, self._store.cancel(task_ids, by))
+        answers = self._store.cancel(task_ids, by)
+        _log_answers(f"cancelled by {by}", task_ids, answers)
+        return answers
 
     # Not repeatable: a task could have failed again meanwhile, and would run once more.
     @changes(
-        _each_task("task.retry"),
+        _audit_each_task("task.retry"),
         Role.OPERATOR,
         f"POST {PATH}/retry",
         project=From.TASK,
@@ -192,7 +211,9 @@ class StoreTaskOperations(Operations):
     )
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Run FAILED or CANCELLED tasks again: OK, STALE_STATE, TERMINAL, FULL or NOT_FOUND for each."""
-        return _logged(f"retried by {by}", task_ids, self._store.retry(task_ids, by))
+        answers = self._store.retry(task_ids, by)
+        _log_answers(f"retried by {by}", task_ids, answers)
+        return answers
 
     @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT), private=lambda _: True)
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
@@ -202,9 +223,11 @@ class StoreTaskOperations(Operations):
         and Unanswered.
         """
         grants = self._store.grants(attempts, agent, boot)
-        outcomes = [(answer, one.task_id, one.attempt) for one, (answer, _) in zip(attempts, grants, strict=True)]
+        outcomes = [
+            (grant.answer, attempt.task_id, attempt.attempt) for attempt, grant in zip(attempts, grants, strict=True)
+        ]
         log_by_outcome(log, "asked to start", outcomes, agent=agent, boot=boot)
-        return grants
+        return list(grants)
 
     @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.ANSWER))
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
@@ -237,6 +260,6 @@ class StoreTaskOperations(Operations):
         return self._store.count(self._store.scoped(query, scope()))
 
 
-def _logged(what: str, task_ids: Sequence[str], answers: list[Answer]) -> list[Answer]:
-    log_by_outcome(log, what, [(answer, task_id, 0) for task_id, answer in zip(task_ids, answers, strict=True)])
-    return answers
+def _log_answers(event: str, task_ids: Sequence[str], answers: list[Answer]) -> None:
+    outcomes = [(answer, task_id, 0) for task_id, answer in zip(task_ids, answers, strict=True)]
+    log_by_outcome(log, event, outcomes)

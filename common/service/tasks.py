@@ -30,9 +30,12 @@ class ServiceProxy(_Declared, ABC):
     if not TYPE_CHECKING:
         # Hidden from mypy, which would otherwise accept any name.
         def __getattr__(self, name: str) -> Callable[..., Any]:
-            # Plug-ins are loaded last, because agents don't need them.
-            operation = None if name.startswith("_") else OPERATIONS.get(name) or all_operations().get(name)
+            operation = None
+            if not name.startswith("_"):
+                # Plug-ins are loaded last, because agents don't need them.
+                operation = OPERATIONS.get(name) or all_operations().get(name)
             if operation is None:
                 raise AttributeError(f"{type(self).__name__} has no operation {name!r}")
-            setattr(self, name, method := self._method(operation))
+            method = self._method(operation)
+            setattr(self, name, method)
             return method
