@@ -38,16 +38,22 @@ def compose_agent(
     settings: Settings, client: Callable[..., Redis], signals: Signals, fence_link: FenceLink
 ) -> AgentProcess:
     """Create one boot of an agent. `client` creates Redis clients and takes the options of `connect`."""
-    resources, name = Resources(settings, client, settings.agent), settings.agent
-    agent_process, store, keys = AgentProcess(resources, signals, fence_link), resources.store(), resources.keys
+    resources = Resources(settings, client, settings.agent)
+    name = settings.agent
+    agent_process = AgentProcess(resources, signals, fence_link)
+    store = resources.store()
+    keys = resources.keys
     report = StoreReport(store, name)
     return_waiting = partial(return_assigned, store, report, name, resources.boot)
-    presence = AgentRegistration(
+    registration = AgentRegistration(
         resources.registry, name, info=agent_process.info, stop=signals.stop, return_waiting=return_waiting
     )
-    presence.follow(agent_process.readiness, resources.clock)
+    registration.follow(agent_process.readiness, resources.clock)
     queue = RedisListQueue(
-        *(resources.redis(blocking=True), keys, keys.agent_queue(name), name),
+        resources.redis(blocking=True),
+        keys,
+        keys.agent_queue(name),
+        name,
         ids=resources.ids,
         encode=Dispatch.encode,
         decode=Dispatch.decode,
@@ -55,16 +61,16 @@ def compose_agent(
     assigned = QueuedAssignments(
         name, resources.boot, queue, store, held=agent_process.runs.keys, clock=resources.clock
     )
-    inherit = BootRecovery(agent_process.workplace, agent_process.spool, report)
+    boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, results are reported, and newly assigned tasks are returned.
     return agent_process.serve(
-        agent_process.lease(presence.proved_until),
+        agent_process.lease(registration.proved_until),
         CancelListener(resources.redis(), store, name, agent_process.runs, resources.clock),
         *agent_process.reporting(report),
-        inherit,
-        RecoveryScan(store, name, resources.boot, inherit.done),
-        presence,
+        boot_recovery,
+        RecoveryScan(store, name, resources.boot, boot_recovery.done),
+        registration,
         agent_process.task_runner(AssignedInbox(assigned, store.grants, report)),
     )
 

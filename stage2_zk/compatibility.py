@@ -33,6 +33,10 @@ Pair = tuple[str, int]
 """A task id, and the number of an attempt."""
 
 
+def _to_pair(attempt: Attempt) -> Pair:
+    return attempt.task_id, attempt.attempt
+
+
 class Given(NamedTuple):
     """An assigned attempt. Use Attempt instead."""
 
@@ -68,8 +72,9 @@ class Told:
 
     def assigned_to(self, agent: str, boot: str) -> AssignedAttempts:
         """Set the boot that these attempts are assigned to."""
-        waiting, self._assigned = self._assigned.give_back(), AssignedAttempts(agent, boot)
-        self.note((one.task_id, one.attempt) for one in waiting)
+        waiting = self._assigned.give_back()
+        self._assigned = AssignedAttempts(agent, boot)
+        self.note(map(_to_pair, waiting))
         return self._assigned
 
     def __len__(self) -> int:
@@ -81,11 +86,11 @@ class Told:
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Pair]:
         """Return up to `limit` attempts. Call `settle` or `again` before you take more."""
-        return [one[:2] for one in self._assigned.take(limit, timeout)]
+        return [_to_pair(attempt) for attempt in self._assigned.take(limit, timeout)]
 
     def settle(self, granted: Iterable[Pair]) -> None:
         """Note which of the taken attempts were started."""
-        self._assigned.answered(map(self._own, granted))
+        self._assigned.answered(map(self._to_attempt, granted))
 
     def again(self) -> None:
         """Let the taken attempts wait again."""
@@ -94,13 +99,14 @@ class Told:
     def drop(self, attempts: Iterable[Pair] | None = None) -> list[Pair]:
         """Remove the given attempts, or all attempts if none are given. Returns the attempts that were waiting."""
         wanted = None if attempts is None else set(attempts)
-        dropped = [one[:2] for one in self._assigned.waiting() if wanted is None or one[:2] in wanted]
+        waiting = map(_to_pair, self._assigned.waiting())
+        dropped = [pair for pair in waiting if wanted is None or pair in wanted]
         self._assigned.remove(dropped)
         return dropped
 
     def unanswered(self) -> set[Pair]:
         """Return all attempts that were neither started nor refused."""
-        return {one[:2] for one in self._assigned.waiting()}
+        return {_to_pair(attempt) for attempt in self._assigned.waiting()}
 
     def idle(self) -> float:
         """Return how many seconds ago attempts were last taken."""
@@ -108,9 +114,9 @@ class Told:
 
     def was_granted(self, attempt: Pair) -> bool:
         """Return whether the attempt was started."""
-        return self._assigned.was_started(self._own(attempt))
+        return self._assigned.was_started(self._to_attempt(attempt))
 
-    def _own(self, attempt: Pair) -> Attempt:
+    def _to_attempt(self, attempt: Pair) -> Attempt:
         return Attempt(*attempt, self._assigned.agent, self._assigned.boot)
 
 
@@ -135,7 +141,7 @@ class DispatchInbox(AssignedInbox):
         clock: Clock,
     ) -> None:
         def attempts() -> set[Attempt]:
-            return {Attempt(one[0], one[1], agent, boot) for one in held()}
+            return {Attempt(task_id, attempt, agent, boot) for task_id, attempt, *_ in held()}
 
         assigned = QueuedAssignments(agent, boot, queue, store, held=attempts, clock=clock)
         super().__init__(assigned, store.grants, StoreReport(store, agent))
@@ -155,9 +161,14 @@ class MemberBoot(RegisteredProcess):
     """One boot of a scheduler or task-manager, with the interface from before Resources. Call `run` before `begin`."""
 
     def __init__(self, settings: Settings, client: Callable[..., Redis], member: str) -> None:
-        self.resources = resources = Resources(settings, client, member)
-        self.clock, self.keys, self.ids = resources.clock, resources.keys, resources.ids
-        self.connected, self.store, self.registry = resources.redis, resources.store, resources.registry
+        resources = Resources(settings, client, member)
+        self.resources = resources
+        self.clock = resources.clock
+        self.keys = resources.keys
+        self.ids = resources.ids
+        self.connected = resources.redis
+        self.store = resources.store
+        self.registry = resources.registry
         self.lost = threading.Event()
 
     def run(self, role: str, services: Sequence[Service], ready: str) -> None:
@@ -201,14 +212,17 @@ class Activity:
         self.under_way = threading.Event()
         self.under_way.set()
         self.begin = self.stir = self.under_way.set
-        self.look, self.quiet = partial(store.any_in, [Status.PENDING, *IN_PROGRESS]), lambda: False
+        self.look = partial(store.any_in, [Status.PENDING, *IN_PROGRESS])
+        self.quiet = lambda: False
 
 
 class SlowWhenQuiet(Service):
     """Runs the service at its own pace. Use `Leader.slowed` instead."""
 
     def __init__(self, service: Service, activity: Activity, rest: float) -> None:
-        self.name, self.wakeup, self._service = service.name, service.wakeup, service
+        self.name = service.name
+        self.wakeup = service.wakeup
+        self._service = service
 
     def step(self) -> float:
         return self._service.step()

@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from common.process.settings import Settings
     from dts_tools.demo.engine.scenario import Scenario
 
-AGENTS, SCHEDULERS = 3, 2
+AGENTS = 3
+SCHEDULERS = 2
 
 
 def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
@@ -23,12 +24,14 @@ def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
         raise BadSetting("stage 2 has no task-manager; stage 3 adds it")
     agents = role_members("stage2_zk", "agent", sizes.agents or AGENTS)
     # If there are several agents, the last one connects through the cable, so that it can be cut off from the servers.
-    if far := len(agents) > 1:
+    cables = []
+    if len(agents) > 1:
         agents[-1] = replace(agents[-1], through=CABLE.name)
+        cables.append(CABLE)
     return [
         REDIS,
         *zookeepers(sizes),
-        *([CABLE] if far else []),
+        *cables,
         *role_members("stage2_zk", "scheduler", sizes.schedulers or SCHEDULERS),
         *agents,
     ]

@@ -45,7 +45,8 @@ class AssignedAttempts:
     """
 
     def __init__(self, agent: str, boot: str) -> None:
-        self.agent, self.boot = agent, boot
+        self.agent = agent
+        self.boot = boot
         self._changed = threading.Condition()
         self._waiting: OrderedDict[Attempt, None] = OrderedDict()
         self._requested: Sequence[Attempt] = ()
@@ -65,17 +66,17 @@ class AssignedAttempts:
         Attempts that the agent has given back are not added either. This method returns them, so that the caller can
         report them again: the leader may not know yet that they were given back.
         """
-        known: list[Attempt] = []
+        already_returned: list[Attempt] = []
         with self._changed:
             requested = set(self._requested)
-            for attempt in self._own(tasks):
+            for attempt in self._to_attempts(tasks):
                 if attempt in self._returned:
-                    known.append(attempt)
-                elif not (attempt in self._started or attempt in requested):
+                    already_returned.append(attempt)
+                elif attempt not in self._started and attempt not in requested:
                     self._waiting[attempt] = None
             if self._waiting:
                 self._changed.notify()
-        return known
+        return already_returned
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
         """Return up to `limit` attempts, oldest first, for which the caller now asks for permission to start.
@@ -88,8 +89,12 @@ class AssignedAttempts:
                 self._changed.wait(timeout)
             if self._waiting:
                 self._taken_at = time.monotonic()
-            self._requested = [self._waiting.popitem(last=False)[0] for _ in range(min(limit, len(self._waiting)))]
-            return self._requested
+            oldest: list[Attempt] = []
+            while self._waiting and len(oldest) < limit:
+                attempt, _ = self._waiting.popitem(last=False)
+                oldest.append(attempt)
+            self._requested = oldest
+            return oldest
 
     def answered(self, started: Iterable[Attempt], postponed: Sequence[Attempt] = ()) -> None:
         """Record the answer for the attempts that `take` has returned.
@@ -122,15 +127,18 @@ class AssignedAttempts:
         here.
         """
         with self._changed:
-            alive = (self._waiting, self._requested, self._started)
-            unused = [one for one in attempts if not any(one in some for some in alive)]
+            unused = []
+            for attempt in attempts:
+                is_in_use = attempt in self._waiting or attempt in self._requested or attempt in self._started
+                if not is_in_use:
+                    unused.append(attempt)
             _remember(self._returned, unused)
             return unused
 
     def remove(self, tasks: Iterable[tuple[str, int]]) -> None:
         """Remove the attempts that a message names, if they are still waiting."""
         with self._changed:
-            for attempt in self._own(tasks):
+            for attempt in self._to_attempts(tasks):
                 self._waiting.pop(attempt, None)
 
     def waiting(self) -> set[Attempt]:
@@ -151,11 +159,12 @@ class AssignedAttempts:
         with self._changed:
             self._changed.notify()
 
-    def _own(self, tasks: Iterable[tuple[str, int]]) -> Iterator[Attempt]:
+    def _to_attempts(self, tasks: Iterable[tuple[str, int]]) -> Iterator[Attempt]:
         return (Attempt(task_id, attempt, self.agent, self.boot) for task_id, attempt in tasks)
 
 
 def _remember(known: OrderedDict[Attempt, None], attempts: Iterable[Attempt]) -> None:
+    """Add attempts to `known`, and drop its oldest ones beyond REMEMBERED."""
     known.update(dict.fromkeys(attempts))
     while len(known) > REMEMBERED:
         known.popitem(last=False)
@@ -176,7 +185,10 @@ class AssignedInbox:
         *,
         decode: Callable[[dict[str, Any]], Task] = decode_task,
     ) -> None:
-        self._assigned, self._start, self._report, self._decode = assigned, start, report, decode
+        self._assigned = assigned
+        self._start = start
+        self._report = report
+        self._decode = decode
         self.interrupt = assigned.interrupt
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
@@ -195,17 +207,17 @@ class AssignedInbox:
         failed: list[FinishedAttempt] = []
         postponed: list[Attempt] = []
         for attempt, (answer, fields) in zip(requested, answers, strict=True):
-            about = {"task_id": attempt.task_id, "attempt": attempt.attempt}
+            log_fields = {"task_id": attempt.task_id, "attempt": attempt.attempt}
             if answer is Answer.FULL:
                 postponed.append(attempt)
                 continue
             if not answer.done:
-                log.info("not started: %s", answer, extra=about)
+                log.info("not started: %s", answer, extra=log_fields)
                 continue
             try:
                 granted.append(self._decode(fields))
             except CorruptTask as error:
-                log.warning("failed, because its data is invalid: %s", error, extra=about)
+                log.warning("failed, because its data is invalid: %s", error, extra=log_fields)
                 failed.append(corrupt_task_result(attempt, error))
         started = (attempt for attempt, (answer, _) in zip(requested, answers, strict=True) if answer.done)
         self._assigned.answered(started, postponed)
@@ -234,7 +246,10 @@ class QueuedAssignments(AssignedAttempts):
         clock: Clock,
     ) -> None:
         super().__init__(agent, boot)
-        self._queue, self._store, self._held, self._clock = queue, store, held, clock
+        self._queue = queue
+        self._store = store
+        self._held = held
+        self._clock = clock
         # Waits stay short, so that the store is checked in time.
         self.interrupt = None
         self._check_at = 0.0
@@ -244,7 +259,9 @@ class QueuedAssignments(AssignedAttempts):
             self._check_store()
             self._check_at = self._clock.monotonic() + POLL_INTERVAL
         if len(self) < limit:
-            self._receive(0 if self else timeout)
+            # Wait for messages only if no attempt is waiting here.
+            wait = timeout if len(self) == 0 else 0
+            self._receive(wait)
         return super().take(limit)
 
     def _receive(self, timeout: float) -> None:

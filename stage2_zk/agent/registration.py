@@ -44,28 +44,34 @@ class AgentRegistration(Service):
         listening: threading.Event | None = None,
     ) -> None:
         """`return_waiting` gives back the tasks that have not started. The agent registers after `listening` is set."""
-        self._registry, self._agent, self._info = registry, agent, info
-        self._stop, self._return_waiting, self._listening = stop, return_waiting, listening
+        self._registry = registry
+        self._agent = agent
+        self._info = info
+        self._stop = stop
+        self._return_waiting = return_waiting
+        self._listening = listening
         self._registration: Registration | None = None
-        self._before = [listening] if listening else []
+        self._preconditions = [listening] if listening else []
+        """The events that must be set before the agent registers."""
         self._was_registered = False
         self.wakeup = threading.Event()
         self._stop_wakes = forward(stop, self.wakeup)
 
     def step(self) -> float:
-        if not self._stop.is_set():
-            if not all(event.wait(RETURN_EVERY) for event in self._before):
+        if self._stop.is_set():
+            # Return the tasks first, because leaving takes a while if the registry is unreachable.
+            self._return_waiting()
+            self._leave()
+            return RETURN_EVERY
+        for event in self._preconditions:
+            if not event.wait(RETURN_EVERY):
                 return 0
-            if self._registration is None:
-                self._registration = self._registry.register(GROUP, self._agent, self._info)
-            if self._stop_wakes:
-                return UNTIL_WOKEN
-            self._stop.wait(REST)
-            return 0
-        # Return the tasks first, because leaving takes a while if the registry is away.
-        self._return_waiting()
-        self._leave()
-        return RETURN_EVERY
+        if self._registration is None:
+            self._registration = self._registry.register(GROUP, self._agent, self._info)
+        if self._stop_wakes:
+            return UNTIL_WOKEN
+        self._stop.wait(REST)
+        return 0
 
     def close(self) -> None:
         self._leave()
@@ -75,24 +81,29 @@ class AgentRegistration(Service):
 
         The agent then registers only after its first checks, and counts as ready only after it has registered.
         """
-        late = cache(lambda: clock.monotonic() + REGISTER_WITHIN)
+        # The time counts from the first call.
+        deadline = cache(lambda: clock.monotonic() + REGISTER_WITHIN)
 
-        def registered() -> str | None:
+        def check_registration() -> str | None:
+            """Return '' once the agent has registered, None while it still has time, and otherwise the problem."""
             self._was_registered = self._was_registered or self.proved_until() > 0
             if self._was_registered:
                 return ""
-            if clock.monotonic() < late():
+            if clock.monotonic() < deadline():
                 return None
             if self._listening and not self._listening.is_set():
                 return phrase("no-messages", "can't read its messages; check DTS_KAFKA and the agent's log")
             return phrase("unregistered", "can't register; check DTS_ZOOKEEPER and the agent's log")
 
-        self._before.append(readiness.checked)
-        readiness.registered, readiness.return_waiting = registered, self._return_waiting
+        self._preconditions.append(readiness.checked)
+        readiness.registered = check_registration
+        readiness.return_waiting = self._return_waiting
 
     def proved_until(self) -> float:
         """Return the monotonic time until which schedulers certainly see this boot as live."""
-        return self._registration.proved_until if self._registration else 0.0
+        if not self._registration:
+            return 0.0
+        return self._registration.proved_until
 
     def _leave(self) -> None:
         if self._registration:

@@ -44,10 +44,14 @@ class Assigner(Service):
         activity: Work | None = None,
     ) -> None:
         """`assigned` is called whenever agents may have got tasks. `activity.stir` is called when the bell rings."""
-        self._store, self._dispatches, self._term = store, dispatches, term
-        self._choices, self._assigned = choices, assigned
+        self._store = store
+        self._dispatches = dispatches
+        self._term = term
+        self._placement = choices
+        self._on_assigned = assigned
         self.batches = ReadyBatches(store, term, choices, bell=bell, clock=clock, activity=activity)
         self._unsent: list[Attempt] = []
+        """Attempts that are stored, but not sent to their agents yet."""
 
     def step(self) -> float:
         self._send()  # in case the last step could not send its assignments
@@ -55,7 +59,7 @@ class Assigner(Service):
 
     def _assign(self, ready: Sequence[Task]) -> list[Answer]:
         """Choose agents for these tasks, store the choice, then send it. Returns the answers of the store."""
-        chosen, waiting = self._choices.choose(ready)
+        chosen, waiting = self._placement.choose(ready)
         self.batches.store_reasons(waiting)
         if not chosen:
             return []
@@ -70,10 +74,10 @@ class Assigner(Service):
         try:
             stored = self._store.assign(chosen, self._term.leader, self._term.epoch)
         finally:
-            self._assigned()
+            self._on_assigned()
         failpoint("assignment-stored")
         answers = [answer for answer, _ in stored]
-        self._choices.note_answers(chosen, answers)
+        self._placement.note_answers(chosen, answers)
         if Answer.FENCED in answers:
             # Either this term or an agent's lease has ended. A command without tasks checks the epoch alone.
             self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])
@@ -89,24 +93,23 @@ class Assigner(Service):
         """Send each agent one message with its new attempts."""
         if not self._unsent:
             return
-        given = sorted(self._unsent, key=_boot)
-        self._dispatches.publish(
-            [
-                Dispatch(agent, boot, [(one.task_id, one.attempt) for one in attempts])
-                for (agent, boot), attempts in groupby(given, key=_boot)
-            ]
-        )
+        attempts = sorted(self._unsent, key=_agent_and_boot)
+        orders = []
+        for (agent, boot), its_attempts in groupby(attempts, key=_agent_and_boot):
+            tasks = [(attempt.task_id, attempt.attempt) for attempt in its_attempts]
+            orders.append(Dispatch(agent, boot, tasks))
+        self._dispatches.publish(orders)
         failpoint("assignment-sent")
-        for agent, theirs in groupby(given, key=lambda one: one.agent):
-            self._log(logging.INFO, "dispatched", theirs, agent=agent)
+        for agent, its_attempts in groupby(attempts, key=lambda attempt: attempt.agent):
+            self._log(logging.INFO, "dispatched", its_attempts, agent=agent)
         self._unsent = []
         failpoint("assignment-logged")
-        self.batches.mark_later(given)
+        self.batches.mark_later(attempts)
 
-    def _log(self, level: int, what: str, attempts: Iterable[Attempt], **more: str) -> None:
+    def _log(self, level: int, event: str, attempts: Iterable[Attempt], **more: str) -> None:
         if log.isEnabledFor(level):
-            log.log(level, what, extra=task_fields(attempts, epoch=self._term.epoch, **more))
+            log.log(level, event, extra=task_fields(attempts, epoch=self._term.epoch, **more))
 
 
-def _boot(attempt: Attempt) -> tuple[str, str]:
+def _agent_and_boot(attempt: Attempt) -> tuple[str, str]:
     return attempt.agent, attempt.boot

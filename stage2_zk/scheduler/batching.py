@@ -1,6 +1,7 @@
 """ReadyBatches: decides when the Assigner reads ready tasks, and how many, in order to save round trips. Internal."""
 
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from common.clock import Clock
 from common.domain.attempt import Attempt
@@ -28,7 +29,7 @@ The step waits longer if there have been no tasks for a while and the wait can b
 READ_ANYWAY = 0.5
 """Seconds after which an empty queue is read again even if the bell has not rung.
 
-Another process may have taken the ring.
+Another process may have consumed the bell's signal.
 """
 FEW = 20
 """The fewest tasks to read at once."""
@@ -37,13 +38,24 @@ READ_EVERY = 0.5
 LOOK_AGAIN = 0.02
 """Seconds between two checks for free slots while all agents are full."""
 LOOK_FOR = 0.5
-"""For how many seconds after an assignment those checks go on. Later ones wait until a task ends or becomes ready."""
+"""For how many seconds after an assignment those checks continue.
+
+After that, each check waits until a task ends or becomes ready.
+"""
 MARK_WITHIN = 0.3
 """After how many seconds to mark sent tasks as DISPATCHED while more tasks are ready. Most have started by then."""
 
 
 Assign = Callable[[Sequence[Task]], Sequence[Answer]]
 """A function that assigns the tasks for which an agent has room, and returns the store's answer for each of them."""
+
+
+class _SentBatch(NamedTuple):
+    """Attempts that were sent to their agents, and are not marked as DISPATCHED yet."""
+
+    mark_at: float
+    """The monotonic time at which to mark them."""
+    attempts: list[Attempt]
 
 
 class ReadyBatches:
@@ -71,29 +83,33 @@ class ReadyBatches:
         clock: Clock,
         activity: Work | None = None,
     ) -> None:
-        self._store, self._term, self._choices = store, term, choices
-        self._bell, self._clock, self._activity = bell, clock, activity
+        self._store = store
+        self._term = term
+        self._placement = choices
+        self._bell = bell
+        self._clock = clock
+        self._activity = activity
         self.parking = Parking(store, term, choices)
         self._overtaking = Overtaking(store, choices, clock, self.parking)
         self._parked = 0
         """How many tasks were parked since the queue was last read. More of their kind may follow."""
-        self._read_at = 0.0
-        self._look_until = 0.0
+        self._next_read_at = 0.0
+        self._poll_slots_until = 0.0
         self._lacks_slots = False
         self._empty_until = 0.0
         """The monotonic time until which the queue is assumed to be empty, unless the bell rings."""
-        self._unmarked: list[tuple[float, list[Attempt]]] = []
-        """Attempts that were sent and are not marked as DISPATCHED yet, with the monotonic time when the mark
-        is due.
-        """
+        self._unmarked: list[_SentBatch] = []
         self._stored_reasons: dict[str, str] = {}
 
     def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
         """Wait for ready tasks, and call `assign` if there are any. Returns the seconds to rest afterwards."""
-        quiet = interruptible and self._activity and self._activity.quiet()
-        listens = quiet or self._clock.monotonic() < self._empty_until
-        if listens and not self._bell(LONG_WAIT if quiet else LISTEN):
-            return 0
+        is_quiet = interruptible and self._activity and self._activity.quiet()
+        waits_for_bell = is_quiet or self._clock.monotonic() < self._empty_until
+        if waits_for_bell:
+            timeout = LONG_WAIT if is_quiet else LISTEN
+            has_rung = self._bell(timeout)
+            if not has_rung:
+                return 0
         self._empty_until = 0.0
         self._wait_for_slot()
         try:
@@ -101,88 +117,132 @@ class ReadyBatches:
         finally:
             # Stir only after the assignment, so that the first task after a quiet time doesn't wait for the scans that
             # `stir` wakes.
-            if self._activity and (listens or not self._empty_until):
+            may_have_work = waits_for_bell or not self._empty_until
+            if self._activity and may_have_work:
                 self._activity.stir()
 
     def mark_later(self, sent: list[Attempt]) -> None:
         """Mark these attempts as DISPATCHED when no more tasks are ready, or after MARK_WITHIN seconds."""
-        self._unmarked.append((self._clock.monotonic() + MARK_WITHIN, sent))
+        self._unmarked.append(_SentBatch(self._clock.monotonic() + MARK_WITHIN, sent))
 
     def store_reasons(self, waiting: Sequence[Deferral]) -> None:
         """Park the tasks that no agent fits. Store why the others wait, if the reason has changed."""
-        unplaceable = [one for one in waiting if one.digest]
+        unplaceable = [deferral for deferral in waiting if deferral.digest]
         self.parking.park(unplaceable)
         self._parked += len(unplaceable)
-        waiting = [one for one in waiting if not one.digest]
-        words = {one.task_id: one.why for one in waiting}
-        new = [one for one in waiting if one.aside or self._stored_reasons.get(one.task_id) != one.why]
-        self._stored_reasons = words
-        if new:
-            self._term.check([self._store.defer(new, self._term.leader, self._term.epoch)])
+        others = [deferral for deferral in waiting if not deferral.digest]
+        to_store = []
+        for deferral in others:
+            has_new_reason = self._stored_reasons.get(deferral.task_id) != deferral.why
+            if deferral.aside or has_new_reason:
+                to_store.append(deferral)
+        self._stored_reasons = {deferral.task_id: deferral.why for deferral in others}
+        if to_store:
+            answer = self._store.defer(to_store, self._term.leader, self._term.epoch)
+            self._term.check([answer])
 
     def _wait_for_slot(self) -> None:
+        """Block until a slot may be free, if all agents have been full for LOOK_FOR seconds."""
         if not self._lacks_slots:
-            self._look_until = self._clock.monotonic() + LOOK_FOR
-        elif self._clock.monotonic() >= self._look_until:
-            self._choices.slots.wait(LISTEN)
+            self._poll_slots_until = self._clock.monotonic() + LOOK_FOR
+        elif self._clock.monotonic() >= self._poll_slots_until:
+            self._placement.slots.wait(LISTEN)
         self._lacks_slots = False
 
     def _offer(self, assign: Assign) -> float:
-        self._choices.look()
-        now, room = self._clock.monotonic(), self._choices.room
+        self._placement.look()
+        now = self._clock.monotonic()
+        room = self._placement.room
         self._mark_due(now)
-        if not (room or self._parked) and now < self._read_at:
+        has_work = room or self._parked
+        if not has_work and now < self._next_read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             self._lacks_slots = True
             return LOOK_AGAIN
-        self._read_at = now + READ_EVERY
+        self._next_read_at = now + READ_EVERY
         allowed = self.start_room() if self.start_room else LIMIT
         if allowed < FEW:
             return 2 * LOOK_AGAIN
         return self._offer_ready(assign, room, allowed, now)
 
     def _offer_ready(self, assign: Assign, room: int, allowed: int, now: float) -> float:
+        """Read ready tasks and assign them. Returns the seconds to rest afterwards.
+
+        `room` is how many tasks the agents can take, and `allowed` is the most that this step may assign.
+        """
         # Read no more than can be assigned: with short tasks, reading is most of the work.
-        most = min(allowed, max(room, FEW, 2 * self._parked))
+        limit = min(allowed, max(room, FEW, 2 * self._parked))
         self._parked = 0
-        self.parking.wake(most)
-        ready = self._store.ready(most)
-        if len(ready) < most:
+        self.parking.wake(limit)
+        ready = self._store.ready(limit)
+        is_whole_queue = len(ready) < limit
+        if is_whole_queue:
             self._overtaking.forget()
         if not ready:
             self._mark_early()
             self._empty_until = now + READ_ANYWAY
             return 0
-        front = self._store.in_detail(ready) if self._choices.mixed else ready
-        answers = assign(self._overtaking.for_lent_agents(front) if len(ready) == most else front)
-        blocked = len(answers) + self._parked < len(ready) == most and self._choices.room
-        if blocked and (behind := self._overtaking.next_tasks(ready)):
-            answers = [*answers, *assign(behind[: allowed - len(answers)])]
+        answers = assign(self._prepare_front(ready, is_whole_queue=is_whole_queue))
+        # The front of the queue blocks later tasks if some of it still waits although an agent has room.
+        front_still_waits = len(answers) + self._parked < len(ready)
+        is_blocked = front_still_waits and not is_whole_queue and self._placement.room > 0
+        if is_blocked:
+            answers = [*answers, *self._assign_later_tasks(assign, ready, allowed - len(answers))]
         if self.on_held_back and Answer.STALE_STATE in answers:
             self.on_held_back()
-        if not (answers or self._parked):
-            self._lacks_slots = not (blocked and self._overtaking.is_searching)
+        if not answers and not self._parked:
+            is_still_searching = is_blocked and self._overtaking.is_searching
+            self._lacks_slots = not is_still_searching
             return LOOK_AGAIN
-        if len(ready) < most:
+        if is_whole_queue:
             self._mark_early()
-            if answers.count(Answer.OK) == len(ready):
-                self._empty_until = now + READ_ANYWAY
-                return self.pause_after(ready) if self.pause_after else 0
-        return LOOK_AGAIN if Answer.FENCED in answers else 0
+        return self._plan_next_read(ready, answers, now, is_whole_queue=is_whole_queue)
+
+    def _prepare_front(self, ready: Sequence[Task], *, is_whole_queue: bool) -> Sequence[Task]:
+        """Return the tasks to assign first, with all fields that the choice of their agents needs."""
+        if self._placement.mixed:
+            ready = self._store.in_detail(ready)
+        if is_whole_queue:
+            return ready
+        return self._overtaking.for_lent_agents(ready)
+
+    def _assign_later_tasks(self, assign: Assign, front: Sequence[Task], limit: int) -> Sequence[Answer]:
+        """Let up to `limit` tasks overtake the blocked front of the queue."""
+        later_tasks = self._overtaking.next_tasks(front)
+        if not later_tasks:
+            return []
+        return assign(later_tasks[:limit])
+
+    def _plan_next_read(
+        self, ready: Sequence[Task], answers: Sequence[Answer], now: float, *, is_whole_queue: bool
+    ) -> float:
+        """Note whether the assignments have emptied the queue, and return the seconds to rest."""
+        if is_whole_queue and answers.count(Answer.OK) == len(ready):
+            self._empty_until = now + READ_ANYWAY
+            return self.pause_after(ready) if self.pause_after else 0
+        if Answer.FENCED in answers:
+            return LOOK_AGAIN
+        return 0
 
     def _mark_due(self, now: float) -> None:
-        if self._unmarked and now >= self._unmarked[0][0]:
-            # Marks that are due soon share this round trip.
-            due = [attempts for at, attempts in self._unmarked if at < now + MARK_WITHIN / 3]
-            self._mark(self._store.still_scheduled([attempt for attempts in due for attempt in attempts]))
-            del self._unmarked[: len(due)]
+        if not self._unmarked or now < self._unmarked[0].mark_at:
+            return
+        # Marks that are due soon share this round trip.
+        due = [batch for batch in self._unmarked if batch.mark_at < now + MARK_WITHIN / 3]
+        self._mark_dispatched(self._store.still_scheduled(_attempts_of(due)))
+        del self._unmarked[: len(due)]
 
     def _mark_early(self) -> None:
         if self.marks_late:
             return
-        self._mark([attempt for _, attempts in self._unmarked for attempt in attempts])
+        self._mark_dispatched(_attempts_of(self._unmarked))
         self._unmarked.clear()
 
-    def _mark(self, attempts: Sequence[Attempt]) -> None:
+    def _mark_dispatched(self, attempts: Sequence[Attempt]) -> None:
         if attempts:
-            self._term.check(self._store.dispatched(attempts, self._term.leader, self._term.epoch))
+            answers = self._store.dispatched(attempts, self._term.leader, self._term.epoch)
+            self._term.check(answers)
+
+
+def _attempts_of(batches: Sequence[_SentBatch]) -> list[Attempt]:
+    return [attempt for batch in batches for attempt in batch.attempts]

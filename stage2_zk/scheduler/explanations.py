@@ -39,27 +39,30 @@ def explain_choice(
 
     If the task asks for a strategy that does not exist, `missing` is the name of that strategy.
     """
-    beside = {one.agent: _load(one) for one in islice(fitting, SHOWN)}
+    loads = {agent.agent: _format_load(agent) for agent in islice(fitting, SHOWN)}
+    chosen_load = loads.get(candidate.agent) or _format_load(candidate)
     fields = placeholders(candidate)
-    reason = Phrase(because.format_map(fields), id_of(because), *[fields[name] for name in values_of(because)])
+    values = [fields[name] for name in values_of(because)]
+    reason = Phrase(because.format_map(fields), id_of(because), *values)
     if missing:
         reason = phrase("no-strategy", "there is no strategy {}; {}", missing, reason)
     decision: dict[str, Any] = {
         "strategy": strategy,
         "because": reason,
-        "candidates": {candidate.agent: beside.get(candidate.agent) or _load(candidate)} | beside,
+        "candidates": {candidate.agent: chosen_load} | loads,
     }
     if len(fitting) > SHOWN:
         decision["others"] = len(fitting) - SHOWN
-    return Phrase(_json(decision), "", reason)
+    return Phrase(_encode_json(decision), "", reason)
 
 
 def explain_failure(strategy: str, error: StrategyFailed) -> str:
     """Explain that the task waits because its strategy has raised an error."""
     english = "the strategy {} failed: {}. Correct it, and restart the schedulers"
-    failure = phrase("strategy-failed", english, strategy, str(error).encode(errors="replace").decode())
+    error_text = str(error).encode(errors="replace").decode()
+    failure = phrase("strategy-failed", english, strategy, error_text)
     reason = Phrase(UNPLACEABLE + failure, "unplaceable", failure)
-    return Phrase(_json({"because": reason}), "", reason)
+    return Phrase(_encode_json({"because": reason}), "", reason)
 
 
 def explain_no_agent(
@@ -67,25 +70,39 @@ def explain_no_agent(
 ) -> str:
     """Explain why no agent can run the task now, with a reason for each of the first agents.
 
-    `placeable` says that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
+    `placeable` means that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
     If the task names its agent, `untested` counts further agents, which have other names.
     """
-    agents, asked = list(agents), requirements_of(task)
-    offers = [open_offer(one.agent, task.project) for one in agents if fits_if_accepted(one, one.ownership, asked)]
-    verdicts = [(one.agent, rejection_reason(task, one)) for one in agents if one.ownership.serves(task.project)]
-    counted = Counter(kind for _, (kind, _) in verdicts)
+    agents = list(agents)
+    counts: Counter[str] = Counter()
+    full_reasons = {}
+    for agent in agents:
+        if agent.ownership.serves(task.project):
+            short_reason, full_reason = rejection_reason(task, agent)
+            counts[short_reason] += 1
+            full_reasons[agent.agent] = full_reason
     if untested:
-        counted[_have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])] += untested
-    decision: dict[str, Any] = {"because": _summary(counted, placeable=placeable)}
-    if not verdicts and task.project != DEFAULT_PROJECT:
-        decision["because"] = no_machine(task.project)
-    for remark in filter(None, (note, *offers[:1])):
-        decision["because"] = phrase("noted", "{}; {}", decision["because"], remark)
-    if verdicts:
-        decision["candidates"] = {agent: words for agent, (_, words) in verdicts[:SHOWN]}
-    if counted.total() > SHOWN:
-        decision["others"] = counted.total() - SHOWN
-    return Phrase(_json(decision), "", *phrases_in(decision))
+        counts[_have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])] += untested
+    because = _summarize(counts, placeable=placeable)
+    if not full_reasons and task.project != DEFAULT_PROJECT:
+        because = no_machine(task.project)
+    for remark in filter(None, (note, _describe_open_offer(task, agents))):
+        because = phrase("noted", "{}; {}", because, remark)
+    decision: dict[str, Any] = {"because": because}
+    if full_reasons:
+        decision["candidates"] = dict(islice(full_reasons.items(), SHOWN))
+    if counts.total() > SHOWN:
+        decision["others"] = counts.total() - SHOWN
+    return Phrase(_encode_json(decision), "", *phrases_in(decision))
+
+
+def _describe_open_offer(task: Task, agents: Iterable[Candidate]) -> str:
+    """Return a remark on the first agent that would fit if the task's project accepted its loan, or ''."""
+    requirements = requirements_of(task)
+    for agent in agents:
+        if fits_if_accepted(agent, agent.ownership, requirements):
+            return open_offer(agent.agent, task.project)
+    return ""
 
 
 def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
@@ -99,14 +116,23 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
             if name in one.labels:
                 return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
-    if task.project != one.ownership.owner and (refusal := _why_no_guest(one, task)):
-        return refusal
-    if lacks := one.lacks & (fields_used(task.spec) | task.trust.kinds):
+    if task.project != one.ownership.owner:
+        refusal = _why_no_guest(one, task)
+        if refusal:
+            return refusal
+    return _why_unsupported(one, task) or _why_no_room(one, task.project)
+
+
+def _why_unsupported(agent: Candidate, task: Task) -> tuple[str, str] | None:
+    """Return the short and the full reason if the agent lacks a feature or user that the task needs."""
+    needed_features = fields_used(task.spec) | task.trust.kinds
+    if lacks := agent.lacks & needed_features:
         return _why_lacking(lacks)
-    if (user := task.spec.user) and user not in one.users:
+    user = task.spec.user
+    if user and user not in agent.users:
         short = phrase("agents.user", "don't allow the user {}", user)
         return short, phrase("agent.user", "does not list {} in DTS_USERS", user)
-    return _why_no_room(one, task.project)
+    return None
 
 
 def _have_no(label: str, value: str) -> str:
@@ -114,6 +140,7 @@ def _have_no(label: str, value: str) -> str:
 
 
 def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str] | None:
+    """Return the short and the full reason if the task can't run as a guest on this agent of another project."""
     if task.spec.submits:
         english = "is borrowed, and a task with `submits` needs a machine of its own project"
         short = phrase("agents.guest-submits", "are borrowed, and so run no task with `submits`")
@@ -150,17 +177,17 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
     return phrase("agents.old", "are too old for {}", names), phrase("agent.old", "too old for {}; upgrade it", names)
 
 
-def _why_no_room(one: Candidate, project: str) -> tuple[str, str]:
-    if one.shut == UNREADY:
-        return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", one.unready)
-    if one.shut:
-        return Phrase(f"are {one.shut}", f"agents.{one.shut}"), Phrase(one.shut, f"agent.{one.shut}")
-    if project != one.ownership.owner and one.held < one.slots:
+def _why_no_room(agent: Candidate, project: str) -> tuple[str, str]:
+    if agent.shut == UNREADY:
+        return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", agent.unready)
+    if agent.shut:
+        return Phrase(f"are {agent.shut}", f"agents.{agent.shut}"), Phrase(agent.shut, f"agent.{agent.shut}")
+    if project != agent.ownership.owner and agent.held < agent.slots:
         return FULL, phrase("machine.last-slot", "keeps its last free slot for its owner")
-    return FULL, phrase("agent.full", "full, {}", load_phrase(_load(one)))
+    return FULL, phrase("agent.full", "full, {}", load_phrase(_format_load(agent)))
 
 
-def _json(decision: Mapping[str, Any]) -> str:
+def _encode_json(decision: Mapping[str, Any]) -> str:
     try:
         return to_json(decision).decode()
     except ValueError:
@@ -168,23 +195,31 @@ def _json(decision: Mapping[str, Any]) -> str:
         return json.dumps(decision, ensure_ascii=False, separators=(",", ":"))
 
 
-def _summary(counted: Counter[str], *, placeable: bool) -> str:
+def _summarize(counted: Counter[str], *, placeable: bool) -> str:
     if not counted:
         return phrase("no-agent", "no agent is there")
-    parts = [_counted(count, kind) for kind, count in counted.most_common()]
+    parts = [_describe_count(count, kind) for kind, count in counted.most_common()]
     listed = Phrase(", ".join(parts), "list", *parts)
     if placeable:
         return phrase("not-now", "no agent can take it now: {}", listed)
     return Phrase(UNPLACEABLE + listed, "unplaceable", listed)
 
 
-def _counted(count: int, kind: str) -> str:
+def _describe_count(count: int, kind: str) -> str:
     """Return a text like "2 agents are full" or "1 agent is full"."""
-    verb, _, rest = kind.partition(" ")
-    english = f"1 agent {_SINGULAR.get(verb, verb)} {rest}" if count == 1 else f"{count} agents {kind}"
+    if count == 1:
+        verb, _, rest = kind.partition(" ")
+        english = f"1 agent {_SINGULAR.get(verb, verb)} {rest}"
+    else:
+        english = f"{count} agents {kind}"
     return Phrase(english, "agents.count", count, kind)
 
 
-def _load(one: Candidate) -> str:
-    window = f"+{one.window}" if one.window else ""
-    return f"{one.held}/{one.slots}{window}" + (f" busy {one.busy:.0%}" if one.busy else "")
+def _format_load(agent: Candidate) -> str:
+    """Return a text like "3/4", or "3/4+2 busy 50%" for an agent with a window and a measured load."""
+    load = f"{agent.held}/{agent.slots}"
+    if agent.window:
+        load += f"+{agent.window}"
+    if agent.busy:
+        load += f" busy {agent.busy:.0%}"
+    return load

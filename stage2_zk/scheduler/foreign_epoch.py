@@ -17,16 +17,18 @@ class ForeignEpoch(Service):
     name = "scheduler"
 
     def __init__(self, store: TaskStore, term: Term) -> None:
-        self._store, self._term = store, term
+        self._store = store
+        self._term = term
 
     def found(self) -> bool:
-        """Return whether the store refuses this term. If Redis is away, a later term finds that out."""
+        """Return whether the store refuses this term. If Redis is unreachable, a later term checks again."""
         with suppress(Unavailable):
             return self._store.epoch_conflict(self._term.epoch) is not None
         return False
 
     def step(self) -> float:
-        if (conflict := self._store.epoch_conflict(self._term.epoch)) and not self._term.lost.is_set():
+        conflict = self._store.epoch_conflict(self._term.epoch)
+        if conflict and not self._term.lost.is_set():
             raise BadSetting("; ".join(conflict))
         self._term.end("the stored epoch has changed")
         return 1.0

@@ -49,7 +49,7 @@ class Leader:
     ) -> None:
         """`dispatches` sends orders to agents. For `witness` see TaskStore.
 
-        `managed` says that task-managers store the results, and not the agents themselves. `narrow` is called with the
+        `managed` means that task-managers store the results, and not the agents themselves. `narrow` is called with the
         store, and returns the `narrow` argument of Placement. For `marks_late` see ReadyBatches.
         """
         self._marks_late = marks_late
@@ -61,23 +61,24 @@ class Leader:
         """Internal. See ReadyBatches."""
         self.server_delay: Callable[[], float] = lambda: 0.0
         """Internal. See OverdueTaskScan."""
-        self._unneeded = STORED_BY_AGENT if managed else frozenset()
+        self._unneeded_fields = STORED_BY_AGENT if managed else frozenset()
         # Report a mistake in the settings now, and not only when this scheduler is elected.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
-        self.resources, self.store = resources, resources.store(witness=witness)
-        self._dispatches, self._leases = dispatches, Leases(resources.redis(), resources.keys)
-        self._bell, self._pushed = (
-            WakeupSignal(resources.redis(blocking=True), resources.keys),
-            resources.redis(blocking=True),
-        )
+        self.resources = resources
+        self.store = resources.store(witness=witness)
+        self._dispatches = dispatches
+        self._leases = Leases(resources.redis(), resources.keys)
+        self._bell = WakeupSignal(resources.redis(blocking=True), resources.keys)
+        self._intake_client = resources.redis(blocking=True)
         self._needs_bell = WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_bell)
         self._schedules_bell = WakeupSignal(
             resources.redis(blocking=True), resources.keys, resources.keys.schedules_bell
         )
         self._slot_hints = resources.opened(KeyWatch(self.store.redis, resources.clock))
-        self._choices: Placement | None = None
+        self._placement: Placement | None = None
         self._narrow = narrow(self.store) if narrow else None
-        keys, waker = resources.keys, resources.waker
+        keys = resources.keys
+        waker = resources.waker
         self.activity = waker.tasks
         self._unplaceable = waker.work(keys.agent_lines, keys.unplaceable)
         self._due = waker.work(
@@ -86,21 +87,21 @@ class Leader:
 
     def live(self) -> LiveAgents:
         """Return a new service that lists the live agents. Each term needs its own."""
-        return LiveAgents(self.resources.registry, self.store.leases, self.resources.clock, self._unneeded)
+        return LiveAgents(self.resources.registry, self.store.leases, self.resources.clock, self._unneeded_fields)
 
     def take_back(self, agent: str) -> None:
         """Note that tasks which wait at this agent are about to be taken back. See Placement."""
-        if self._choices:
-            self._choices.take_back(agent)
+        if self._placement:
+            self._placement.take_back(agent)
 
     def resting(self, scan: Service, rest: float = 1.0) -> Service:
         """Let a scan rest while no task is ready or with an agent. `rest` is ignored."""
         return self.activity.wakes(scan)
 
     def slowed(self, service: Service, rest: float = 4.0) -> Service:
-        """Like `resting`, for a service that also has to look after other processes every `rest` seconds.
+        """Like `resting`, for a service that also has to check other processes every `rest` seconds.
 
-        With 0, it rests only in a server that is alone.
+        If `rest` is 0, the service rests only in a server that is the only user of its store.
         """
         return self.activity.wakes(service, rest)
 
@@ -116,37 +117,44 @@ class Leader:
 
         `busy` is passed to Placement, `spare` to StuckTaskScan, and `settled` to LostAgentScan.
         """
-        resources, store, dispatches, settings = self.resources, self.store, self._dispatches, self.resources.settings
+        resources = self.resources
+        store = self.store
+        dispatches = self._dispatches
+        settings = self.resources.settings
         # Create new strategies for each term, because a strategy may keep data about its term.
         strategies = load_strategies(settings.strategies)
-        self._choices = choices = Placement(
+        placement = Placement(
             store, live.agents, strategies, settings.strategy, resources.clock, busy=busy, narrow=self._narrow
         )
+        self._placement = placement
         # Drop the connection of the last term, because another Redis may answer now.
         self._slot_hints.close()
-        choices.slots = SlotWatch(store.keys, resources.clock, self._slot_hints)
+        placement.slots = SlotWatch(store.keys, resources.clock, self._slot_hints)
         lost = LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)
         overdue = OverdueTaskScan(store, term, grace=settings.grace, server_delay=self.server_delay)
-        judge = DependencyScan(store, term.leader, self._wait_for_needs)
+        dependencies = DependencyScan(store, term.leader, self._wait_for_needs)
         due = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
         schedules = ScheduleScan(store, term, resources.clock, self._schedules_bell.wait)
         assigner = Assigner(
             store,
             dispatches,
             term,
-            choices=choices,
+            choices=placement,
             bell=self._bell.wait,
             clock=resources.clock,
             activity=self.activity,
         )
-        assigner.batches.marks_late, assigner.batches.pause_after = self._marks_late, self.pause_after
+        assigner.batches.marks_late = self._marks_late
+        assigner.batches.pause_after = self.pause_after
         assigner.batches.start_room = self.start_room
         assigner.batches.on_held_back = self.on_held_back
         parked = ParkedTaskScan(
             store, term, assigner.batches.parking, agents=live.agents, clock=resources.clock, narrow=self._narrow
         )
-        judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
+        dependencies.interrupt = self._needs_bell.interrupt
+        schedules.interrupt = self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
+        intake = Intake(pushed_tasks(resources, self._intake_client, "leader"), store, term.leader, resources.ids)
         return [
             self.slowed(RedisFailoverScan(self._leases, term), 2),
             self.activity.wakes(live, 4, alone=4),
@@ -156,19 +164,20 @@ class Leader:
             self.slowed(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
             self._unplaceable.wakes(parked),
             self._unplaceable.wakes(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock)),
-            self.slowed(judge, 0),
+            self.slowed(dependencies, 0),
             self._due.wakes(due, 4, alone=8),
             resources.waker.schedules.wakes(schedules, 0),
             self.activity.wakes(PurgeScan(store, term.leader), 0, alone=16),
-            self.slowed(Intake(pushed_tasks(resources, self._pushed, "leader"), store, term.leader, resources.ids), 0),
+            self.slowed(intake, 0),
             self.slowed(assigner, 0),
         ]
 
     def _wait_for_needs(self, seconds: float) -> bool:
         """Wait for `bell:needs`, and return whether it rang. It also rings when the first delayed task is added."""
-        if rung := self._needs_bell.wait(seconds):
+        has_rung = self._needs_bell.wait(seconds)
+        if has_rung:
             self._due.stir()
-        return rung
+        return has_rung
 
 
 def scheduler_process(
@@ -182,7 +191,9 @@ def scheduler_process(
 
     def services(term: Term) -> Sequence[Service]:
         foreign_epoch = ForeignEpoch(store, term)
-        return [foreign_epoch] if foreign_epoch.found() else duties(term)
+        if foreign_epoch.found():
+            return [foreign_epoch]
+        return duties(term)
 
     scheduler = Scheduler(resources.registry, resources.member, services, resources.clock, resources.health)
     return RegisteredProcess(resources, "scheduler", [*always, scheduler], "runs for election")

@@ -58,7 +58,10 @@ class LiveAgents(Service):
         `ownerships` returns which projects of stage 5 may use each agent.
         """
         self._ownerships = ownerships
-        self._registry, self._leases, self._clock, self._unneeded = registry, leases, clock, unneeded
+        self._registry = registry
+        self._leases = leases
+        self._clock = clock
+        self._unneeded = unneeded
         self.wakeup: threading.Event = threading.Event()
         self._registered: Mapping[str, Info] = {}
         self._agents: Sequence[Candidate] = []
@@ -73,7 +76,7 @@ class LiveAgents(Service):
 
     def step(self) -> float:
         if self._watch is None:
-            self._watch = self._registry.watch(GROUP, self._note)
+            self._watch = self._registry.watch(GROUP, self._on_members_changed)
         if self._clock.monotonic() >= self._sweep_at:
             self._registered = self._registry.members(GROUP)
             self._sweep_at = self._clock.monotonic() + SWEEP_EVERY
@@ -84,7 +87,7 @@ class LiveAgents(Service):
         if self._watch:
             self._watch.close()
 
-    def _note(self, members: Mapping[str, Info]) -> None:
+    def _on_members_changed(self, members: Mapping[str, Info]) -> None:
         self._registered = members
         self.wakeup.set()
 
@@ -95,18 +98,19 @@ class LiveAgents(Service):
         known = {}
         for name, info in registered.items():
             record = _Record(info, leases[name], ownerships.get(name))
-            before, agent = self._known.get(name, (None, None))
-            if record != before:
-                agent = self._live_agent(name, record)
+            # An unchanged agent keeps its Candidate object, which also holds its counted tasks.
+            old_record, agent = self._known.get(name, (None, None))
+            if record != old_record:
+                agent = self._build_live_agent(name, record)
             known[name] = record, agent
         self._known = known
         live = [agent for _, agent in known.values() if agent]
         if set(live) != set(self._agents):
             self._agents = live
 
-    def _live_agent(self, name: str, record: _Record) -> Candidate | None:
+    def _build_live_agent(self, name: str, record: _Record) -> Candidate | None:
         """Return the agent if its registration is valid, and the registered boot has the lease."""
-        agent = self._read(name, record.info)
+        agent = self._parse_registration(name, record.info)
         lease = record.lease
         if agent is None or lease.get("boot") != agent.boot:
             return None
@@ -118,9 +122,10 @@ class LiveAgents(Service):
         agent.shut = UNREADY if agent.unready else ""
         return agent
 
-    def _read(self, name: str, info: Info) -> Candidate | None:
-        """Return the agent that this registration describes, or None if it is invalid, which is logged once
-        per agent.
+    def _parse_registration(self, name: str, info: Info) -> Candidate | None:
+        """Return the agent that this registration describes.
+
+        Returns None if the registration is invalid, and logs that once per agent.
         """
         try:
             agent = _candidate(name, info)
@@ -135,9 +140,13 @@ class LiveAgents(Service):
 
 def _candidate(name: str, info: Info) -> Candidate:
     """Create a Candidate from an agent's registration. Raises KeyError, TypeError or ValueError if that is invalid."""
-    weight, slots = float(info.get("weight", 1)), int(info["slots"])
-    if not (0 < weight < float("inf") and slots > 0):
+    weight = float(info.get("weight", 1))
+    slots = int(info["slots"])
+    is_valid = 0 < weight < float("inf") and slots > 0
+    if not is_valid:
         raise ValueError(f"slots {slots}, weight {weight}")
     labels = {str(label): str(value) for label, value in dict(info.get("labels", {})).items()}
     labels[AGENT_LABEL] = name
-    return Candidate(name, str(info["boot"]), slots, weight, labels, frozenset(map(str, info.get("types", ()))))
+    boot = str(info["boot"])
+    types = frozenset(map(str, info.get("types", ())))
+    return Candidate(name, boot, slots, weight, labels, types)

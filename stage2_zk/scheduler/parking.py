@@ -20,7 +20,7 @@ class Parking:
     def __init__(self, store: TaskStore, term: Term, choices: Placement) -> None:
         self._store = store
         self._term = term
-        self._choices = choices
+        self._placement = choices
         self._open: dict[str, Requirements] = {}
         self.woken = 0
         """How many tasks `wake` has put into the queue so far."""
@@ -33,8 +33,11 @@ class Parking:
 
     def park_backlog(self, tasks: Sequence[Task], requirements: Requirements) -> None:
         """Park tasks with these requirements, for which no agent has room."""
-        why = self._choices.obstacles(tasks[:1]).get(tasks[0].task_id, "")
-        for line in self.park([Deferral(task.task_id, why, digest=digest_of(task)) for task in tasks]):
+        first = tasks[0]
+        why = self._placement.obstacles([first]).get(first.task_id, "")
+        deferrals = [Deferral(task.task_id, why, digest=digest_of(task)) for task in tasks]
+        lines = self.park(deferrals)
+        for line in lines:
             self.open(line, requirements)
 
     def open(self, line: str, requirements: Requirements) -> None:
@@ -45,7 +48,7 @@ class Parking:
         """Wake as many tasks of each open line as its agents have room for, up to `most`."""
         wakes = []
         for line, requirements in self._open.copy().items():
-            room = self._choices.room_with(requirements)
+            room = self._placement.room_with(requirements)
             if room is None:
                 del self._open[line]
             elif room:

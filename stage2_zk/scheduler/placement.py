@@ -32,8 +32,10 @@ log = logging.getLogger("dts.assigner")
 
 SHUT_EVERY = 0.5
 """Seconds between two reads of the drained agents."""
-ASIDE, ASIDE_AT_MOST = 1.0, 15.0
-"""For how many seconds a task whose strategy fails is set aside: the first time, and at most, as the pause grows."""
+ASIDE = 1.0
+"""For how many seconds a task is set aside when its strategy fails for the first time."""
+ASIDE_AT_MOST = 15.0
+"""The longest time for which a task is set aside, in seconds. The time grows with each failure."""
 SLOTS_ONLY = 1.5
 """For how many seconds an agent gets no tasks in advance after waiting tasks were taken back from it."""
 MAX_EXPLAINED = 20
@@ -60,13 +62,18 @@ class Placement:
         narrow: Narrow | None = None,
     ) -> None:
         """`usual` names the default strategy. `busy` returns the load of an agent's machine, or 0 if it is unknown."""
-        self._narrow = narrow
-        self._store, self._agents, self._clock, self._busy = store, agents, clock, busy
-        self._strategies, self._usual = guarded(strategies), usual
-        self._pool, self._credits = AgentPool(), PrefetchCredits()
+        self._narrow: Narrow = narrow or (lambda _: {})
+        self._store = store
+        self._agents = agents
+        self._clock = clock
+        self._busy = busy
+        self._strategies = guarded(strategies)
+        self._default_strategy = usual
+        self._pool = AgentPool()
+        self._credits = PrefetchCredits()
         # The pool's own views are too few for a rollout, whose tasks each ask for another agent.
         self._fitting = lru_cache(10_000)(self._pool.fitting)
-        self._serving = lru_cache(1000)(lambda project: [one for one in self._pool if one.ownership.serves(project)])
+        self._serving = lru_cache(1000)(self._find_serving_agents)
         self._reasons: dict[tuple[Requirements, str], str] = {}
         """Why no agent fits, by the requirements and the note of `narrow`."""
         self._full_reasons: dict[Requirements, str] = {}
@@ -76,8 +83,9 @@ class Placement:
         self.mixed = False
         """Whether some agents don't understand all fields of tasks. If so, `choose` needs tasks with those fields."""
         self.slots = SlotWatch(store.keys, clock)
-        self._look_at_shut = 0.0
+        self._read_shut_at = 0.0
         self._aside: dict[str, float] = {}
+        """For how many seconds each task whose strategy fails was last set aside."""
         self._slots_only: dict[str, float] = {}
         """The agents that get no tasks in advance, each with the monotonic time at which that restriction ends."""
 
@@ -93,31 +101,24 @@ class Placement:
         self.look_at_agents()
         now = self._clock.monotonic()
         counted = self.slots.to_count(list(self._pool))
-        for one, held in zip(counted, self._store.held([one.agent for one in counted]), strict=True):
-            self._pool.note(one.agent, held, self._window(one, held, now), self._busy(one))
+        counts = self._store.held([agent.agent for agent in counted])
+        for agent, held in zip(counted, counts, strict=True):
+            window = self._update_window(agent, held, now)
+            self._pool.note(agent.agent, held, window, self._busy(agent))
 
     def look_at_agents(self) -> bool:
         """Like `look`, without counting tasks. Returns whether the agents have changed."""
         live = self._agents()
         if live is not self._live:
-            self._live = live
-            self._pool.update(live)
-            # The fields of stage 5 are known without reading whole tasks (codec.BRIEF).
-            self.mixed = any(one.lacks.difference(STAGE_5_FIELDS, KINDS) for one in live)
-            unready = {one.agent: one.unready for one in live if one.unready}
-            if unready != self._unready:
-                self._unready, self._look_at_shut = unready, 0.0
+            self._update_live_agents(live)
         now = self._clock.monotonic()
-        if now >= self._look_at_shut:
-            shut = self._store.shut()
-            for one in self._pool:
-                one.unready = self._unready.get(one.agent, "")
-                self._pool.shut(one.agent, shut.get(one.agent) or (UNREADY if one.unready else ""))
-            self._look_at_shut = now + SHUT_EVERY
-            self._full_reasons.clear()
-        if self._cached_for == (self._pool.version, self._unready):
+        if now >= self._read_shut_at:
+            self._update_shut_agents()
+            self._read_shut_at = now + SHUT_EVERY
+        state = (self._pool.version, self._unready)
+        if self._cached_for == state:
             return False
-        self._cached_for = (self._pool.version, self._unready)
+        self._cached_for = state
         self._fitting.cache_clear()
         self._serving.cache_clear()
         self._reasons.clear()
@@ -126,30 +127,37 @@ class Placement:
 
     def choose(self, tasks: Sequence[Task]) -> tuple[list[Assignment], list[Deferral]]:
         """Return assignments for as many tasks as possible, and the reasons why others wait."""
-        given: list[Assignment] = []
-        full: list[Task] = []
-        waiting: list[Deferral] = []
-        narrowed = self._narrow(tasks) if self._narrow else {}
+        assignments: list[Assignment] = []
+        deferrals: list[Deferral] = []
+        without_slot: list[Task] = []
+        narrowed = self._narrow(tasks)
         for ready in tasks:
             task, note = narrowed.get(ready.task_id) or (ready, "")
-            view = self._pool.candidates(task)
-            if len(view):
-                name = task.spec.strategy if task.spec.strategy in self._strategies else self._usual
+            candidates = self._pool.candidates(task)
+            if len(candidates):
+                strategy = task.spec.strategy
+                if strategy not in self._strategies:
+                    strategy = self._default_strategy
                 try:
-                    given.append(self._give(task, view, name))
+                    assignments.append(self._choose_agent(task, candidates, strategy))
                 except StrategyFailed as error:
-                    waiting.append(Deferral(task.task_id, explain_failure(name, error), self._next_aside(task)))
-            elif not len(self._pool) or any(not one.shut for one in view.members):
-                full.append(task)
+                    why = explain_failure(strategy, error)
+                    deferrals.append(Deferral(task.task_id, why, self._extend_aside(task)))
+            elif self._only_lacks_slot(candidates):
+                without_slot.append(task)
             else:
                 why = self._why_unplaceable(task, note)
-                waiting.append(Deferral(task.task_id, why, ASIDE, digest_of(ready)))
-        return given, waiting + ([] if given else self._no_room(full[:MAX_EXPLAINED]))
+                deferrals.append(Deferral(task.task_id, why, ASIDE, digest_of(ready)))
+        if not assignments:
+            deferrals += self._explain_no_room(without_slot[:MAX_EXPLAINED])
+        return assignments, deferrals
 
     def note_answers(self, chosen: Sequence[Assignment], answers: Sequence[Answer]) -> None:
         """Note which assignments of the last `choose` the store has refused, for example because of a limit."""
         for assignment, answer in zip(chosen, answers, strict=True):
-            if answer is not Answer.OK and (candidate := self._pool.get(assignment.agent)):
+            if answer is Answer.OK:
+                continue
+            if candidate := self._pool.get(assignment.agent):
                 self._credits.refused(candidate)
 
     @property
@@ -158,25 +166,29 @@ class Placement:
 
         An agent counts only when it has room for over half its window, to save calls.
         """
-        return sum(one.room for one in self._pool if one.room > one.window // 2)
+        return sum(agent.room for agent in self._pool if agent.room > agent.window // 2)
 
     def requirements(self, tasks: Sequence[Task]) -> dict[str, Requirements]:
         """Return what each task asks of its agent, by the task's id."""
-        narrowed = [task for task, _ in self._narrow(tasks).values()] if self._narrow else []
+        narrowed = [task for task, _ in self._narrow(tasks).values()]
         return {task.task_id: requirements_of(task) for task in (*tasks, *narrowed)}
 
     def has_room(self, requirements: Requirements) -> bool:
         """Return whether an agent that meets these requirements can take a task."""
-        return any(room_for(agent, requirements[4]) > 0 for agent in self._fitting(requirements))
+        *_, project = requirements
+        return any(room_for(agent, project) > 0 for agent in self._fitting(requirements))
 
     def room_with(self, requirements: Requirements) -> int | None:
         """Return how many tasks the agents that meet these requirements can take; None if there is no such agent."""
         agents = self._fitting(requirements)
-        return sum(max(0, room_for(agent, requirements[4])) for agent in agents) if agents else None
+        if not agents:
+            return None
+        *_, project = requirements
+        return sum(max(0, room_for(agent, project)) for agent in agents)
 
     def obstacles(self, tasks: Sequence[Task]) -> dict[str, str]:
         """Return why no agent can run a task even with a free slot, by the task's id. Other tasks are left out."""
-        narrowed = self._narrow(tasks) if self._narrow else {}
+        narrowed = self._narrow(tasks)
         reasons = {}
         for waiting in tasks:
             task, note = narrowed.get(waiting.task_id) or (waiting, "")
@@ -193,13 +205,42 @@ class Placement:
         lent = [agent.ownership for agent in self._pool if agent.ownership.guests and agent.room > 0]
         return {project for ownership in lent for project in (ownership.owner, *ownership.guests)}
 
-    def _window(self, one: Candidate, held: int, now: float) -> int:
-        if now < self._slots_only.get(one.agent, now):
-            self._credits.forget(one)
-            return 0
-        return self._credits.window(one, held, now)
+    def _update_live_agents(self, live: Sequence[Candidate]) -> None:
+        self._live = live
+        self._pool.update(live)
+        # The fields of stage 5 are known without reading whole tasks (codec.BRIEF).
+        self.mixed = any(agent.lacks.difference(STAGE_5_FIELDS, KINDS) for agent in live)
+        unready = {agent.agent: agent.unready for agent in live if agent.unready}
+        if unready != self._unready:
+            self._unready = unready
+            self._read_shut_at = 0.0
 
-    def _no_room(self, tasks: Sequence[Task]) -> list[Deferral]:
+    def _update_shut_agents(self) -> None:
+        """Note in the pool which agents get no tasks, because they are drained, quarantined or unready."""
+        shut = self._store.shut()
+        for agent in self._pool:
+            agent.unready = self._unready.get(agent.agent, "")
+            state = shut.get(agent.agent) or ""
+            if not state and agent.unready:
+                state = UNREADY
+            self._pool.shut(agent.agent, state)
+        self._full_reasons.clear()
+
+    def _find_serving_agents(self, project: str) -> list[Candidate]:
+        return [agent for agent in self._pool if agent.ownership.serves(project)]
+
+    def _only_lacks_slot(self, candidates: CandidateView) -> bool:
+        """Return whether a task without a free agent stays in the queue: a fitting agent is full, or none is live."""
+        return len(self._pool) == 0 or any(not agent.shut for agent in candidates.members)
+
+    def _update_window(self, agent: Candidate, held: int, now: float) -> int:
+        """Update and return how many tasks the agent may have beyond its slots."""
+        if now < self._slots_only.get(agent.agent, now):
+            self._credits.forget(agent)
+            return 0
+        return self._credits.window(agent, held, now)
+
+    def _explain_no_room(self, tasks: Sequence[Task]) -> list[Deferral]:
         """Return why these tasks wait. Tasks with equal requirements share a reason, which saves time."""
         waiting = []
         for task in tasks:
@@ -227,11 +268,15 @@ class Placement:
         untested = len(serving) - sum(agent.ownership.serves(task.project) for agent in tested)
         return explain_no_agent(task, tested, placeable=placeable, note=note, untested=untested)
 
-    def _give(self, task: Task, view: CandidateView, name: str) -> Assignment:
-        strategy = self._strategies[name]
-        candidate = strategy(task, view)
-        missing = task.spec.strategy if name != task.spec.strategy else ""
-        why = explain_choice(name, getattr(strategy, "because", ""), candidate, view.members, missing=missing)
+    def _choose_agent(self, task: Task, candidates: CandidateView, strategy_name: str) -> Assignment:
+        """Let the strategy choose an agent, and count the task for that agent. Raises StrategyFailed."""
+        strategy = self._strategies[strategy_name]
+        candidate = strategy(task, candidates)
+        missing = ""
+        if strategy_name != task.spec.strategy:
+            missing = task.spec.strategy
+        because = getattr(strategy, "because", "")
+        why = explain_choice(strategy_name, because, candidate, candidates.members, missing=missing)
         self._pool.chose(candidate)
         self._credits.gave(candidate)
         self.slots.count_again(candidate)
@@ -239,8 +284,11 @@ class Placement:
         limit = candidate.held + room_for(candidate, task.project)
         return Assignment(task.task_id, candidate.agent, candidate.boot, limit, why)
 
-    def _next_aside(self, task: Task) -> float:
-        seconds = min(ASIDE_AT_MOST, 1.5 * self._aside.get(task.task_id, ASIDE / 1.5))
+    def _extend_aside(self, task: Task) -> float:
+        """Return for how many seconds to set the task aside. Each call makes that time longer."""
+        seconds = ASIDE
+        if task.task_id in self._aside:
+            seconds = min(ASIDE_AT_MOST, 1.5 * self._aside[task.task_id])
         if len(self._aside) > 100_000:
             self._aside.clear()
         self._aside[task.task_id] = seconds
@@ -248,7 +296,7 @@ class Placement:
 
 
 def digest_of(task: Task) -> str:
-    """Return a name for all that decides which agents fit a task. Its secrets count, because they can add labels."""
+    """Return a hash of everything that decides which agents fit a task. Secrets count, because they can add labels."""
     type_, labels, fields, user, project = requirements_of(task)
-    asked = (type_, labels, sorted(fields), user, project, task.spec.secrets, task.spec.secret_files)
-    return hashlib.sha256(ascii(asked).encode()).hexdigest()[:24]
+    criteria = (type_, labels, sorted(fields), user, project, task.spec.secrets, task.spec.secret_files)
+    return hashlib.sha256(ascii(criteria).encode()).hexdigest()[:24]

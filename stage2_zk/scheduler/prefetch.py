@@ -1,6 +1,7 @@
 """PrefetchCredits: computes each agent's window, the number of tasks that it may have beyond its slots."""
 
 import math
+from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
 from common.contracts import Candidate
@@ -16,6 +17,18 @@ STALLED = 0.25
 longer now.
 """
 LARGEST = 1000
+"""The largest window."""
+
+
+@dataclass(slots=True)
+class _Measurement:
+    """How fast an agent finishes tasks."""
+
+    rate: float = 0.0
+    """Tasks per second."""
+    measured_at: float = -math.inf
+    held: int = 0
+    """How many tasks the agent had at that time, plus those that it has got since."""
 
 
 class PrefetchCredits:
@@ -26,22 +39,23 @@ class PrefetchCredits:
     """
 
     def __init__(self) -> None:
-        self._rates: WeakKeyDictionary[Candidate, tuple[float, float, int]] = WeakKeyDictionary()
-        """For each agent: tasks per second, the time of the measurement, and how many tasks it had then."""
+        self._rates: WeakKeyDictionary[Candidate, _Measurement] = WeakKeyDictionary()
         self._ended: WeakKeyDictionary[Candidate, float] = WeakKeyDictionary()
         """When each agent last finished a task, as far as is known."""
         self._changed: WeakKeyDictionary[Candidate, tuple[float, int]] = WeakKeyDictionary()
-        """When each agent last had no task or lost one, and how many of its tasks are known to be long."""
+        """When each agent last had no task or finished one, and how many of its tasks are known to be long."""
 
     def gave(self, candidate: Candidate) -> None:
         """Note that the agent got one more task, which `candidate.held` includes."""
-        rate, seen, held = self._rates.get(candidate, (0.0, -math.inf, 0))
-        self._rates[candidate] = rate, seen, held + 1
+        measurement = self._rates.get(candidate)
+        if measurement is None:
+            self._rates[candidate] = _Measurement(held=1)
+        else:
+            measurement.held += 1
 
     def refused(self, candidate: Candidate) -> None:
         """Undo `gave`, or the task would seem to have ended at once."""
-        rate, seen, held = self._rates[candidate]
-        self._rates[candidate] = rate, seen, held - 1
+        self._rates[candidate].held -= 1
 
     def forget(self, candidate: Candidate) -> None:
         """Discard the agent's measured rate, so that the measurement starts again."""
@@ -53,29 +67,41 @@ class PrefetchCredits:
 
         `held` is the number of tasks that the agent has at the monotonic time `now`.
         """
-        rate, seen, before = self._rates.get(candidate, (0.0, -math.inf, held))
-        passed = now - seen
-        if passed >= SHORTEST:
+        measurement = self._rates.get(candidate) or _Measurement(held=held)
+        if now - measurement.measured_at >= SHORTEST:
+            measurement = self._measure(candidate, measurement, held, now)
+            self._rates[candidate] = measurement
+        if self._is_stalled(candidate, now) or measurement.rate < 1 / AHEAD:
+            return 0
+        return min(LARGEST, math.ceil(measurement.rate * AHEAD))
+
+    def _measure(self, candidate: Candidate, last: _Measurement, held: int, now: float) -> _Measurement:
+        seconds = now - last.measured_at
+        short_ends = self._count_short_ends(candidate, last.held, held, now)
+        if short_ends == 1 and self._is_stalled(candidate, now):
+            # One short task among long ones shows no rate.
+            rate = 0.0
+        else:
             # An agent that had few tasks seems slower than it is. So a higher rate replaces the old one at once, and a
             # lower rate only slowly.
-            short = self._short_ends(candidate, before, held, now)
-            if short == 1 and now - self._ended.get(candidate, -math.inf) > STALLED:
-                # One short task among long ones shows no rate.
-                rate = 0.0
-            else:
-                rate = max(0.5 ** (passed / FORGET) * rate, short / passed)
-            self._rates[candidate] = rate, now, held
-            if short:
-                self._ended[candidate] = now
-        if now - self._ended.get(candidate, -math.inf) > STALLED:
-            return 0
-        return min(LARGEST, math.ceil(rate * AHEAD)) if rate >= 1 / AHEAD else 0
+            decayed_rate = 0.5 ** (seconds / FORGET) * last.rate
+            rate = max(decayed_rate, short_ends / seconds)
+        if short_ends:
+            self._ended[candidate] = now
+        return _Measurement(rate, now, held)
 
-    def _short_ends(self, candidate: Candidate, before: int, held: int, now: float) -> int:
+    def _is_stalled(self, candidate: Candidate, now: float) -> bool:
+        return now - self._ended.get(candidate, -math.inf) > STALLED
+
+    def _count_short_ends(self, candidate: Candidate, held_before: int, held: int, now: float) -> int:
         """Return how many short tasks have ended. Long tasks that end together would look like a high rate."""
-        changed, long = self._changed.get(candidate, (now, 0))
-        if now - changed > STALLED:
-            long = min(before, candidate.slots)
-        ended = max(0, before - held)
-        self._changed[candidate] = now if ended or not held else changed, max(0, long - ended)
-        return max(0, ended - long)
+        changed_at, long_tasks = self._changed.get(candidate, (now, 0))
+        if now - changed_at > STALLED:
+            long_tasks = min(held_before, candidate.slots)
+        ended = max(0, held_before - held)
+        if ended or not held:
+            changed_at = now
+        # The long tasks are assumed to have ended first.
+        long_tasks_left = max(0, long_tasks - ended)
+        self._changed[candidate] = changed_at, long_tasks_left
+        return max(0, ended - long_tasks)

@@ -36,7 +36,10 @@ class Scheduler(Service):
         clock: Clock,
         health: list[ServiceHealth] | None = None,
     ) -> None:
-        self._registry, self._name, self._duties, self._clock = registry, name, duties, clock
+        self._registry = registry
+        self._name = name
+        self._duties = duties
+        self._clock = clock
         self._health = health
         self._campaign: Closing | None = None
 
@@ -51,8 +54,8 @@ class Scheduler(Service):
             self._campaign.close()
 
     def _lead(self, term: Term) -> None:
-        about = {"scheduler": self._name, "epoch": term.epoch}
-        log.info("leading", extra=about)
+        log_fields = {"scheduler": self._name, "epoch": term.epoch}
+        log.info("leading", extra=log_fields)
         host = ServiceHost(self._duties(term), self._clock, self._health)
         host.start()
         while not self._clock.wait(term.lost, CHECK_EVERY):
@@ -60,4 +63,4 @@ class Scheduler(Service):
         # First end all loops, because another scheduler may lead already. Then close their resources.
         host.abandon()
         host.stop()
-        log.info("stepped down: %s", term.why or "the term is over", extra=about)
+        log.info("stepped down: %s", term.why or "the term is over", extra=log_fields)

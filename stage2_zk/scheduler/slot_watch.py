@@ -36,7 +36,7 @@ class SlotWatch:
         self._agents = agents
         if len(agents) <= FEW:
             return agents
-        changed = self._changed_agents(self._hints) if self._hints else []
+        changed = self._take_changed_agents(self._hints) if self._hints else []
         # The window of an agent shrinks even if none of its tasks ends.
         with_window = [agent for agent in agents if agent.window]
         return list(dict.fromkeys([*changed, *with_window, *self._next_turn()]))
@@ -56,13 +56,16 @@ class SlotWatch:
             # Hints report only later changes, so the caller must first look once more.
             self._watch(self._hints, keys)
 
-    def _changed_agents(self, hints: KeyWatch) -> list[Candidate]:
+    def _take_changed_agents(self, hints: KeyWatch) -> list[Candidate]:
+        """Return the agents whose counts are out of date, and note them as counted. Without hints, return none."""
         self._read_hints(hints, 0)
         counted = set(self._counted.values())
         changed = {self._keys.held_tasks(agent.agent): agent for agent in self._agents if agent not in counted}
         self._counted |= changed
         self._watch(hints, set(changed))
-        return list(changed.values()) if hints.has_hints else []
+        if not hints.has_hints:
+            return []
+        return list(changed.values())
 
     def _watch(self, hints: KeyWatch, keys: set[str]) -> None:
         hints.watch(keys - self._watched)
@@ -78,9 +81,11 @@ class SlotWatch:
             self._counted.clear()
 
     def _next_turn(self) -> list[Candidate]:
+        """Return the next TURN agents to count without a hint, if a turn is due."""
         now = self._clock.monotonic()
         if self._watched and now < self._turn_at:
             return []
         self._turn_at = now + TURN_EVERY
         self._first_in_turn = (self._first_in_turn + TURN) % len(self._agents)
-        return list(islice(chain(self._agents[self._first_in_turn :], self._agents), TURN))
+        rotated = chain(self._agents[self._first_in_turn :], self._agents)
+        return list(islice(rotated, TURN))

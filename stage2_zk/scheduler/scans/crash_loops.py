@@ -14,8 +14,9 @@ log = logging.getLogger("dts.scans")
 
 EVERY = 0.5
 """Seconds between two checks."""
-BOOTS, WITHIN = 4, 60.0
-"""An agent that restarts BOOTS times within WITHIN seconds is in a crash loop."""
+BOOTS = 4
+"""An agent that restarts this many times within WITHIN seconds is in a crash loop."""
+WITHIN = 60.0
 QUARANTINE_FOR = 60.0
 """Seconds of quarantine; `dts agent resume` ends it sooner."""
 
@@ -32,31 +33,37 @@ class CrashLoopScan(Service):
     def __init__(
         self, store: TaskStore, term: Term, *, agents: Callable[[], Sequence[Candidate]], clock: Clock
     ) -> None:
-        self._store, self._term, self._agents, self._clock = store, term, agents, clock
+        self._store = store
+        self._term = term
+        self._agents = agents
+        self._clock = clock
         self._boots: dict[str, str] = {}
-        self._changes: defaultdict[str, deque[float]] = defaultdict(deque)
+        self._restarts: defaultdict[str, deque[float]] = defaultdict(deque)
 
     def step(self) -> float:
         now = self._clock.monotonic()
-        for one in self._agents():
-            if self._boots.setdefault(one.agent, one.boot) != one.boot:
-                self._boots[one.agent] = one.boot
-                if "lapsedAt" not in self._store.leases([one.agent])[one.agent]:
-                    self._note(one.agent, now)
+        for agent in self._agents():
+            last_boot = self._boots.get(agent.agent, agent.boot)
+            self._boots[agent.agent] = agent.boot
+            if agent.boot == last_boot:
+                continue
+            lease = self._store.leases([agent.agent])[agent.agent]
+            if "lapsedAt" not in lease:
+                self._count_restart(agent.agent, now)
         return EVERY
 
-    def _note(self, agent: str, now: float) -> None:
-        changes = self._changes[agent]
-        changes.append(now)
-        while changes[0] < now - WITHIN:
-            changes.popleft()
-        if len(changes) >= BOOTS:
+    def _count_restart(self, agent: str, now: float) -> None:
+        restarts = self._restarts[agent]
+        restarts.append(now)
+        while restarts[0] < now - WITHIN:
+            restarts.popleft()
+        if len(restarts) >= BOOTS:
             self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
             log.warning(
                 "%s gets no tasks for %g s: it restarted %d times within %g s",
                 agent,
                 QUARANTINE_FOR,
-                len(changes),
+                len(restarts),
                 WITHIN,
             )
-            changes.clear()
+            restarts.clear()

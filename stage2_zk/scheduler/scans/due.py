@@ -9,12 +9,13 @@ class DueTaskScans(Service):
     name = "due"
 
     def __init__(self, promote: Service, expire: Service) -> None:
-        self._promote, self._expire = promote, expire
+        self._promote = promote
+        self._expire = expire
 
     def step(self) -> float:
         try:
-            rest = self._promote.step()
+            promote_pause = self._promote.step()
         finally:
             # Run the expiry scan even if a task with invalid data has made the promotion scan fail.
-            more = self._expire.step()
-        return min(rest, more)
+            expire_pause = self._expire.step()
+        return min(promote_pause, expire_pause)

@@ -53,10 +53,14 @@ class LostAgentScan(Service):
         """`settled` gets the tasks of lost boots, and returns the tasks that may be taken back now.
 
         From stage 3 on, results wait in a queue, and `settled` leaves out each task whose result may still be there.
+        To find that out, it sends markers through the queue (LastReports).
         """
         self._settled = settled
-        self._store, self._registry, self._term = store, registry, term
-        self._agents, self._clock = agents, clock or SystemClock()
+        self._store = store
+        self._registry = registry
+        self._term = term
+        self._agents = agents
+        self._clock = clock or SystemClock()
         self._holders: Sequence[str] = ()
         self._look_for_holders_at = 0.0
         self._live: Sequence[Candidate] = ()
@@ -74,14 +78,14 @@ class LostAgentScan(Service):
 
     def step(self) -> float:
         agents = self._agents()
-        live = {one.agent: one.boot for one in agents}
+        live = {agent.agent: agent.boot for agent in agents}
         if agents is not self._live or self._clock.monotonic() >= self._read_known_at:
             self._healthy = {agent: boot for agent, boot in self._healthy.items() if live.get(agent) == boot}
-            self._doubtful = [agent for agent in self._known() if agent not in self._healthy]
+            self._doubtful = [agent for agent in self._list_known_agents() if agent not in self._healthy]
             self._live = agents
             self._read_known_at = self._clock.monotonic() + KNOWN_EVERY
         # Read the tasks before the leases. Otherwise a task that is assigned in between would count as lost.
-        suspects = self._suspects(live) if self._doubtful else []
+        suspects = self._find_suspects(live) if self._doubtful else []
         if suspects:
             self._take_back(self._gone(suspects[:BATCH]))
         if self._waiting and self._clock.monotonic() >= self._try_waiting_at:
@@ -91,16 +95,20 @@ class LostAgentScan(Service):
     def may_idle(self) -> bool:
         return not (self._doubtful or self._waiting)
 
-    def _suspects(self, live: Mapping[str, str]) -> list[Task]:
+    def _find_suspects(self, live: Mapping[str, str]) -> list[Task]:
         """Return tasks whose boot is not live. An agent without such tasks is not doubtful any more."""
         suspects: list[Task] = []
         cleared = set()
-        for agent, held in zip(self._doubtful, self._store.held(self._doubtful), strict=True):
-            tasks = self._store.with_agent(agent, but=self._waiting) if held else []
-            others = [task for task in tasks if task.boot != live.get(agent)]
-            suspects += [task for task in others if not task.wait_until]
-            self._waiting |= {task.task_id: task for task in others if task.wait_until}
-            if not others:
+        counts = self._store.held(self._doubtful)
+        for agent, held in zip(self._doubtful, counts, strict=True):
+            if not held:
+                cleared.add(agent)
+                continue
+            tasks = self._store.with_agent(agent, but=self._waiting)
+            of_other_boots = [task for task in tasks if task.boot != live.get(agent)]
+            suspects += [task for task in of_other_boots if not task.wait_until]
+            self._waiting |= {task.task_id: task for task in of_other_boots if task.wait_until}
+            if not of_other_boots:
                 cleared.add(agent)
             if len(suspects) >= BATCH:
                 break
@@ -109,45 +117,52 @@ class LostAgentScan(Service):
         return suspects
 
     def _try_waiting(self, live: Mapping[str, str]) -> None:
-        turn = list(islice(self._waiting.values(), BATCH))
-        done = self._take_back(self._gone(turn))
-        for task in turn:
+        """Try to take back the next batch of attempts with `onAgentLost: wait`. Refused ones go to the end."""
+        batch = list(islice(self._waiting.values(), BATCH))
+        ended_ids = self._take_back(self._gone(batch))
+        for task in batch:
             del self._waiting[task.task_id]
-            if task.task_id not in done and task.boot != live.get(task.agent):
+            if task.task_id not in ended_ids and task.boot != live.get(task.agent):
                 self._waiting[task.task_id] = task
-        self._try_waiting_at = self._clock.monotonic() + (WAITING_EVERY if len(turn) < BATCH else 0)
+        pause = WAITING_EVERY if len(batch) < BATCH else 0
+        self._try_waiting_at = self._clock.monotonic() + pause
 
-    def _known(self) -> list[str]:
+    def _list_known_agents(self) -> list[str]:
         """Return all agents that may have tasks, even if somebody removed them from the list of known agents."""
         now = self._clock.monotonic()
         if now >= self._look_for_holders_at:
-            self._holders, self._look_for_holders_at = self._store.holders(), now + HOLDERS_EVERY
+            self._holders = self._store.holders()
+            self._look_for_holders_at = now + HOLDERS_EVERY
         return sorted({*self._store.agents(), *self._holders})
 
     def _gone(self, suspects: Sequence[Task]) -> list[Task]:
         """Return the tasks whose boot has neither a lease in Redis nor an entry in the registry."""
         leases = self._store.leases(task.agent for task in suspects)
         unleased = [task for task in suspects if task.boot != leases[task.agent].get("boot")]
-        # Read the registry without a cache, and only if necessary, because reading many members takes time.
-        registered = self._registry.members(GROUP) if unleased else {}
-        gone = [task for task in unleased if task.boot != _boot(registered, task.agent)]
-        return self._settled(gone) if gone else []
+        if not unleased:
+            return []
+        # Read the registry without a cache, and only now, because reading many members takes time.
+        registered = self._registry.members(GROUP)
+        gone = [task for task in unleased if task.boot != _registered_boot(registered, task.agent)]
+        if not gone:
+            return []
+        return self._settled(gone)
 
     def _take_back(self, tasks: Sequence[Task]) -> set[str]:
         """Requeue the tasks. Returns the ids of the tasks whose attempts are over now, whoever ended them."""
         answers = self._store.requeue(tasks, Reason.AGENT_LOST, self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
-        for task, (answer, after) in zip(tasks, answers, strict=True):
+        for task, (answer, new_status) in zip(tasks, answers, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "taken back, because agent %s is lost: now %s",
                     task.agent,
-                    after,
+                    new_status,
                     extra=task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch),
                 )
-        refused = (Answer.STALE_STATE, Status.RUNNING)
-        return {task.task_id for task, answer in zip(tasks, answers, strict=True) if answer != refused}
+        still_running = (Answer.STALE_STATE, Status.RUNNING)
+        return {task.task_id for task, answer in zip(tasks, answers, strict=True) if answer != still_running}
 
 
-def _boot(registered: Mapping[str, Info], agent: str) -> str:
+def _registered_boot(registered: Mapping[str, Info], agent: str) -> str:
     return str(registered.get(agent, {}).get("boot", ""))

@@ -26,7 +26,7 @@ class OverdueTaskScan(Service):
 
     Without its lease, the agent or its fence stops all tasks, and the agent restarts. Then the tasks are taken back.
 
-    A long task is read once to learn its time limit, and again only when that has ended.
+    A long task is read once to learn its time limit, and again only when that limit has passed.
     """
 
     name = "overdue"
@@ -41,39 +41,44 @@ class OverdueTaskScan(Service):
         server_delay: Callable[[], float] = lambda: 0.0,
     ) -> None:
         """`server_delay` returns for how many seconds an overloaded server may delay the reports of agents now."""
-        self._store, self._term, self._late = store, term, grace + margin
+        self._store = store
+        self._term = term
+        self._extra_time = grace + margin
         self._server_delay = server_delay
         self._read_at: dict[tuple[str, float], float] = {}
         """When to read each long task next, by its id and the start of its attempt."""
 
     def step(self) -> float:
         now = self._store.now() - self._server_delay()
-        self._read_at = {run: self._read_at.get(run, 0.0) for run in self._store.running_since(now - self._late)}
+        long_runs = self._store.running_since(now - self._extra_time)
+        self._read_at = {run: self._read_at.get(run, 0.0) for run in long_runs}
         due = [run for run, read_at in self._read_at.items() if read_at < now]
         for first in range(0, len(due), BATCH):
-            self._evict(self._overdue(due[first : first + BATCH], now))
+            overdue = self._find_overdue(due[first : first + BATCH], now)
+            self._evict(overdue)
         return EVERY + len(self._read_at) / 500
 
-    def _overdue(self, runs: list[tuple[str, float]], now: float) -> list[Task]:
+    def _find_overdue(self, runs: list[tuple[str, float]], now: float) -> list[Task]:
         """Read these tasks, note when their time limits end, and return the overdue ones."""
-        late = []
-        for run, task in zip(runs, self._store.each([task_id for task_id, _ in runs]), strict=True):
+        overdue = []
+        tasks = self._store.each([task_id for task_id, _ in runs])
+        for run, task in zip(runs, tasks, strict=True):
             if isinstance(task, Task) and task.status is Status.RUNNING:
-                self._read_at[run] = overdue_at(task, self._late)
+                self._read_at[run] = overdue_at(task, self._extra_time)
                 if self._read_at[run] < now:
-                    late.append(task)
-        return late
+                    overdue.append(task)
+        return overdue
 
-    def _evict(self, late: list[Task]) -> None:
-        for agent, boot in sorted({(task.agent, task.boot) for task in late}):
+    def _evict(self, overdue: list[Task]) -> None:
+        for agent, boot in sorted({(task.agent, task.boot) for task in overdue}):
             if self._may_report_yet(agent, boot):
                 continue
             answer = self._store.evict(agent, boot, self._term.leader, self._term.epoch)
             self._term.check([answer])
             if answer is Answer.OK:
-                tasks = [(task.task_id, task.attempt) for task in late if (task.agent, task.boot) == (agent, boot)]
-                known = task_fields(tasks, boot=boot, epoch=self._term.epoch)
-                log.warning("%s is evicted: it did not stop tasks at their time limit", agent, extra=known)
+                tasks = [(task.task_id, task.attempt) for task in overdue if (task.agent, task.boot) == (agent, boot)]
+                log_fields = task_fields(tasks, boot=boot, epoch=self._term.epoch)
+                log.warning("%s is evicted: it did not stop tasks at their time limit", agent, extra=log_fields)
 
     def _may_report_yet(self, agent: str, boot: str) -> bool:
         """Return whether this boot has attempts with `onAgentLost: wait`, and is cut off or has only just come back.
@@ -81,9 +86,12 @@ class OverdueTaskScan(Service):
         The overdue tasks of such a boot may have ended in time, without a report so far. Evicting the boot would stop
         its long tasks, which were meant to outlast the outage.
         """
-        if not any(task.wait_until and task.boot == boot for task in self._store.with_agent(agent)):
+        tasks = self._store.with_agent(agent)
+        may_outlast_outage = any(task.wait_until and task.boot == boot for task in tasks)
+        if not may_outlast_outage:
             return False
         lease = self._store.leases([agent])[agent]
         if lease.get("boot") != boot:
             return True
-        return to_seconds(lease["startedAt"]) + self._late > self._store.now()
+        back_since = to_seconds(lease["startedAt"])
+        return self._store.now() < back_since + self._extra_time

@@ -1,4 +1,4 @@
-"""ParkedTaskScan: opens the lines of parked tasks that an agent fits, and keeps the reasons of the others true."""
+"""ParkedTaskScan: opens the lines of parked tasks that an agent fits, and updates why the other lines wait."""
 
 from collections.abc import Callable, Sequence
 from copy import copy
@@ -16,7 +16,7 @@ from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Narrow, Placement, digest_of
 
 EVERY = 1.0
-"""Seconds between two looks at the agents. If they have changed, all lines are checked."""
+"""Seconds between two checks of the agents. If they have changed, all lines are checked."""
 SLOW_CHECK = 5.0
 """Seconds between two checks of a batch of lines while the agents stay the same."""
 BETWEEN_BATCHES = 0.1
@@ -42,40 +42,47 @@ class ParkedTaskScan(Service):
         self._parking = parking
         self._agents = agents
         self._clock = clock
-        self._choices = Placement(store, self._copied_agents, {}, "", clock, narrow=narrow)
+        self._placement = Placement(store, self._copied_agents, {}, "", clock, narrow=narrow)
         self._live: Sequence[Candidate] = ()
         self._copies: Sequence[Candidate] = ()
-        self._after = ""
+        self._cursor = ""
+        """The last line that the current round has checked; '' between two rounds."""
         self._check_at = 0.0
         self._urgent_rounds = 0
+        """How many rounds over all lines to finish without the usual pauses."""
 
     def step(self) -> float:
-        if self._choices.look_at_agents():
+        if self._placement.look_at_agents():
             # A round that has begun has judged its first lines by the earlier agents.
-            self._urgent_rounds = 2 if self._after else 1
+            self._urgent_rounds = 2 if self._cursor else 1
         if self._urgent_rounds or self._clock.monotonic() >= self._check_at:
             self._check_next_lines()
-        return BETWEEN_BATCHES if self._urgent_rounds else EVERY
+        if self._urgent_rounds:
+            return BETWEEN_BATCHES
+        return EVERY
 
     def _check_next_lines(self) -> None:
-        lines = self._store.lines(self._after, BATCH)
-        self._after = lines[-1].name if len(lines) == BATCH else ""
+        lines = self._store.lines(self._cursor, BATCH)
+        is_end_of_round = len(lines) < BATCH
+        self._cursor = "" if is_end_of_round else lines[-1].name
         self._check_at = self._clock.monotonic() + SLOW_CHECK
-        if self._urgent_rounds and not self._after:
+        if self._urgent_rounds and is_end_of_round:
             self._urgent_rounds -= 1
-        if wakes := self._judge(lines):
+        wakes = self._judge(lines)
+        if wakes:
             results = self._store.wake(wakes, self._term.leader, self._term.epoch)
             self._term.check([result.answer for result in results])
 
     def _judge(self, lines: Sequence[Line]) -> list[Wake]:
-        samples = self._samples(lines)
-        obstacles = self._choices.obstacles(list(samples.values()))
-        requirements = self._choices.requirements(list(samples.values()))
+        """Open the lines that an agent fits. Returns the requests to wake tasks, or to store a line's new reason."""
+        samples = self._read_samples(lines)
+        obstacles = self._placement.obstacles(list(samples.values()))
+        requirements = self._placement.requirements(list(samples.values()))
         wakes = []
         for line in lines:
             why = obstacles.get(line.first.task_id)
             if line.name not in samples:
-                # Its first task has changed or left. The assigner parks the woken tasks where they belong.
+                # Its first task has changed or left. The assigner parks the woken tasks in the right lines.
                 wakes.append(Wake(line.name, BATCH, line.why))
                 self._check_at = 0.0
             elif not why:
@@ -85,8 +92,11 @@ class ParkedTaskScan(Service):
                 wakes.append(Wake(line.name, 0, why))
         return wakes
 
-    def _samples(self, lines: Sequence[Line]) -> dict[str, Task]:
-        """Return the first task of each line as the assigner has parked it: in detail only if some agents were old."""
+    def _read_samples(self, lines: Sequence[Line]) -> dict[str, Task]:
+        """Return the first task of each line, by the line's name, if the task still belongs to that line.
+
+        The assigner reads all fields of a task only while some agents are old, so both forms of the task are tried.
+        """
         waiting = [line for line in lines if line.since]
         samples = {line.name: line.first for line in waiting if digest_of(line.first) in line.name}
         if others := [line for line in waiting if line.name not in samples]:
@@ -95,7 +105,7 @@ class ParkedTaskScan(Service):
         return samples
 
     def _copied_agents(self) -> Sequence[Candidate]:
-        """A Placement changes its agents, and the originals belong to that of the assigner."""
+        """Return copies of the live agents. A Placement changes its agents, and the assigner's uses the originals."""
         live = self._agents()
         if live is not self._live:
             self._live = live

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
 
 from common.clock import Clock
 from common.contracts import Candidate
@@ -23,6 +24,14 @@ GRACE_PERIOD = 30.0
 """Seconds that an agent may be away, for example to restart."""
 
 
+class _Absence(NamedTuple):
+    """An agent that a project, or its rollouts, can't use now."""
+
+    agent: str
+    project: str
+    in_rollout: bool
+
+
 class PinnedTaskScan(Service):
     """Fails the tasks that are pinned to an agent which has been away for `patience` seconds.
 
@@ -40,30 +49,45 @@ class PinnedTaskScan(Service):
         clock: Clock,
         patience: float = GRACE_PERIOD,
     ) -> None:
-        self._store, self._term, self._agents = store, term, agents
-        self._clock, self._grace_period = clock, patience
-        self._gone: dict[tuple[str, str, bool], float] = {}
-        """Since when each agent has been away for a project, or its rollouts. It is away if they may not use it."""
+        self._store = store
+        self._term = term
+        self._agents = agents
+        self._clock = clock
+        self._grace_period = patience
+        self._absent_since: dict[_Absence, float] = {}
 
     def step(self) -> float:
         waiting = self._store.unplaceable(per_project=100, per_line=1)
-        live, now = {one.agent: one for one in self._agents()}, self._clock.monotonic()
-        pinned = [(task, name) for task in waiting if (name := _missing_agent(task, live))]
-        away = {(name, task.project, task.trust.in_rollout) for task, name in pinned}
-        self._gone = {key: self._gone.get(key, now) for key in away}
-        late = [
-            (task, name)
-            for task, name in pinned
-            if now - self._gone[name, task.project, task.trust.in_rollout] >= self._grace_period
-        ]
-        if late:
-            share = 1 + AT_ONCE // len(late)
-            abandoned = [(other, name) for task, name in late for other in self._store.parked_with(task.task_id, share)]
-            answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)
-            self._term.check(answers)
-            log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
-        # Reading a thousand tasks each second would slow the leader's other work.
-        return EVERY if late else EVERY * (1 + len(waiting) // 200)
+        overdue = self._find_overdue(waiting)
+        if not overdue:
+            # Reading a thousand tasks each second would slow the leader's other work.
+            return EVERY * (1 + len(waiting) // 200)
+        tasks_per_line = 1 + AT_ONCE // len(overdue)
+        abandoned = []
+        for task, agent in overdue:
+            task_ids = self._store.parked_with(task.task_id, tasks_per_line)
+            abandoned += [(task_id, agent) for task_id in task_ids]
+        answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)
+        self._term.check(answers)
+        log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
+        return EVERY
+
+    def _find_overdue(self, waiting: Sequence[Task]) -> list[tuple[Task, str]]:
+        """Note which agents are missing. Returns each task whose agent has been missing too long, with that agent."""
+        live = {agent.agent: agent for agent in self._agents()}
+        now = self._clock.monotonic()
+        absent_since = {}
+        overdue = []
+        for task in waiting:
+            agent = _missing_agent(task, live)
+            if not agent:
+                continue
+            absence = _Absence(agent, task.project, task.trust.in_rollout)
+            absent_since[absence] = self._absent_since.get(absence, now)
+            if now - absent_since[absence] >= self._grace_period:
+                overdue.append((task, agent))
+        self._absent_since = absent_since
+        return overdue
 
 
 def _missing_agent(task: Task, live: Mapping[str, Candidate]) -> str:
@@ -72,10 +96,17 @@ def _missing_agent(task: Task, live: Mapping[str, Candidate]) -> str:
     name = labels.pop(AGENT_LABEL, "")
     if name not in live or not _may_use(task, live[name].ownership):
         return name
-    # A rollout has chosen the agent for its labels, and would block the runs behind it.
-    lost = sorted(labels.items() - live[name].labels.items()) if task.trust.in_rollout else []
-    return f"{name} with {', '.join(map('='.join, lost))}" if lost else ""
+    if not task.trust.in_rollout:
+        return ""
+    # A rollout has chosen the agent for its labels. If it waited for them, it would block the runs behind it.
+    lost_labels = sorted(labels.items() - live[name].labels.items())
+    if not lost_labels:
+        return ""
+    listed = ", ".join(f"{label}={value}" for label, value in lost_labels)
+    return f"{name} with {listed}"
 
 
 def _may_use(task: Task, machine: Ownership) -> bool:
-    return machine.owner == task.project if task.trust.in_rollout else machine.serves(task.project)
+    if task.trust.in_rollout:
+        return machine.owner == task.project
+    return machine.serves(task.project)

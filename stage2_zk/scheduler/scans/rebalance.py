@@ -30,7 +30,7 @@ class RebalanceScan(Service):
     Fast agents get a few tasks in advance. If an agent's running tasks then take long, its other tasks would have to
     wait.
 
-    A task that is taken back keeps its place in the queue. This requires agents that use the start gate, because the
+    A task that is taken back keeps its position in the queue. This requires agents that use the start gate, because the
     gate refuses attempts that were taken back.
     """
 
@@ -52,18 +52,33 @@ class RebalanceScan(Service):
         """
         self._server_delay = server_delay
         self._narrow = narrow
-        self._store, self._term, self._agents, self._taking_back = store, term, agents, taking_back
+        self._store = store
+        self._term = term
+        self._agents = agents
+        self._taking_back = taking_back
 
     def step(self) -> float:
         late = self._store.lingering(Status.DISPATCHED, MAX_WAIT + self._server_delay(), BATCH)
-        if late and (full := self._full_agents({task.agent for task in late})):
-            others = [one for one in self._agents() if one.agent not in full and not one.shut]
-            narrowed = self._narrow(late)
-            late = [narrowed[task.task_id][0] if task.task_id in narrowed else task for task in late]
-            overdue = {task.task_id for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_ALONE, BATCH)}
-            waiting = [task for task in late if task.agent in full]
-            self._take_back([task for task in waiting if task.task_id in overdue or _fits_one(task, others)])
+        if not late:
+            return EVERY
+        full_agents = self._full_agents({task.agent for task in late})
+        if full_agents:
+            self._take_back(self._choose_tasks(late, full_agents))
         return EVERY
+
+    def _choose_tasks(self, late: Sequence[Task], full_agents: set[str]) -> list[Task]:
+        """Return the late tasks of full agents that fit another agent, or have waited for MAX_WAIT_ALONE seconds."""
+        other_agents = [agent for agent in self._agents() if agent.agent not in full_agents and not agent.shut]
+        narrowed = self._narrow(late)
+        overdue_ids = {task.task_id for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_ALONE, BATCH)}
+        chosen = []
+        for stored in late:
+            task, _ = narrowed.get(stored.task_id) or (stored, "")
+            if task.agent not in full_agents:
+                continue
+            if task.task_id in overdue_ids or _fits_any(task, other_agents):
+                chosen.append(task)
+        return chosen
 
     def _full_agents(self, names: set[str]) -> set[str]:
         agents = [agent for agent in self._agents() if agent.agent in names]
@@ -77,9 +92,11 @@ class RebalanceScan(Service):
         return running >= agent.slots
 
     def _take_back(self, tasks: Sequence[Task]) -> None:
+        if not tasks:
+            return
         for agent in {task.agent for task in tasks}:
             self._taking_back(agent)
-        answers = self._store.requeue(tasks, "MOVED", self._term.leader, self._term.epoch) if tasks else []
+        answers = self._store.requeue(tasks, "MOVED", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
         moved = [task for task, (answer, _) in zip(tasks, answers, strict=True) if answer is Answer.OK]
         if moved:
@@ -87,5 +104,5 @@ class RebalanceScan(Service):
             log.info("taken back from agents without a free slot: %d tasks", len(moved), extra=attempts)
 
 
-def _fits_one(task: Task, agents: Sequence[Candidate]) -> bool:
-    return any(fits(one, requirements_of(task)) for one in agents)
+def _fits_any(task: Task, agents: Sequence[Candidate]) -> bool:
+    return any(fits(agent, requirements_of(task)) for agent in agents)

@@ -23,7 +23,8 @@ class RedisFailoverScan(Service):
     name = "replaced"
 
     def __init__(self, leases: Leases, term: Term) -> None:
-        self._leases, self._term = leases, term
+        self._leases = leases
+        self._term = term
         self._server = ""
 
     def step(self) -> float:

@@ -26,8 +26,9 @@ class Rewinder:
     """
 
     def __init__(self, store: TaskStore, term: Term) -> None:
-        self._store, self._term = store, term
-        self._seen = math.inf
+        self._store = store
+        self._term = term
+        self._last_time = math.inf
         self._unchecked: list[str] = []
 
     def step(self, now: float) -> bool:
@@ -35,13 +36,13 @@ class Rewinder:
 
         `now` is the store's time. Returns whether to call `step` again at once.
         """
-        if now < self._seen:
+        if now < self._last_time:
             self._unchecked = self._store.schedule_ids()
-        self._seen = now
+        self._last_time = now
         if not self._unchecked:
             return False
         ahead = self._store.schedules_ahead(self._unchecked[:BATCH], now)
-        for stored in filter(None, self._store.schedules(ahead) if ahead else ()):
+        for stored in self._read_schedules(ahead):
             # A schedule that can't be read is reported when it is due.
             with suppress(InvalidSchedule):
                 self._rewind(stored, now)
@@ -56,22 +57,27 @@ class Rewinder:
         """
         behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
         moved = False
-        for stored in filter(None, self._store.schedules(behind) if behind else ()):
+        for stored in self._read_schedules(behind):
             before = stored.fields.get("rewoundFrom")
             if before and stored.due.state.last < parse_time(before) <= now:
                 with suppress(InvalidSchedule):
-                    moved |= self._move(stored, parse_time(before), [])
+                    if self._move(stored, parse_time(before), []):
+                        moved = True
         return moved
 
+    def _read_schedules(self, schedule_ids: list[str]) -> list[StoredSchedule]:
+        """Return those of these schedules that still exist."""
+        if not schedule_ids:
+            return []
+        return [stored for stored in self._store.schedules(schedule_ids) if stored]
+
     def _rewind(self, stored: StoredSchedule, now: float) -> None:
-        schedule, due = stage5.with_calendar(self._store, stored.schedule), stored.due
+        schedule = stage5.with_calendar(self._store, stored.schedule)
+        due = stored.due
         last = initial_decision(schedule, due.schedule_id, now).last
         if schedule.paused is True or last >= due.state.last:
             return
-        ran, skipped = set(stored.ran_early), set[int]()
-        for entry in self._store.schedule_history(due.schedule_id):
-            if entry.get("outcome") in ("fired", "skipped") and not entry.get("manual"):
-                (ran if entry["outcome"] == "fired" else skipped).add(parse_time(entry["time"]))
+        ran, skipped = self._read_outcomes(stored)
         # If the clock went back only a little, no scheduled time may get a second outcome.
         settled = ran | {time for time in skipped if time <= now + ON_TIME}
         for time in schedule.timing.times(last):
@@ -80,7 +86,24 @@ class Rewinder:
             last = time
         self._move(stored, last, sorted(time for time in ran if time > now))
 
+    def _read_outcomes(self, stored: StoredSchedule) -> tuple[set[int], set[int]]:
+        """Return the scheduled times that have run, and those that were skipped. Manual runs don't count."""
+        ran = set(stored.ran_early)
+        skipped = set()
+        for entry in self._store.schedule_history(stored.due.schedule_id):
+            if entry.get("manual"):
+                continue
+            if entry.get("outcome") == "fired":
+                ran.add(parse_time(entry["time"]))
+            elif entry.get("outcome") == "skipped":
+                skipped.add(parse_time(entry["time"]))
+        return ran, skipped
+
     def _move(self, stored: StoredSchedule, last: int, ran: Sequence[int]) -> bool:
+        """Let the schedule continue after the time `last`, without the times in `ran`.
+
+        Returns whether the store has accepted the change.
+        """
         due = stored.due
         decision = initial_decision(stage5.with_calendar(self._store, stored.schedule), due.schedule_id, last)
         answer = self._store.rewind_schedule(due, decision, ran, self._term.leader, self._term.epoch)

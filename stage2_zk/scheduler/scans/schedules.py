@@ -10,7 +10,6 @@ from common.domain.term import Term
 from common.features.schedules import stage5
 from common.features.schedules.admission import scheduled_run
 from common.features.schedules.decision import decide
-from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
 from common.features.stage5.teams.names import Names
@@ -33,10 +32,10 @@ INEXACT = 0.15
 """How many seconds later than requested Redis may end a wait for the bell."""
 REMEMBERED = 10_000
 """How many definitions of schedules to keep in memory."""
-REVIEWED, REVIEW_EVERY = 50, 1.0
-"""After an election, the next times of all schedules are computed again: REVIEWED of them every REVIEW_EVERY
-seconds.
-"""
+REVIEWED = 50
+"""After an election, the next times of all schedules are computed again, for this many schedules at once."""
+REVIEW_EVERY = 1.0
+"""Seconds between two such batches."""
 
 
 class ScheduleScan(Service):
@@ -49,16 +48,21 @@ class ScheduleScan(Service):
     name = "schedules"
 
     def __init__(self, store: TaskStore, term: Term, clock: Clock, bell: Callable[[float], bool] | None = None) -> None:
-        self._store, self._term, self._clock, self._bell = store, term, clock, bell
-        self._known: OrderedDict[tuple[str, str], Schedule] = OrderedDict()
+        self._store = store
+        self._term = term
+        self._clock = clock
+        self._bell = bell
+        self._definitions: OrderedDict[tuple[str, str], Schedule] = OrderedDict()
         self._unreviewed: list[str] | None = None
         """Schedules whose next time has to be computed again; None before the first check."""
         self._next_review = 0.0
         self._rewinder = Rewinder(store, term)
 
     def step(self) -> float:
-        now, first, all_due = self._store.due_schedules(self._term.leader)
-        if self._rewinder.step(now) or self._rewinder.undo(all_due, now):
+        now, next_due_at, all_due = self._store.due_schedules(self._term.leader)
+        if self._rewinder.step(now):
+            return 0
+        if self._rewinder.undo(all_due, now):
             return 0
         if all_due:
             self._act(all_due, now)
@@ -66,75 +70,96 @@ class ScheduleScan(Service):
         if self._clock.monotonic() >= self._next_review:
             self._next_review = self._clock.monotonic() + REVIEW_EVERY
             self._review()
-        listen = LONG_WAIT if self.interrupt and not self._unreviewed else LISTEN
-        left = listen if first is None else max(0.001, first - now)
-        if self._bell is None or left <= EVERY + INEXACT:
-            return min(EVERY, left)
-        self._bell(min(listen, left - INEXACT))
-        return 0
+        return self._wait(now, next_due_at)
 
     def may_idle(self) -> bool:
         return not self._unreviewed
 
-    def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:
-        self._learn(all_due)
-        names = Names(self._store)
-        acts = [self._decided(due, now, names.project(due.schedule_id)) for due in all_due]
-        done = self._store.act_on_schedules(acts, self._term.leader, self._term.epoch)
-        self._term.check(one.answer for one in done)
-        # The script has decided which runs to cancel. It lists them again until they have ended.
-        if cancel := [run for one in done for run in one.cancel]:
-            self._store.cancel_runs(cancel, self._term.leader)
-        for due, act, one in zip(all_due, acts, done, strict=True):
-            _log(due, one, act.run[0] if act.run else None)
+    def _wait(self, now: float, next_due_at: float | None) -> float:
+        """Wait for the bell, unless a schedule is due soon. Returns the seconds to rest afterwards."""
+        longest_wait = LISTEN
+        if self.interrupt and not self._unreviewed:
+            longest_wait = LONG_WAIT
+        seconds_left = longest_wait
+        if next_due_at is not None:
+            seconds_left = max(0.001, next_due_at - now)
+        if self._bell is None or seconds_left <= EVERY + INEXACT:
+            return min(EVERY, seconds_left)
+        self._bell(min(longest_wait, seconds_left - INEXACT))
+        return 0
 
-    def _decided(self, due: DueSchedule, now: float, project: str = "") -> ScheduleChange:
-        schedule = self._known.get((due.schedule_id, due.revisions))
+    def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:
+        """Decide what each due schedule does, and store that."""
+        self._read_definitions(all_due)
+        names = Names(self._store)
+        changes = [self._decide(due, now, names.project(due.schedule_id)) for due in all_due]
+        results = self._store.act_on_schedules(changes, self._term.leader, self._term.epoch)
+        self._term.check(result.answer for result in results)
+        # The script has decided which runs to cancel. It lists them again until they have ended.
+        runs_to_cancel = [run for result in results for run in result.cancel]
+        if runs_to_cancel:
+            self._store.cancel_runs(runs_to_cancel, self._term.leader)
+        for due, change, result in zip(all_due, changes, results, strict=True):
+            _log_result(due, change, result)
+
+    def _decide(self, due: DueSchedule, now: float, project: str = "") -> ScheduleChange:
+        schedule = self._definitions.get((due.schedule_id, due.revisions))
         if schedule is None:
             problem = phrase("trouble.unreadable", "this scheduler can't read it: `dts schedule get` says why")
             log.error("schedule %s does not run: %s", due.schedule_id, problem)
             return ScheduleChange(due.schedule_id, due.revisions, "skip", trouble=problem)
         decision = decide(schedule, due.schedule_id, due.state, now)
-        turn = next((one for one in [*due.state.waiting, *decision.due] if one not in decision.given_up), None)
+        runs_in_line = (run for run in [*due.state.waiting, *decision.due] if run not in decision.given_up)
+        next_run = next(runs_in_line, None)
         if schedule.overlap == "replace" and decision.due and not decision.late:
-            turn = decision.due[-1]
+            next_run = decision.due[-1]
+        if not next_run:
+            return ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, due.next, decision)
         try:
-            run = (turn, scheduled_run(self._store, schedule, due, turn, project=project)) if turn else None
+            work = scheduled_run(self._store, schedule, due, next_run, project=project)
         except Rejected as error:
             # The scheduled time keeps waiting, and runs when its job can be started again.
             log.error("schedule %s does not run: %s", due.schedule_id, error)  # noqa: TRY400
             return ScheduleChange(
                 due.schedule_id, due.revisions, schedule.overlap, due.next, decision, trouble=str(error)
             )
-        return ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, due.next, decision, run=run)
+        return ScheduleChange(
+            due.schedule_id, due.revisions, schedule.overlap, due.next, decision, run=(next_run, work)
+        )
 
-    def _learn(self, all_due: Sequence[DueSchedule]) -> None:
+    def _read_definitions(self, all_due: Sequence[DueSchedule]) -> None:
         """Read new and changed definitions."""
-        new = [due for due in all_due if (due.schedule_id, due.revisions) not in self._known]
+        new = [due for due in all_due if (due.schedule_id, due.revisions) not in self._definitions]
         # A calendar may be newer than the revision in `due`. The script then refuses a decision that is based on it.
         calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
-        for due, stored in zip(new, self._store.schedules([due.schedule_id for due in new]), strict=True):
+        definitions = self._store.schedules([due.schedule_id for due in new])
+        for due, stored in zip(new, definitions, strict=True):
             if stored is None or stored.fields.get("revision") != due.revision:
                 continue
             try:
-                self._known[due.schedule_id, due.revisions] = stored.schedule.loaded(calendars)
+                self._definitions[due.schedule_id, due.revisions] = stored.schedule.loaded(calendars)
             except InvalidSchedule as error:
                 log.warning("schedule %s can't be read: %s", due.schedule_id, error)
-        while len(self._known) > max(REMEMBERED, len(all_due)):
-            self._known.popitem(last=False)
+        while len(self._definitions) > max(REMEMBERED, len(all_due)):
+            self._definitions.popitem(last=False)
 
     def _review(self) -> None:
         """Compute the next times of some schedules again, because this scheduler may have newer time zone rules."""
         if self._unreviewed is None:
             self._unreviewed = self._store.schedule_ids()
-        part, self._unreviewed = self._unreviewed[:REVIEWED], self._unreviewed[REVIEWED:]
-        found = self._store.schedules(part) if part else []
-        moved = [stored.due for stored in found if stored and stored.fields.get("next") and self._moves(stored)]
+        batch = self._unreviewed[:REVIEWED]
+        self._unreviewed = self._unreviewed[REVIEWED:]
+        if not batch:
+            return
+        found = self._store.schedules(batch)
+        moved = [
+            stored.due for stored in found if stored and stored.fields.get("next") and self._has_other_next_time(stored)
+        ]
         if moved:
             log.info("the next times of %d schedules change, because the rules of their time zones did", len(moved))
             self._act(moved, self._store.now())
 
-    def _moves(self, stored: StoredSchedule) -> bool:
+    def _has_other_next_time(self, stored: StoredSchedule) -> bool:
         if '"timezone"' not in stored.fields.get("spec", ""):
             # UTC has no rules. Reading all definitions would delay the start of a term.
             return False
@@ -146,8 +171,9 @@ class ScheduleScan(Service):
             return False
 
 
-def _log(due: DueSchedule, done: ScheduleChangeResult, run: PendingRun | None) -> None:
-    if done.fired and run:
+def _log_result(due: DueSchedule, change: ScheduleChange, result: ScheduleChangeResult) -> None:
+    if result.fired and change.run:
+        run, _work = change.run
         log.info("schedule %s: run started", due.schedule_id, extra=task_fields([(run.run_of(due.schedule_id), 0)]))
-    if done.skipped or done.missed:
-        log.warning("schedule %s: %d runs skipped, %d missed", due.schedule_id, done.skipped, done.missed)
+    if result.skipped or result.missed:
+        log.warning("schedule %s: %d runs skipped, %d missed", due.schedule_id, result.skipped, result.missed)

@@ -49,61 +49,67 @@ class StuckTaskScan(Service):
         spare: Callable[[Task], bool] = lambda _: False,
     ) -> None:
         """`spare` returns whether the agent may have started a task. Such a task is not taken back."""
-        self._store, self._dispatches, self._term = store, dispatches, term
-        self._resend_after, self._take_back, self._spare = tell_again, take_back, spare
-        self._sent: set[tuple[str, int]] = set()
+        self._store = store
+        self._dispatches = dispatches
+        self._term = term
+        self._resend_after = tell_again
+        self._take_back_after = take_back
+        self._may_have_started = spare
+        self._resent: set[tuple[str, int]] = set()
         """DISPATCHED attempts that were sent again already."""
 
     def step(self) -> float:
         unsent = self._store.lingering(Status.SCHEDULED, self._resend_after, BATCH)
-        silent = self._store.lingering(Status.DISPATCHED, self._resend_after, BATCH)
-        again = [task for task in silent if (task.task_id, task.attempt) not in self._sent]
-        self._send([*unsent, *again])
-        self._sent = {(task.task_id, task.attempt) for task in silent}
-        late = self._store.lingering(Status.DISPATCHED, self._take_back, BATCH)
-        self._give_up([task for task in late if not self._spare(task)])
+        unstarted = self._store.lingering(Status.DISPATCHED, self._resend_after, BATCH)
+        sent_once = [task for task in unstarted if (task.task_id, task.attempt) not in self._resent]
+        self._send([*unsent, *sent_once])
+        self._resent = {(task.task_id, task.attempt) for task in unstarted}
+        late = self._store.lingering(Status.DISPATCHED, self._take_back_after, BATCH)
+        self._take_back([task for task in late if not self._may_have_started(task)])
         return EVERY
 
     def _send(self, tasks: Sequence[Task]) -> None:
         if not tasks:
             return
-        self._dispatches.publish(
-            [
-                Dispatch(agent, boot, [(task.task_id, task.attempt) for task in theirs])
-                for (agent, boot), theirs in groupby(sorted(tasks, key=_boot), key=_boot)
-            ]
-        )
-        known = task_fields(((task.task_id, task.attempt) for task in tasks), epoch=self._term.epoch)
-        log.info("sent again: not started within %g s", self._resend_after, extra=known)
+        orders = []
+        for (agent, boot), its_tasks in groupby(sorted(tasks, key=_agent_and_boot), key=_agent_and_boot):
+            pairs = [(task.task_id, task.attempt) for task in its_tasks]
+            orders.append(Dispatch(agent, boot, pairs))
+        self._dispatches.publish(orders)
+        log_fields = task_fields(((task.task_id, task.attempt) for task in tasks), epoch=self._term.epoch)
+        log.info("sent again: not started within %g s", self._resend_after, extra=log_fields)
         attempts = [Attempt.of(task) for task in tasks if task.status is Status.SCHEDULED]
-        self._term.check(self._store.dispatched(attempts, self._term.leader, self._term.epoch))
+        answers = self._store.dispatched(attempts, self._term.leader, self._term.epoch)
+        self._term.check(answers)
 
-    def _give_up(self, tasks: Sequence[Task]) -> None:
+    def _take_back(self, tasks: Sequence[Task]) -> None:
         for agent in sorted({task.agent for task in tasks}):
-            if self._idle(agent):
+            if self._has_free_slots(agent):
                 # The agent has free slots but receives nothing. Because it looks idle, it would get all new tasks.
                 self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
                 log.warning("%s gets no tasks for %g s: it does not start them", agent, QUARANTINE_FOR)
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
-        for task, (answer, after) in zip(tasks, answers, strict=True):
+        for task, (answer, new_status) in zip(tasks, answers, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "not started by %s within %g s: now %s",
                     task.agent,
-                    self._take_back,
-                    after,
+                    self._take_back_after,
+                    new_status,
                     extra=task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch),
                 )
 
-    def _idle(self, agent: str) -> bool:
+    def _has_free_slots(self, agent: str) -> bool:
         """Return whether the agent has free slots.
 
         An agent whose slots are all busy is not to blame for stuck tasks.
         """
         running = sum(task.status is Status.RUNNING for task in self._store.with_agent(agent))
-        return running < int(self._store.leases([agent])[agent].get("slots") or 0)
+        lease = self._store.leases([agent])[agent]
+        slots = int(lease.get("slots") or 0)
+        return running < slots
 
 
-def _boot(task: Task) -> tuple[str, str]:
+def _agent_and_boot(task: Task) -> tuple[str, str]:
     return task.agent, task.boot

@@ -51,8 +51,8 @@ def test_a_change_between_the_scan_and_the_script_takes_precedence(harness: Sche
     harness.put()
     harness.at("01:00")
     _, _, all_due = harness.store.due_schedules("scheduler-1")
-    harness.leader._learn(all_due)
-    act = harness.leader._decided(all_due[0], harness.now)
+    harness.leader._read_definitions(all_due)
+    act = harness.leader._decide(all_due[0], harness.now)
     harness.put(cron="30 * * * *")
     assert harness.store.act_on_schedules([act], "scheduler-1", 1)[0].answer is Answer.STALE_STATE
     harness.all_due()

@@ -49,8 +49,8 @@ def test_a_leader_that_dies_before_it_gets_the_answer_has_fired_once(harness: Sc
     harness.at("01:00")
     _, _, all_due = harness.store.due_schedules("scheduler-1")
     old = harness.leader
-    old._learn(all_due)
-    act = old._decided(all_due[0], harness.now)
+    old._read_definitions(all_due)
+    act = old._decide(all_due[0], harness.now)
     assert harness.store.act_on_schedules([act], "scheduler-1", 1)[0].fired == 1
     harness.elect(2)
     harness.all_due()

@@ -102,8 +102,8 @@ def test_a_job_that_is_edited_while_its_run_is_built_runs_as_edited(system: Syst
     system.put_schedule(job="sync", params={})
     system.leader.at("01:00")
     now, _, (due,) = system.store.due_schedules("scheduler-1")
-    system.leader.leader._learn([due])
-    stale = system.leader.leader._decided(due, now)
+    system.leader.leader._read_definitions([due])
+    stale = system.leader.leader._decide(due, now)
     system.put_job("sync", **kind)
     assert system.store.act_on_schedules([stale], "scheduler-1", 1)[0].fired == 0
     system.leader.all_due()
