@@ -52,7 +52,8 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     leader = Leader(resources, orders)
 
     def duties(term: Term) -> Sequence[Service]:
-        live, heartbeats = leader.live(), HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
+        live = leader.live()
+        heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         work_stealing = WorkStealing(
             orders, heartbeats, agents=live.agents, clock=resources.clock, taking_back=leader.take_back
         )
@@ -64,7 +65,8 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
     """Create one boot of a task-manager. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.manager)
-    store, name = resources.store(), resources.member
+    store = resources.store()
+    name = resources.member
     services = [
         LogWriter(resources.bus.logs(name), store, name),
         Manager(resources.bus.status(name), store, name, resources.clock),

@@ -13,7 +13,9 @@ if TYPE_CHECKING:
     from common.process.settings import Settings
     from dts_tools.demo.engine.scenario import Scenario
 
-AGENTS, SCHEDULERS, MANAGERS = 3, 2, 2
+AGENTS = 3
+SCHEDULERS = 2
+MANAGERS = 2
 
 
 def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
@@ -39,7 +41,9 @@ def _boot(role: str, settings: "Settings", client: "Callable[..., Redis]") -> "L
 
     if role == "agent":
         return compose_agent(settings, client, Signals(), FenceLink())
-    return compose_scheduler(settings, client) if role == "scheduler" else compose_manager(settings, client)
+    if role == "scheduler":
+        return compose_scheduler(settings, client)
+    return compose_manager(settings, client)
 
 
 STAGE = StageSpec(3, "a message bus, and task-managers that own the state", _members, _scenario, _boot)

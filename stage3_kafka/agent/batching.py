@@ -31,13 +31,20 @@ def split_output(ends: Sequence[FinishedAttempt]) -> tuple[list[LogChunk], list[
 
     Each returned result fits in one message.
     """
-    # If a part of the output was sent already, the rest must go through the same queue, or it could arrive first.
-    apart = [end.log.offset > 0 or len(end.log.text) > WITH_ITS_END for end in ends]
-    output = [end.log for end, alone in zip(ends, apart, strict=True) if alone]
-    return output, [_fitting(end.without_log() if alone else end) for end, alone in zip(ends, apart, strict=True)]
+    output = []
+    results = []
+    for end in ends:
+        # If a part of the output was sent already, the rest must go through the same queue, or it could arrive first.
+        is_partly_sent = end.log.offset > 0
+        if is_partly_sent or len(end.log.text) > WITH_ITS_END:
+            output.append(end.log)
+            results.append(_shorten_to_fit(end.without_log()))
+        else:
+            results.append(_shorten_to_fit(end))
+    return output, results
 
 
-def _fitting(end: FinishedAttempt) -> FinishedAttempt:
+def _shorten_to_fit(end: FinishedAttempt) -> FinishedAttempt:
     """Shorten a result that is too large for one message. Executors of other packages can return any size."""
     if update_size(end) <= LARGEST:
         return end

@@ -45,14 +45,19 @@ class OrderListener(Service):
     name = "listener"
 
     def __init__(self, inbox: Inlet[Order], assigned: AssignedAttempts, runs: RunningTasks, report: Report) -> None:
-        self._inbox, self._assigned, self._runs, self._report = inbox, assigned, runs, report
-        self.listening, self.draining = threading.Event(), threading.Event()
+        self._inbox = inbox
+        self._assigned = assigned
+        self._runs = runs
+        self._report = report
+        self.listening = threading.Event()
+        self.draining = threading.Event()
         self.interrupt = interrupt_of(inbox)
 
     def step(self) -> float:
         self._inbox.open()
         self.listening.set()
-        messages = self._inbox.take(MESSAGES, LONG_WAIT if self.interrupt else LISTEN)
+        timeout = LONG_WAIT if self.interrupt else LISTEN
+        messages = self._inbox.take(MESSAGES, timeout)
         if not messages:
             return 0
         failpoint("work-received")
@@ -101,8 +106,10 @@ class BusReport:
     """
 
     def __init__(self, status: Queue[StatusUpdate], logs: Queue[LogUpdate], agent: str, boot: str) -> None:
-        self._status, self._logs = status, logs
-        self._agent, self._boot = agent, boot
+        self._status = status
+        self._logs = logs
+        self._agent = agent
+        self._boot = boot
         self._lock = threading.Lock()
         self._number = 0
         self._running: set[tuple[str, int]] = set()
@@ -130,16 +137,23 @@ class BusReport:
         self._running.difference_update([(end.task.task_id, end.task.attempt) for end in results])
 
     def _with_start(self, end: FinishedAttempt) -> list[Update]:
-        """A short attempt has ended before its start was sent. RUNNING then goes with its result (F-AGT-05)."""
-        has_sent = (end.task.task_id, end.task.attempt) in self._running
-        return [end] if has_sent or not end.seconds else [StartedAttempt(end.task, end.seconds), end]
+        """Return the updates for a result. If a short attempt ended before its start was sent, add that (F-AGT-05)."""
+        start_was_sent = (end.task.task_id, end.task.attempt) in self._running
+        if start_was_sent or not end.seconds:
+            return [end]
+        return [StartedAttempt(end.task, end.seconds), end]
 
     def _send(self, groups: Sequence[Sequence[Update]]) -> None:
         """Send updates in few messages. Those of one group stay together, so no manager stores only a part of them."""
         messages = []
-        for portion in split_batches(groups, lambda group: sum(map(update_size, group))):
+        for batch in split_batches(groups, _group_size):
+            updates = list(chain.from_iterable(batch))
             with self._lock:
                 self._number += 1
-                messages.append(StatusUpdate(self._agent, self._boot, self._number, list(chain(*portion))))
+                messages.append(StatusUpdate(self._agent, self._boot, self._number, updates))
         if messages:
             self._status.put(messages)
+
+
+def _group_size(group: Sequence[Update]) -> int:
+    return sum(map(update_size, group))

@@ -40,27 +40,33 @@ class LoadMeter:
     """
 
     def __init__(self, root: int, work_directory: Path | None = None, boot: str = "") -> None:
-        self._work_directory, self._boot = work_directory, boot
-        # The work directory itself changes with each boot.
-        self.disk_path = (
-            str(work_directory.parent.absolute()).encode(errors="replace").decode() if work_directory else ""
-        )
-        self._root, self._cores = root, psutil.cpu_count() or 1
+        self._work_directory = work_directory
+        self._boot = boot
+        self.disk_path = ""
+        if work_directory:
+            # The work directory itself changes with each boot.
+            parent = str(work_directory.parent.absolute())
+            self.disk_path = parent.encode(errors="replace").decode()
+        self._root = root
+        self._cores = psutil.cpu_count() or 1
         self._used: dict[tuple[int, float], float] = {}
-        self._at = time.monotonic()
+        self._measured_at = time.monotonic()
         # The first call always returns 0.0.
         psutil.cpu_percent()
 
     def measure(self, *, tasks: bool = True) -> ResourceUsage:
         """Return the load since the last call. With `tasks=False`, skip the search for the processes of tasks."""
-        now, used = time.monotonic(), self._processor_seconds() if tasks else self._used
+        now = time.monotonic()
+        used = self._processor_seconds() if tasks else self._used
         spent = sum(seconds - self._used.get(process, 0.0) for process, seconds in used.items())
-        own = spent / max(0.01, now - self._at) / self._cores
-        self._used, self._at = used, now
+        elapsed = max(0.01, now - self._measured_at)
+        own = spent / elapsed / self._cores
+        self._used = used
+        self._measured_at = now
         return ResourceUsage(
-            round(psutil.cpu_percent() / 100, 3),
-            round(min(1.0, own), 3),
-            round(psutil.virtual_memory().percent / 100, 3),
+            cpu=round(psutil.cpu_percent() / 100, 3),
+            own=round(min(1.0, own), 3),
+            memory=round(psutil.virtual_memory().percent / 100, 3),
         )
 
     def disk(self) -> tuple[int, int] | None:
@@ -74,9 +80,9 @@ class LoadMeter:
     def _processor_seconds(self) -> dict[tuple[int, float], float]:
         """Return the processor time of each process of the tasks, by process id and start time."""
         used = {}
-        for pid in _below(self._root):
+        for pid in _list_descendants(self._root):
             try:
-                if pid != os.getpid() and (not self._boot or has_variables(pid, {"DTS_BOOT": self._boot})):
+                if self._belongs_to_task(pid):
                     process = psutil.Process(pid)
                     times = process.cpu_times()
                     used[pid, process.create_time()] = times.user + times.system
@@ -84,8 +90,13 @@ class LoadMeter:
                 continue
         return used
 
+    def _belongs_to_task(self, pid: int) -> bool:
+        if pid == os.getpid():
+            return False
+        return not self._boot or has_variables(pid, {"DTS_BOOT": self._boot})
 
-def _below(root: int) -> list[int]:
+
+def _list_descendants(root: int) -> list[int]:
     try:
         return descendants(root)
     except OSError:
@@ -110,7 +121,9 @@ class AgentState:
         """Return the heartbeat with this number."""
         # Read the agent's attempts first, and the number of the last update afterwards. Then an attempt that is missing
         # from `held` was reported in an update up to that number.
-        waiting, held, running = self.assigned.waiting(), self.runs.keys(), self.runs.busy()
+        waiting = self.assigned.waiting()
+        held = self.runs.keys()
+        running = self.runs.busy()
         load = self.load.measure(tasks=not self.runs.quiet())
         return Heartbeat(
             agent=self.assigned.agent,
@@ -126,8 +139,8 @@ class AgentState:
             disk_path=self.load.disk_path,
             idle=round(self.assigned.idle(), 3),
             draining=self.listener.draining.is_set(),
-            waiting=frozenset((one.task_id, one.attempt) for one in waiting),
-            held=frozenset((one.task_id, one.attempt) for one in held),
+            waiting=frozenset((attempt.task_id, attempt.attempt) for attempt in waiting),
+            held=frozenset((attempt.task_id, attempt.attempt) for attempt in held),
         )
 
 
@@ -137,14 +150,18 @@ class HeartbeatSender(Service):
     name = "heartbeats"
 
     def __init__(self, bus: Bus, heartbeat: Callable[[int], Heartbeat], every: float, clock: Clock) -> None:
-        self._bus, self._heartbeat, self._every, self._clock = bus, heartbeat, every, clock
+        self._bus = bus
+        self._heartbeat = heartbeat
+        self._every = every
+        self._clock = clock
         self._number = 0
-        self._next = clock.monotonic()
+        self._next_beat_at = clock.monotonic()
 
     def step(self) -> float:
         self._number += 1
-        self._bus.beat(self._heartbeat(self._number))
+        heartbeat = self._heartbeat(self._number)
+        self._bus.beat(heartbeat)
         now = self._clock.monotonic()
         # The interval is from start to start, however long the sending took.
-        self._next = max(self._next + self._every, now)
-        return min(self._every, self._next - now)
+        self._next_beat_at = max(self._next_beat_at + self._every, now)
+        return min(self._every, self._next_beat_at - now)

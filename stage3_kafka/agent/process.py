@@ -27,12 +27,15 @@ def bus_agent(
     `metered` may wrap the report, and `on_deadline` may receive the deadlines of the lease (see AgentProcess.lease).
     The services in `first` are started before the others. `reporting` returns further services that use the report.
     """
-    resources, runs, signals = process.resources, process.runs, process.signals
-    bus, settings = resources.bus, resources.settings
+    resources = process.resources
+    runs = process.runs
+    signals = process.signals
+    bus = resources.bus
+    settings = resources.settings
     bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot)
     report = metered(bus_report)
     listener = OrderListener(bus.inbox(resources.member), assigned, runs, report)
-    presence = AgentRegistration(
+    registration = AgentRegistration(
         resources.registry,
         resources.member,
         info=process.info,
@@ -40,20 +43,22 @@ def bus_agent(
         return_waiting=listener.return_waiting,
         listening=listener.listening,
     )
-    presence.follow(process.readiness, resources.clock)
+    registration.follow(process.readiness, resources.clock)
     fence_link = process.fence_link
-    meter = LoadMeter(fence_link.pid, process.workplace.path, boot="" if fence_link.fence else resources.boot)
+    # Without a fence, the root process may have children that are not tasks of this boot.
+    boot_filter = "" if fence_link.fence else resources.boot
+    meter = LoadMeter(fence_link.pid, process.workplace.path, boot=boot_filter)
     state = AgentState(settings.slots, runs, assigned, bus_report, listener, meter)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed, heartbeats
     # are sent, cancellations arrive, results are reported, and newly assigned tasks are returned.
     return process.serve(
         *first,
-        process.lease(presence.proved_until, on_deadline),
+        process.lease(registration.proved_until, on_deadline),
         HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock),
         *process.reporting(report),
         *reporting(bus_report),
         BootRecovery(process.workplace, process.spool, report),
         listener,
-        presence,
+        registration,
         process.task_runner(AssignedInbox(assigned, start, report)),
     )

@@ -26,7 +26,9 @@ class StoreCheck:
     """
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._redis, self._keys, self._store = redis, keys, TaskStore(redis, keys)
+        self._redis = redis
+        self._keys = keys
+        self._store = TaskStore(redis, keys)
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
         """Return an answer and the fields of the task's hash for each attempt.
@@ -40,19 +42,22 @@ class StoreCheck:
         # Reading the needed tasks takes more requests, and seconds if an answer is lost. The tasks may be cancelled in
         # that time, so they are read again afterwards.
         self._store.add_ended(ready)
-        now = self._read(attempts)
-        return [
-            (latest if answer is Answer.OK else answer, fields)
-            for (answer, fields), (latest, _) in zip(answers, now, strict=True)
-        ]
+        second_answers = self._read(attempts)
+        checked = []
+        for (answer, fields), (second_answer, _) in zip(answers, second_answers, strict=True):
+            if answer is Answer.OK:
+                checked.append((second_answer, fields))
+            else:
+                checked.append((answer, fields))
+        return checked
 
     def _read(self, attempts: Sequence[Attempt]) -> list[tuple[Answer, dict[str, str]]]:
-        found = read_hashes(self._redis, [self._keys.task(one.task_id) for one in attempts])
+        found = read_hashes(self._redis, [self._keys.task(attempt.task_id) for attempt in attempts])
         with redis_errors():
             for fields in found:
                 if isinstance(fields, Exception):
                     raise fields
-        return [(_answer(one, fields), fields) for one, fields in zip(attempts, found, strict=True)]
+        return [(_answer(attempt, fields), fields) for attempt, fields in zip(attempts, found, strict=True)]
 
 
 def _answer(attempt: Attempt, fields: dict[str, str]) -> Answer:
@@ -62,4 +67,6 @@ def _answer(attempt: Attempt, fields: dict[str, str]) -> Answer:
     stored = (fields.get("attempt"), fields.get("agent"), fields.get("boot"))
     if stored != (str(attempt.attempt), attempt.agent, attempt.boot):
         return Answer.STALE_ATTEMPT
-    return Answer.OK if fields.get("status") in READY else Answer.STALE_STATE
+    if fields.get("status") not in READY:
+        return Answer.STALE_STATE
+    return Answer.OK

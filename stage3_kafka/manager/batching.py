@@ -16,12 +16,15 @@ class AckTimer:
     """Lets many batches share one acknowledgement. Set `owed` when messages were stored."""
 
     def __init__(self, clock: Clock) -> None:
-        self._clock, self._ack_at = clock, 0.0
+        self._clock = clock
+        self._ack_at = 0.0
         self.owed = False
 
     def longest_wait(self, *, interruptible: bool) -> float:
         """Return how many seconds to wait for messages."""
-        return LONG_WAIT if interruptible and not self.owed else TAKE_WITHIN
+        if interruptible and not self.owed:
+            return LONG_WAIT
+        return TAKE_WITHIN
 
     def due(self) -> bool:
         """Return whether it is time to acknowledge, although more messages may wait."""

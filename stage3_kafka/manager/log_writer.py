@@ -15,13 +15,17 @@ class LogWriter(Service):
     name = "log-writer"
 
     def __init__(self, queue: Queue[LogUpdate], store: TaskStore, manager: str) -> None:
-        self._queue, self._store, self._by = queue, store, manager
+        self._queue = queue
+        self._store = store
+        self._by = manager
         self._unwritten: Sequence[Message[LogUpdate]] = ()
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        within = LONG_WAIT if self.interrupt else TAKE_WITHIN
-        self._unwritten = self._unwritten or self._queue.take(MESSAGES // 10, within)
+        # If the last step could not store its messages, they are tried again.
+        if not self._unwritten:
+            timeout = LONG_WAIT if self.interrupt else TAKE_WITHIN
+            self._unwritten = self._queue.take(MESSAGES // 10, timeout)
         if self._unwritten:
             self._store.log([message.body.chunk for message in self._unwritten], self._by)
             self._unwritten = ()

@@ -28,7 +28,7 @@ log = logging.getLogger("dts.manager")
 class Manager(Service):
     """Stores updates, then acknowledges them. After a crash, some updates are stored again, which changes nothing.
 
-    While the store is away nothing is acknowledged or skipped; the same messages are stored when it is back.
+    While the store is unreachable, nothing is acknowledged or skipped; the same messages are stored when it is back.
     """
 
     name = "manager"
@@ -36,21 +36,26 @@ class Manager(Service):
     def __init__(
         self, queue: Queue[StatusUpdate], store: TaskStore, manager: str, clock: Clock, *, gated: bool = False
     ) -> None:
-        """`gated` says that agents use the start gate. Results of attempts that were not granted are then refused."""
-        self._queue, self._store, self._by = queue, store, manager
+        """`gated` means that agents use the start gate. Results of attempts that were not granted are then refused."""
+        self._queue = queue
+        self._store = store
+        self._by = manager
         self._gated = gated
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
         self._acks = AckTimer(clock)
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        within = self._acks.longest_wait(interruptible=bool(self.interrupt))
         # If Redis is down, `_apply_all` raises. The next step then gets the same messages from `_unapplied`.
-        messages = self._unapplied = self._unapplied or self._queue.take(MESSAGES, within)
+        if not self._unapplied:
+            timeout = self._acks.longest_wait(interruptible=bool(self.interrupt))
+            self._unapplied = self._queue.take(MESSAGES, timeout)
+        messages = self._unapplied
         if messages:
             failpoint("updates-received")
             self._apply_all(messages)
-            self._unapplied, self._acks.owed = (), True
+            self._unapplied = ()
+            self._acks.owed = True
             failpoint("updates-stored")
         if not messages or self._acks.due():
             # Acknowledge even without messages, because `take` may have moved invalid ones to the dead letters.
@@ -78,43 +83,54 @@ class Manager(Service):
                     self._queue.reject(message, str(error))
 
     def _apply(self, updates: Sequence[StatusUpdate]) -> None:
-        reports = [one for update in updates for one in update.updates]
-        ends = [one for one in reports if isinstance(one, FinishedAttempt)]
+        reports = [report for update in updates for report in update.updates]
+        ends = [report for report in reports if isinstance(report, FinishedAttempt)]
+        starts = [report for report in reports if isinstance(report, StartedAttempt)]
+        returned = [report.task for report in reports if isinstance(report, ReturnedAttempt)]
         # A result also reports the start.
-        ended = {(end.task.task_id, end.task.attempt) for end in ends}
-        started = [one for one in reports if isinstance(one, StartedAttempt)]
-        begun = [(one.task, one.seconds) for one in started if (one.task.task_id, one.task.attempt) not in ended]
-        returned = [one.task for one in reports if isinstance(one, ReturnedAttempt)]
+        ended = {_id_and_attempt(end.task) for end in ends}
+        starts = [start for start in starts if _id_and_attempt(start.task) not in ended]
         refused: Counter[Answer] = Counter()
-        if begun:
-            tasks, answers = [task for task, _ in begun], self._store.begun(begun, self._by)
-            self._count(refused, tasks, answers)
-            taken = zip(tasks, answers, strict=True)
-            log_by_outcome(log, "applied", [("RUNNING", *_of(task)) for task, answer in taken if answer is Answer.OK])
+        if starts:
+            self._store_starts(starts, refused)
         # Apply returned attempts before results: an agent that doesn't know whether an attempt was granted sends both,
         # in this order.
         if returned:
-            back = self._store.hand_back(returned, self._by)
-            log_by_outcome(
-                log, "handed back", [(f"now {status}", *_of(task)) for task, answer, status in back if answer.done]
-            )
+            self._store_returns(returned)
         if ends:
-            results = self._store.report(ends, self._by, ungated=not self._gated)
-            self._count(refused, [end.task for end in ends], [answer for answer, _ in results])
-            log_by_outcome(log, "applied", stored(ends, results))
+            self._store_results(ends, refused)
         # Store the numbers of the updates last, because a running task counts as lost if its agent no longer has it and
         # all updates of that agent are stored.
-        self._store.applied({one.agent: (one.boot, one.number) for one in updates}, refused)
+        self._store.applied({update.agent: (update.boot, update.number) for update in updates}, refused)
 
-    def _count(self, refused: Counter[Answer], tasks: Sequence[Task | Attempt], answers: Sequence[Answer]) -> None:
+    def _store_starts(self, starts: Sequence[StartedAttempt], refused: Counter[Answer]) -> None:
+        tasks = [start.task for start in starts]
+        answers = self._store.begun([(start.task, start.seconds) for start in starts], self._by)
+        self._count_refusals(refused, tasks, answers)
+        running = [task for task, answer in zip(tasks, answers, strict=True) if answer is Answer.OK]
+        log_by_outcome(log, "applied", [("RUNNING", task.task_id, task.attempt) for task in running])
+
+    def _store_returns(self, returned: Sequence[Task | Attempt]) -> None:
+        results = self._store.hand_back(returned, self._by)
+        outcomes = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in results if answer.done]
+        log_by_outcome(log, "handed back", outcomes)
+
+    def _store_results(self, ends: Sequence[FinishedAttempt], refused: Counter[Answer]) -> None:
+        results = self._store.report(ends, self._by, ungated=not self._gated)
+        self._count_refusals(refused, [end.task for end in ends], [answer for answer, _ in results])
+        log_by_outcome(log, "applied", stored(ends, results))
+
+    def _count_refusals(
+        self, refused: Counter[Answer], tasks: Sequence[Task | Attempt], answers: Sequence[Answer]
+    ) -> None:
         """Count repeated and late updates, which change nothing."""
         for task, answer in zip(tasks, answers, strict=True):
             if answer is Answer.OK:
                 continue
             refused[answer] += 1
             if not answer.done:
-                log.info("update of %s refused: %s", task.agent, answer, extra=task_fields([_of(task)]))
+                log.info("update of %s refused: %s", task.agent, answer, extra=task_fields([_id_and_attempt(task)]))
 
 
-def _of(task: Task | Attempt) -> tuple[str, int]:
+def _id_and_attempt(task: Task | Attempt) -> tuple[str, int]:
     return task.task_id, task.attempt

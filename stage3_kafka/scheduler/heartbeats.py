@@ -9,8 +9,10 @@ from common.domain.task import Task
 from common.features.queries.reader import TaskReader
 from common.process.service import Service
 
-LISTEN, REST = 0.2, 0.3
-"""How long one step waits for heartbeats, and the pause after it, in seconds."""
+LISTEN = 0.2
+"""How long one step waits for heartbeats, in seconds."""
+REST = 0.3
+"""The pause after each step, in seconds."""
 FRESH = 5.0
 """How long a heartbeat is valid, in seconds."""
 ECHO_EVERY = 2.0
@@ -27,27 +29,34 @@ class HeartbeatReader(Service):
     name = "pulse"
 
     def __init__(self, bus: Bus, store: TaskReader, leader: str, clock: Clock) -> None:
-        self._bus, self._store, self._self, self._clock = bus, store, f"~{leader}", clock
+        self._bus = bus
+        self._store = store
+        self._echo_name = f"~{leader}"
+        self._clock = clock
         self._boot = str(clock.monotonic())
         self._beats: Beats | None = None
         self._seen: Mapping[str, tuple[Heartbeat, float]] = {}
+        """The newest heartbeat of each agent, and its age in seconds at the time `_read_at`."""
         self._loads: Mapping[str, float] = {}
-        self._looked = self._clock.monotonic()
+        self._read_at = self._clock.monotonic()
         self._applied: Mapping[str, tuple[str, int]] = {}
-        self._echo_at, self._echoes = 0.0, 0
+        self._echo_at = 0.0
+        self._echoes = 0
 
     def step(self) -> float:
         if self._beats is None:
             self._beats = self._bus.beats()
         seen = self._beats.look(LISTEN)
         self._loads = agent_loads([beat for beat, _ in seen.values()])
-        self._seen, self._looked = seen, self._clock.monotonic()
+        now = self._clock.monotonic()
+        self._seen = seen
+        self._read_at = now
         if not all(self.told_all(beat) for beat, _ in self._seen.values()):
             self._applied = self._store.last_applied()
-        if self._looked >= self._echo_at:
-            self._echo_at = self._looked + ECHO_EVERY
+        if self._read_at >= self._echo_at:
+            self._echo_at = self._read_at + ECHO_EVERY
             self._echoes += 1
-            self._bus.beat(_echo(self._self, self._boot, self._echoes))
+            self._bus.beat(_build_echo(self._echo_name, self._boot, self._echoes))
         return REST
 
     def close(self) -> None:
@@ -56,32 +65,34 @@ class HeartbeatReader(Service):
 
     def works(self) -> bool:
         """Return whether the bus delivers heartbeats now."""
-        return self._age(self._self) < FRESH
+        return self._age(self._echo_name) < FRESH
 
     def age(self, agent: str, boot: str) -> float:
         """Return the seconds since the last heartbeat of this boot, or infinity if no heartbeat has arrived."""
-        beat = self._seen.get(agent)
-        return self._age(agent) if beat and beat[0].boot == boot else float("inf")
+        if not self._has_heartbeat(agent, boot):
+            return float("inf")
+        return self._age(agent)
 
     def fresh(self) -> dict[str, Heartbeat]:
         """Return the newest heartbeat of each agent, leaving out heartbeats that are older than FRESH seconds."""
         return {
             agent: beat
             for agent, (beat, _) in self._seen.items()
-            if agent != self._self and not agent.startswith("~") and self._age(agent) < FRESH
+            if agent != self._echo_name and not agent.startswith("~") and self._age(agent) < FRESH
         }
 
     def busy(self, one: Candidate) -> float:
         """Return the agent's load from 0 to 1, according to its heartbeat; 0 if the load is unknown."""
-        beat = self._seen.get(one.agent)
-        if not beat or beat[0].boot != one.boot or self._age(one.agent) >= FRESH:
+        if self.age(one.agent, one.boot) >= FRESH:
             return 0.0
         return self._loads[one.agent]
 
     def told_all(self, beat: Heartbeat) -> bool:
         """Return whether all updates that the agent sent before this heartbeat are stored."""
         boot, number = self._applied.get(beat.agent, ("", 0))
-        return beat.told == 0 or (boot == beat.boot and number >= beat.told)
+        if beat.told == 0:
+            return True
+        return boot == beat.boot and number >= beat.told
 
     def may_have(self, task: Task) -> bool:
         """Return whether the task's agent may have the task, or may have sent an update about it that is not stored
@@ -93,12 +104,22 @@ class HeartbeatReader(Service):
         attempt = (task.task_id, task.attempt)
         return attempt in beat.waiting or attempt in beat.held or not self.told_all(beat)
 
+    def _has_heartbeat(self, agent: str, boot: str) -> bool:
+        seen = self._seen.get(agent)
+        if not seen:
+            return False
+        beat, _age = seen
+        return beat.boot == boot
+
     def _age(self, agent: str) -> float:
         seen = self._seen.get(agent)
-        return seen[1] + self._clock.monotonic() - self._looked if seen else float("inf")
+        if not seen:
+            return float("inf")
+        _beat, age_when_read = seen
+        return age_when_read + self._clock.monotonic() - self._read_at
 
 
-def _echo(name: str, boot: str, number: int) -> Heartbeat:
+def _build_echo(name: str, boot: str, number: int) -> Heartbeat:
     return Heartbeat(
         agent=name,
         boot=boot,

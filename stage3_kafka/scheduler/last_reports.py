@@ -23,6 +23,8 @@ FORGET_AFTER = 120.0
 
 @dataclass
 class _Wait:
+    """The wait for the last reports of one boot."""
+
     number: int
     """The number of the first marker that was sent after the boot was gone."""
     since: float
@@ -41,20 +43,28 @@ class LastReports:
     """
 
     def __init__(self, status: Queue[StatusUpdate], store: TaskReader, sender: str, clock: Clock) -> None:
-        self._status, self._store, self._sender, self._clock = status, store, sender, clock
+        self._status = status
+        self._store = store
+        self._sender = sender
+        self._clock = clock
         self._waits: dict[tuple[str, str], _Wait] = {}
         self._number = 0
 
-    def settled(self, tasks: Sequence[Task]) -> list[Task]:
-        """Return the tasks for which no more reports are expected. The boots of all given tasks must be gone."""
-        now, applied = self._clock.monotonic(), self._store.last_applied()
+    def settle(self, tasks: Sequence[Task]) -> list[Task]:
+        """Send the markers that are due, and return the tasks for which no more reports are expected.
+
+        The boots of all given tasks must be gone.
+        """
+        now = self._clock.monotonic()
+        applied = self._store.last_applied()
         self._waits = {boot: wait for boot, wait in self._waits.items() if now < wait.since + FORGET_AFTER}
         self._number += 1
         markers = []
         for agent, boot in sorted({(task.agent, task.boot) for task in tasks}):
             wait = self._waits.setdefault((agent, boot), _Wait(self._number, since=now, send_at=now))
             sender, number = applied.get(MARKER + agent, ("", 0))
-            if wait.over or (sender == self._sender and number >= wait.number):
+            marker_is_stored = sender == self._sender and number >= wait.number
+            if wait.over or marker_is_stored:
                 wait.over = True
             elif now >= wait.since + GIVE_UP_AFTER:
                 log.warning("no task-manager has read the last reports of %s within %g s", agent, GIVE_UP_AFTER)

@@ -15,13 +15,15 @@ from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 
 def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, pulse: HeartbeatReader) -> list[Service]:
     """Return the services of one term: the services of every leader, and the services that need the bus."""
-    resources, store, clock = leader.resources, leader.store, leader.resources.clock
+    resources = leader.resources
+    store = leader.store
+    clock = leader.resources.clock
     reports = LastReports(resources.status_updates, store, f"{resources.boot}-{term.epoch}", clock)
+    # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
+    heartbeat_rest = 1.0 if resources.settings.kafka else 3.0
     return [
-        *leader.duties(term, live, pulse.busy, pulse.may_have, reports.settled),
-        # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more
-        # often.
-        leader.slowed(pulse, 1.0 if resources.settings.kafka else 3.0),
+        *leader.duties(term, live, pulse.busy, pulse.may_have, reports.settle),
+        leader.slowed(pulse, heartbeat_rest),
         leader.slowed(QueueWarmer(orders, agents=live.agents), 2.0),
         leader.slowed(ReconciliationScan(store, orders, term, pulse, clock), 0),
         leader.slowed(CommandSender(store, orders, pulse, clock), 2.0),

@@ -25,7 +25,7 @@ class StoppedAgent(ManagerHarness):
         harness.look()
         self.reports = LastReports(self.queue, self.store, "term-1", harness.clock)
         self._scan = LostAgentScan(
-            self.store, harness.registry, harness.term, agents=harness.live.agents, settled=self.reports.settled
+            self.store, harness.registry, harness.term, agents=harness.live.agents, settled=self.reports.settle
         )
 
     def scan(self, after: float = 0) -> list[Status]:
@@ -59,10 +59,10 @@ def test_an_earlier_marker_proves_nothing(stopped: StoppedAgent, harness: BusLea
     tasks = [harness.task(stopped.tasks[1])]
     stopped.scan()
     stopped.manager.step()
-    assert stopped.reports.settled(tasks) == tasks
-    assert LastReports(stopped.queue, stopped.store, "term-2", harness.clock).settled(tasks) == []
+    assert stopped.reports.settle(tasks) == tasks
+    assert LastReports(stopped.queue, stopped.store, "term-2", harness.clock).settle(tasks) == []
     harness.clock.ahead += FORGET_AFTER
-    assert stopped.reports.settled(tasks) == []
+    assert stopped.reports.settle(tasks) == []
 
 
 def test_without_the_bus_tasks_are_taken_back_after_a_while(

@@ -17,13 +17,15 @@ class QueueWarmer(Service):
     name = "warm"
 
     def __init__(self, orders: Orders, *, agents: Callable[[], Sequence[Candidate]]) -> None:
-        self._orders, self._agents = orders, agents
+        self._orders = orders
+        self._agents = agents
         self._known: frozenset[str] = frozenset()
 
     def step(self) -> float:
-        agents = frozenset(one.agent for one in self._agents())
-        if agents - self._known:
-            self._orders.warm(sorted(agents - self._known))
+        agents = frozenset(agent.agent for agent in self._agents())
+        new_agents = agents - self._known
+        if new_agents:
+            self._orders.warm(sorted(new_agents))
         self._known = agents
         return 0.5
 
@@ -36,16 +38,21 @@ class QueueJanitor(Service):
     def __init__(
         self, bus: Bus, store: TaskStore, *, agents: Callable[[], Sequence[Candidate]], after: float, clock: Clock
     ) -> None:
-        self._bus, self._store, self._agents, self._after, self._clock = bus, store, agents, after, clock
-        self._gone: dict[str, float] = {}
+        self._bus = bus
+        self._store = store
+        self._agents = agents
+        self._after = after
+        self._clock = clock
+        self._gone_since: dict[str, float] = {}
 
     def step(self) -> float:
-        there, now = self._bus.destinations(), self._clock.monotonic()
-        live = {one.agent for one in self._agents()}
-        leases = self._store.leases(there)
-        gone = [agent for agent in there if agent not in live and not leases[agent] and not agent.startswith("~")]
-        self._gone = {agent: self._gone.get(agent, now) for agent in gone}
-        old = [agent for agent, since in self._gone.items() if now - since >= self._after]
+        with_queue = self._bus.destinations()
+        now = self._clock.monotonic()
+        live = {agent.agent for agent in self._agents()}
+        leases = self._store.leases(with_queue)
+        gone = [agent for agent in with_queue if agent not in live and not leases[agent] and not agent.startswith("~")]
+        self._gone_since = {agent: self._gone_since.get(agent, now) for agent in gone}
+        old = [agent for agent, since in self._gone_since.items() if now - since >= self._after]
         if old:
             self._bus.forget(old)
             log.info("deleted the queues of agents that are gone: %s", ", ".join(old))

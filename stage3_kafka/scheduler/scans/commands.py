@@ -33,42 +33,51 @@ class CommandSender(Service):
         clock: Clock,
         under_way: threading.Event | None = None,  # ignored; older programs pass it
     ) -> None:
-        self._store, self._dispatches, self._heartbeats, self._clock = store, dispatches, pulse, clock
-        self._sent: dict[tuple[str, int] | str, float] = {}
+        self._store = store
+        self._dispatches = dispatches
+        self._heartbeats = pulse
+        self._clock = clock
+        self._sent_at: dict[tuple[str, int] | str, float] = {}
+        """When each order was last sent: a cancel by its task id and attempt, a drain by its agent."""
         self._drains_at = 0.0
 
     def step(self) -> float:
         now = self._clock.monotonic()
-        orders = [*self._cancels(now), *self._drains(now)]
+        orders = [*self._collect_cancels(now), *self._collect_drains(now)]
         if orders:
             self._dispatches.publish(orders)
-        self._sent = {what: at for what, at in self._sent.items() if now < at + AGAIN}
+        self._sent_at = {subject: sent_at for subject, sent_at in self._sent_at.items() if now < sent_at + AGAIN}
         return EVERY
 
-    def _cancels(self, now: float) -> list[Order]:
-        due = [task for task in self._store.cancelling(BATCH) if self._due((task.task_id, task.attempt), now)]
-        return [
-            Cancel(agent, boot, [(task.task_id, task.attempt) for task in theirs])
-            for (agent, boot), theirs in groupby(sorted(due, key=_boot), key=_boot)
-        ]
+    def _collect_cancels(self, now: float) -> list[Order]:
+        due = []
+        for task in self._store.cancelling(BATCH):
+            attempt = (task.task_id, task.attempt)
+            if self._is_due(attempt, now):
+                self._sent_at[attempt] = now
+                due.append(task)
+        orders: list[Order] = []
+        for (agent, boot), its_tasks in groupby(sorted(due, key=_agent_and_boot), key=_agent_and_boot):
+            attempts = [(task.task_id, task.attempt) for task in its_tasks]
+            orders.append(Cancel(agent, boot, attempts))
+        return orders
 
-    def _drains(self, now: float) -> list[Order]:
+    def _collect_drains(self, now: float) -> list[Order]:
         if now < self._drains_at or not self._heartbeats.fresh():
             return []
         self._drains_at = now + DRAINS_EVERY
         shut = self._store.shut()
-        return [
-            Drain(agent, beat.boot)
-            for agent, beat in self._heartbeats.fresh().items()
-            if shut.get(agent) == "drained" and (beat.waiting or not beat.draining) and self._due(agent, now)
-        ]
+        orders: list[Order] = []
+        for agent, beat in self._heartbeats.fresh().items():
+            has_obeyed = beat.draining and not beat.waiting
+            if shut.get(agent) == "drained" and not has_obeyed and self._is_due(agent, now):
+                self._sent_at[agent] = now
+                orders.append(Drain(agent, beat.boot))
+        return orders
 
-    def _due(self, what: tuple[str, int] | str, now: float) -> bool:
-        if now < self._sent.get(what, -AGAIN) + AGAIN:
-            return False
-        self._sent[what] = now
-        return True
+    def _is_due(self, subject: tuple[str, int] | str, now: float) -> bool:
+        return subject not in self._sent_at or now >= self._sent_at[subject] + AGAIN
 
 
-def _boot(task: Task) -> tuple[str, str]:
+def _agent_and_boot(task: Task) -> tuple[str, str]:
     return task.agent, task.boot

@@ -2,12 +2,13 @@
 
 import logging
 from collections.abc import Mapping
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from common.clock import Clock
 from common.contracts import Dispatches
 from common.domain.messages import Cancel, Heartbeat
 from common.domain.status import IN_PROGRESS, Answer, Status
+from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
@@ -29,6 +30,30 @@ Attempt = tuple[str, int]
 K = TypeVar("K")
 
 
+class _MissingTask(NamedTuple):
+    """A task that the store lists for an agent, but the agent's heartbeat does not."""
+
+    agent: str
+    boot: str
+    task_id: str
+
+
+class _StrayAttempt(NamedTuple):
+    """An attempt that an agent's heartbeat lists, although the store does not list its task for that agent."""
+
+    agent: str
+    boot: str
+    task_id: str
+    attempt: int
+
+
+class _FirstSeen(NamedTuple):
+    """When a difference was first seen."""
+
+    monotonic_time: float
+    heartbeat_number: int
+
+
 class ReconciliationScan(Service):
     """Corrects lasting differences between the store and the heartbeats.
 
@@ -48,83 +73,100 @@ class ReconciliationScan(Service):
         pulse: HeartbeatReader,
         clock: Clock,
     ) -> None:
-        self._store, self._dispatches, self._term, self._heartbeats = store, dispatches, term, pulse
+        self._store = store
+        self._dispatches = dispatches
+        self._term = term
+        self._heartbeats = pulse
         self._clock = clock
-        self._missing: dict[tuple[str, str, str], tuple[float, int]] = {}
-        """Maps (agent, boot, task id) to the monotonic time and heartbeat number at which the task was first missed."""
-        self._stray: dict[tuple[str, str, Attempt], tuple[float, int]] = {}
+        self._missing: dict[_MissingTask, _FirstSeen] = {}
+        self._stray: dict[_StrayAttempt, _FirstSeen] = {}
 
     def step(self) -> float:
-        beats, now = self._heartbeats.fresh(), self._clock.monotonic()
-        by_store = dict(zip(beats, self._store.held_ids(list(beats)), strict=True))
-        missing: dict[tuple[str, str, str], Heartbeat] = {}
-        stray: dict[tuple[str, str, Attempt], Heartbeat] = {}
-        for agent, beat in beats.items():
-            has = {task_id for task_id, _ in beat.held | beat.waiting}
-            for task_id in by_store[agent] - has:
-                missing[agent, beat.boot, task_id] = beat
-            for attempt in beat.held:
-                if attempt[0] not in by_store[agent]:
-                    stray[agent, beat.boot, attempt] = beat
-        lost = [key for key in _settled(self._missing, missing, now) if self._heartbeats.told_all(missing[key])]
+        beats = self._heartbeats.fresh()
+        now = self._clock.monotonic()
+        ids_by_agent = self._store.held_ids(list(beats))
+        missing: dict[_MissingTask, Heartbeat] = {}
+        stray: dict[_StrayAttempt, Heartbeat] = {}
+        for (agent, beat), stored_ids in zip(beats.items(), ids_by_agent, strict=True):
+            reported_ids = {task_id for task_id, _ in beat.held | beat.waiting}
+            for task_id in stored_ids - reported_ids:
+                missing[_MissingTask(agent, beat.boot, task_id)] = beat
+            for task_id, attempt in beat.held:
+                if task_id not in stored_ids:
+                    stray[_StrayAttempt(agent, beat.boot, task_id, attempt)] = beat
+        long_missing = _track_differences(self._missing, missing, now)
+        lost = [task for task in long_missing if self._heartbeats.told_all(missing[task])]
         self._take_back(lost[:BATCH])
-        self._stop(_settled(self._stray, stray, now)[:BATCH])
+        long_stray = _track_differences(self._stray, stray, now)
+        self._stop(long_stray[:BATCH])
         return EVERY
 
-    def _take_back(self, suspects: list[tuple[str, str, str]]) -> None:
+    def _take_back(self, suspects: list[_MissingTask]) -> None:
         if not suspects:
             return
-        found, now = self._store.each([task_id for _, _, task_id in suspects]), self._store.now()
+        found = self._store.each([suspect.task_id for suspect in suspects])
+        now = self._store.now()
         tasks = [
             task
-            for (agent, boot, _), task in zip(suspects, found, strict=True)
-            # Another scan handles tasks that have not started.
-            if task
-            and not isinstance(task, Exception)
-            and task.status is Status.RUNNING
-            and (task.agent, task.boot) == (agent, boot)
-            # The task may have been missing only because its order was late. Then the heartbeat can be older than the
-            # task's start.
-            and to_seconds_or_zero(task.started_at) + SETTLE <= now
+            for suspect, task in zip(suspects, found, strict=True)
+            if isinstance(task, Task) and _is_lost(task, suspect, now)
         ]
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
-        for task, (answer, after) in zip(tasks, answers, strict=True):
+        for task, (answer, new_status) in zip(tasks, answers, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "taken back, because %s does not have it: now %s",
                     task.agent,
-                    after,
+                    new_status,
                     extra=task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch),
                 )
 
-    def _stop(self, suspects: list[tuple[str, str, Attempt]]) -> None:
-        found = self._store.each([attempt[0] for _, _, attempt in suspects]) if suspects else []
+    def _stop(self, suspects: list[_StrayAttempt]) -> None:
+        if not suspects:
+            return
+        found = self._store.each([suspect.task_id for suspect in suspects])
         orders = []
-        for (agent, boot, attempt), task in zip(suspects, found, strict=True):
-            current = (
-                task
-                and not isinstance(task, Exception)
-                and task.status in IN_PROGRESS
-                and (task.agent, task.boot, task.attempt) == (agent, boot, attempt[1])
+        for suspect, task in zip(suspects, found, strict=True):
+            if isinstance(task, Task) and _is_current_attempt(task, suspect):
+                continue
+            attempt: Attempt = (suspect.task_id, suspect.attempt)
+            orders.append(Cancel(suspect.agent, suspect.boot, [attempt]))
+            log.warning(
+                "%s runs a task that is not its own any more; stopping it",
+                suspect.agent,
+                extra=task_fields([attempt], epoch=self._term.epoch),
             )
-            if not current:
-                orders.append(Cancel(agent, boot, [attempt]))
-                log.warning(
-                    "%s runs a task that is not its own any more; stopping it",
-                    agent,
-                    extra=task_fields([attempt], epoch=self._term.epoch),
-                )
         if orders:
             self._dispatches.publish(orders)
 
 
-def _settled(known: dict[K, tuple[float, int]], found: Mapping[K, Heartbeat], now: float) -> list[K]:
-    """Return the differences that have lasted long enough, and update `known`."""
-    for gone in set(known) - set(found):
-        del known[gone]
-    for key, beat in found.items():
-        known.setdefault(key, (now, beat.number))
-    return [
-        key for key, beat in found.items() if now - known[key][0] >= SETTLE and beat.number >= known[key][1] + BEATS
-    ]
+def _is_lost(task: Task, suspect: _MissingTask, now: float) -> bool:
+    """Return whether the store shows that the task has long been running on the boot that does not report it."""
+    if task.status is not Status.RUNNING:
+        # Another scan handles tasks that have not started.
+        return False
+    if (task.agent, task.boot) != (suspect.agent, suspect.boot):
+        return False
+    # The task may have been missing only because its order was late. Then the heartbeat can be older than the task's
+    # start.
+    return to_seconds_or_zero(task.started_at) + SETTLE <= now
+
+
+def _is_current_attempt(task: Task, suspect: _StrayAttempt) -> bool:
+    is_same_attempt = (task.agent, task.boot, task.attempt) == (suspect.agent, suspect.boot, suspect.attempt)
+    return task.status in IN_PROGRESS and is_same_attempt
+
+
+def _track_differences(known: dict[K, _FirstSeen], found: Mapping[K, Heartbeat], now: float) -> list[K]:
+    """Update `known` to the differences that were found now, and return those that have lasted long enough."""
+    for resolved in known.keys() - found.keys():
+        del known[resolved]
+    lasting = []
+    for difference, beat in found.items():
+        first_seen = known.setdefault(difference, _FirstSeen(now, beat.number))
+        is_old = now - first_seen.monotonic_time >= SETTLE
+        is_confirmed = beat.number >= first_seen.heartbeat_number + BEATS
+        if is_old and is_confirmed:
+            lasting.append(difference)
+    return lasting

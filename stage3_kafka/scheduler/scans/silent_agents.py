@@ -36,20 +36,25 @@ class SilentAgentScan(Service):
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
     ) -> None:
-        self._store, self._term, self._heartbeats = store, term, pulse
-        self._agents, self._clock = agents, clock
-        self._since: dict[tuple[str, str], float] = {}
+        self._store = store
+        self._term = term
+        self._heartbeats = pulse
+        self._agents = agents
+        self._clock = clock
+        self._silent_since: dict[tuple[str, str], float] = {}
 
     def step(self) -> float:
         now = self._clock.monotonic()
         silent = {
-            (one.agent, one.boot)
-            for one in self._agents()
-            if self._heartbeats.works() and self._heartbeats.age(one.agent, one.boot) > EVICT_AFTER
+            (agent.agent, agent.boot)
+            for agent in self._agents()
+            if self._heartbeats.works() and self._heartbeats.age(agent.agent, agent.boot) > EVICT_AFTER
         }
         # For an agent without any heartbeat, the time counts from the first check.
-        self._since = {place: self._since.get(place, now) for place in silent}
-        for agent, boot in [place for place, since in self._since.items() if now - since > EVICT_AFTER]:
+        self._silent_since = {agent_boot: self._silent_since.get(agent_boot, now) for agent_boot in silent}
+        for (agent, boot), since in self._silent_since.items():
+            if now - since <= EVICT_AFTER:
+                continue
             answer = self._store.evict(agent, boot, self._term.leader, self._term.epoch)
             self._term.check([answer])
             if answer is Answer.OK:

@@ -44,35 +44,46 @@ class WorkStealing(Service):
     ) -> None:
         """`taking_back` is called with each agent before it is asked for its waiting tasks."""
         self._taking_back = taking_back
-        self._dispatches, self._heartbeats, self._agents, self._clock = dispatches, pulse, agents, clock
-        self._since: Mapping[Attempt, float] = {}
+        self._dispatches = dispatches
+        self._heartbeats = pulse
+        self._agents = agents
+        self._clock = clock
+        self._waiting_since: Mapping[Attempt, float] = {}
         """The monotonic time at which each waiting attempt was first seen in a heartbeat."""
         self._requested_at: dict[str, float] = {}
         """The monotonic time at which each agent was last asked to return its tasks."""
 
     def step(self) -> float:
         now = self._clock.monotonic()
-        live = {one.agent: one for one in self._agents()}
+        live = {agent.agent: agent for agent in self._agents()}
         beats = {agent: beat for agent, beat in self._heartbeats.fresh().items() if agent in live}
         waiting = {attempt for beat in beats.values() for attempt in beat.waiting}
-        self._since = {attempt: self._since.get(attempt, now) for attempt in waiting}
-        late = {agent for agent, beat in beats.items() if beat.free == 0 and self._waits_long(beat, now)}
-        targets = [
-            beats[agent]
-            for agent in sorted(late)
-            if now - self._requested_at.get(agent, -ANSWER_WITHIN) >= ANSWER_WITHIN
-        ]
-        if targets and any(agent not in late and not live[agent].shut for agent in beats):
-            for beat in targets:
-                self._taking_back(beat.agent)
-            self._dispatches.publish([Drain(beat.agent, beat.boot) for beat in targets])
-            for beat in targets:
-                self._requested_at[beat.agent] = now
-                log.info("asked %s to return its waiting tasks", beat.agent, extra=task_fields(sorted(beat.waiting)))
+        self._waiting_since = {attempt: self._waiting_since.get(attempt, now) for attempt in waiting}
+        overloaded = {agent for agent, beat in beats.items() if beat.free == 0 and self._waits_long(beat, now)}
+        targets = [beats[agent] for agent in sorted(overloaded) if not self._was_just_asked(agent, now)]
+        if not targets:
+            return EVERY
+        another_agent_can_help = any(agent not in overloaded and not live[agent].shut for agent in beats)
+        if another_agent_can_help:
+            self._ask_to_return(targets, now)
         return EVERY
 
+    def _was_just_asked(self, agent: str, now: float) -> bool:
+        return agent in self._requested_at and now - self._requested_at[agent] < ANSWER_WITHIN
+
+    def _ask_to_return(self, targets: Sequence[Heartbeat], now: float) -> None:
+        for beat in targets:
+            self._taking_back(beat.agent)
+        self._dispatches.publish([Drain(beat.agent, beat.boot) for beat in targets])
+        for beat in targets:
+            self._requested_at[beat.agent] = now
+            log.info("asked %s to return its waiting tasks", beat.agent, extra=task_fields(sorted(beat.waiting)))
+
     def _waits_long(self, beat: Heartbeat, now: float) -> bool:
-        # The heartbeat says for how long no task was started. If that is long enough, don't wait for another heartbeat.
-        return bool(beat.waiting) and (
-            beat.idle >= MAX_WAIT or any(now - self._since[attempt] >= MAX_WAIT for attempt in beat.waiting)
-        )
+        """Return whether a task has waited at this agent for MAX_WAIT seconds."""
+        if not beat.waiting:
+            return False
+        if beat.idle >= MAX_WAIT:
+            # The agent has started no task for that long, so there is no need to wait for another heartbeat.
+            return True
+        return any(now - self._waiting_since[attempt] >= MAX_WAIT for attempt in beat.waiting)
