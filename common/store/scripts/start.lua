@@ -51,7 +51,7 @@ local function start(task, attempt)
     Attempts.let_go(agent.held, task.id)
     Ending.expire(task.id, task.key, task.history, task.status, attempt, task.expiresAt)
     return 'TERMINAL'
-  elseif not Hooks.may_start.on_agent(task, agent) then
+  elseif not Hooks.pass_or_hold.start(task, agent) then
     return 'STALE_STATE'
   end
   if attempt ~= '1' then
@@ -77,7 +77,7 @@ for n = 1, count do
   answers[n], any_started = { answer, hash or {} }, any_started or answer == 'OK'
 end
 if any_started then
-  -- By this, a problem is reported if an agent starts nothing while tasks wait for it.
+  -- With this time, a problem is reported if an agent starts nothing while tasks wait for it.
   redis.call('HSET', agent.lease, 'lastStart', Time.now_text)
 end
 return answers
