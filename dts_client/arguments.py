@@ -107,6 +107,6 @@ def _check_size(args: list[Any], kwargs: dict[str, Any], where: str) -> None:
     size = len(json.dumps([args, kwargs], ensure_ascii=False, separators=(",", ":")).encode(errors="replace"))
     if size > MAX_BYTES:
         raise InvalidTask(
-            f"{where}the arguments have {size:,} bytes as JSON; at most {MAX_BYTES:,} are taken. "
+            f"{where}the arguments have {size:,} bytes as JSON; at most {MAX_BYTES:,} are allowed. "
             "Store the data where the function can read it, and pass its id or path"
         )

@@ -75,7 +75,7 @@ class Reader:
             for _ in content:
                 pass
         if _unpacked(self._stream.read, 1):
-            raise InvalidBundle("the bundle unpacks to more than its list of files names")
+            raise InvalidBundle("the bundle contains more data than its list of files declares")
 
     def _content(self, entry: Entry) -> Iterator[bytes]:
         digest, left = hashlib.sha256(), entry.size
@@ -104,7 +104,7 @@ def _list_line(entries: Sequence[Entry]) -> bytes:
         raise _too_large(entries, f"{MAX_UNPACKED >> 20} MiB")
     line = json.dumps(entries, ensure_ascii=False, separators=(",", ":")).encode(errors="replace") + b"\n"
     if len(line) > _LONGEST_LIST:
-        raise InvalidBundle("the paths of the files are too long together; name fewer files")
+        raise InvalidBundle("the total length of the file paths is too large; name fewer files")
     return line
 
 

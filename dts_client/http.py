@@ -149,7 +149,7 @@ class Http:
                 yield from body
             except Unanswered as error:
                 why = "try again. If that does not help, the log of the API says why"
-                raise Unready(f"the download broke off; {why}") from error
+                raise Unready(f"the download was interrupted; {why}") from error
 
     def close(self) -> None:
         """Close all connections."""

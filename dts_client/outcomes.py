@@ -305,7 +305,7 @@ def returned_json(value: Any, most: int) -> str:
     if size > most:
         larger = ', or set `returns: json` (stage 5), in Python returns="json"' if size <= WITH_RETURNS else ""
         advice = f"Save it, and return where{larger}"
-        raise ValueError(f"it is {size:,} bytes of JSON, and at most {most:,} are taken. {advice}")
+        raise ValueError(f"it is {size:,} bytes of JSON, and at most {most:,} are allowed. {advice}")
     return text
 
 

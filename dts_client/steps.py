@@ -333,7 +333,7 @@ def map_step(
             raise InvalidTask(f"{step._function}: the items of `map` can't be steps. {advice}")
         if len(items) > MAX_ITEMS:
             advice = "Pass lists of several values as items"
-            raise InvalidTask(f"{step._function}: `map` takes at most {MAX_ITEMS:,} items. {advice}")
+            raise InvalidTask(f"{step._function}: `map` accepts at most {MAX_ITEMS:,} items. {advice}")
     hint = Hint.of_argument(step._called, next(name for name, value in step._params.items() if value is _ITEM))
     where = f"{step._function}: items"
     checked = _checked(items, hint.in_list(), where)

@@ -17,7 +17,7 @@ ARGUMENT_TYPE = "argument-type"
 """The kind of a run's warning that a function may have expected another type."""
 NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
 FAILURE_WITHOUT_NEEDS = (
-    "when: `failure` goes with `needs`: name the tasks whose failure starts this one, for a step with .after(other)"
+    "when: `failure` requires `needs`: name the tasks whose failure starts this one, for a step with .after(other)"
 )
 
 

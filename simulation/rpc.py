@@ -45,7 +45,7 @@ class RpcRouter:
         loop.sleep(loop.random.random() * NEAR)
         there = self.reach(address)
         if there is None:
-            raise EOFError("nobody is there")
+            raise EOFError("no process listens at this address")
         other, answer = there
         fate, faults = loop.random.random(), network.faults
         lost, late = fate < faults.lost, faults.lost <= fate < faults.lost + faults.late

@@ -188,7 +188,7 @@ def _remove_tree(directory: Path) -> None:
     except FileNotFoundError:
         pass
     except (OSError, RecursionError) as error:
-        log.warning("a task's directory stays behind: %s can't be removed: %s", directory, error)
+        log.warning("can't remove the task directory %s: %s", directory, error)
 
 
 def _remove_in(parent: int | None, name: str) -> None:

@@ -15,7 +15,7 @@ _MACHINE = frozenset(
 
 _WORDS = {
     errno.ENOEXEC: "no program for this machine (a script needs a first line such as #!/bin/sh)",
-    errno.E2BIG: "its arguments and environment are longer than this machine takes; put them into a file",
+    errno.E2BIG: "its arguments and environment are longer than this machine allows; put them into a file",
     errno.ETXTBSY: "the file is still open for writing",
     errno.ENAMETOOLONG: "the program's name is too long",
     errno.EISDIR: "that is a directory",

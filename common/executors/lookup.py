@@ -89,7 +89,7 @@ def _executor(point: EntryPoint, context: ExecutorContext) -> Executor:
         raise BadSetting(f"executor {point.name!r}: a type is written in capitals, digits and _, such as HTTP_GET")
     executor = load_extension("executor", point, lambda make: create_executor(make, context))
     if not callable(getattr(executor, "run", None)):
-        raise BadSetting(f"executor {point.name}: what {point.value!r} makes has no run(task, cancelled, output)")
+        raise BadSetting(f"executor {point.name}: the object from {point.value!r} has no run(task, cancelled, output)")
     return executor
 
 

@@ -104,9 +104,9 @@ class _Sender(SpanExporter):
             result = self._collector.export(spans)
         away = result is not SpanExportResult.SUCCESS
         if away and not self._away:
-            log.warning("the collector does not take spans; they are dropped until it does")
+            log.warning("the collector does not accept spans; they are dropped until it does")
         elif self._away and not away:
-            log.info("the collector takes spans again")
+            log.info("the collector accepts spans again")
         self._away = away
         return result
 

@@ -201,4 +201,6 @@ def _letter(queue: str, text: str, raw: Any) -> DeadLetter:
 
 def _check_whole(letter: DeadLetter) -> None:
     if not letter.whole:
-        raise BadMessage("only the beginning of this dead letter is kept, so it can't be sent again; its sender can")
+        raise BadMessage(
+            "only the beginning of this dead letter is kept, so it can't be replayed; its sender must resend it"
+        )

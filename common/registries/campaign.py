@@ -119,7 +119,7 @@ class Campaign:
         try:
             self._lead(term)
         except Exception:
-            log.exception("%s: leading failed; the office is given up", self._office, extra={"epoch": term.epoch})
+            log.exception("%s: the leader failed with an error, and resigns", self._office, extra={"epoch": term.epoch})
         finally:
             term.lost.set()
             self.loop.wake()

@@ -80,7 +80,7 @@ class MemoryRegistry(PollingRegistry):
     def _asked(self) -> Iterator[float]:
         """Run one request while holding the lock. Yields the broker's time."""
         if self.cut_off:
-            raise Unavailable("this handle is cut off")
+            raise Unavailable("this handle is disconnected from the registry")
         with self._broker.lock:
             yield self._clock.monotonic()
 

@@ -71,9 +71,9 @@ class PeriodicThread:
             if not self._abandoned.is_set():
                 self._log_error(error)
                 return False
-            log.warning("%s: it could not be ended, and will expire: %s", self._name, error)
+            log.warning("%s: its entry could not be removed, and will expire: %s", self._name, error)
         except Exception:
-            log.exception("%s: did not end well", self._name)
+            log.exception("%s: its cleanup failed", self._name)
         return True
 
     def _tried(self) -> float:

@@ -110,7 +110,7 @@ def connection(sock: socket.socket, patience: float, answer: Handler | None = No
 
 
 def _refuse(_: str, __: bytes) -> bytes:
-    raise ProtocolError("this side has no methods")
+    raise ProtocolError("this end of the connection serves no RPC methods")
 
 
 _WANTS: dict[type[Exception], int] = {ssl.SSLWantReadError: select.POLLIN, ssl.SSLWantWriteError: select.POLLOUT}

@@ -55,5 +55,7 @@ def check_strategy(name: str, known: Mapping[str, Strategy]) -> None:
 def _strategy(point: EntryPoint) -> Strategy:
     strategy: Strategy = load_extension("strategy", point, lambda make: make())
     if not callable(strategy):
-        raise BadSetting(f"strategy {point.name}: what {point.value!r} makes can't be called with (task, candidates)")
+        raise BadSetting(
+            f"strategy {point.name}: the object from {point.value!r} can't be called with (task, candidates)"
+        )
     return strategy

@@ -62,9 +62,7 @@ class Tls:
         """Raise BadSetting if only one of certificate and key is set."""
         if bool(self.certificate) != bool(self.key):
             there, missing = ("CERTIFICATE", "KEY") if self.certificate else ("KEY", "CERTIFICATE")
-            raise BadSetting(
-                f"{self._of(there)}: goes with {self._of(missing)}, which is not set; set both, or neither"
-            )
+            raise BadSetting(f"{self._of(there)}: requires {self._of(missing)}, which is not set; set both, or neither")
 
     def _trust(self, context: ssl.SSLContext) -> None:
         if not self.ca:

@@ -125,7 +125,7 @@ def check_size(values: Iterable[Any]) -> None:
     """Raise BadValue if these values are too large for one list."""
     if (size := sum(len(to_json(value).encode()) for value in values)) > WITH_RETURNS:
         advice = "Return less, and pass large data as files in $TASK_ARTIFACTS"
-        raise BadValue(f"the values are {size:,} bytes together; at most {WITH_RETURNS:,} are taken. {advice}")
+        raise BadValue(f"the values are {size:,} bytes together; at most {WITH_RETURNS:,} are allowed. {advice}")
 
 
 def how_it_ended(record: Record) -> str:

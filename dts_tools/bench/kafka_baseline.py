@@ -31,7 +31,7 @@ class KafkaRoundTrip:
             for records in self._consumer.poll(100).values():
                 if any(record.value == b"%d" % number for record in records):
                     return
-        raise RuntimeError(f"no answer by Kafka within {WITHIN:g} s")
+        raise RuntimeError(f"no answer through Kafka within {WITHIN:g} s")
 
 
 @contextmanager
@@ -47,7 +47,7 @@ def kafka_round_trip(servers: str) -> Iterator[KafkaRoundTrip]:
     )
     try:
         if not answerer.stdout or not answerer.stdout.readline():
-            raise RuntimeError("the process that answers by Kafka did not start")
+            raise RuntimeError("the process that answers through Kafka did not start")
         with closing(_producer(servers)) as producer, closing(_reader(link, back.name)) as consumer:
             hops = KafkaRoundTrip(producer, consumer, there.name)
             hops.one(-1)

@@ -119,7 +119,7 @@ def _pipe_rate(count: int) -> float:
 
         def call() -> None:
             if not (worker.stdin and worker.stdout and worker.stdin.write(b"call\n") and worker.stdout.read(100)):
-                raise RuntimeError("the floor's Python process has ended")
+                raise RuntimeError("the Python process that measures the baseline has exited")
 
         call()
         begun = time.perf_counter()

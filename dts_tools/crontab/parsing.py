@@ -168,7 +168,7 @@ def _value(name: str, text: str, number: int) -> str:
     elif not quoted and _JOB_IN_VALUE.match(text):
         wrong = phrase(
             "crontab.job-in-value",
-            "cron would take the job after it for a part of the value. Give the job its own line",
+            "cron would read the job after it as a part of the value. Give the job its own line",
         )
     else:
         return text[1:-1] if quoted else text

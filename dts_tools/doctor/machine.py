@@ -146,7 +146,9 @@ def _home(home: Path) -> CheckResult:
     free = shutil.disk_usage(place).free
     seen = f"{home}{'' if place == home else ' (will be created)'}, {free / ROOM:.1f} GiB free"
     if free < ROOM:
-        return warn("home", seen, "make room, or set DTS_HOME to another disk: tasks work there, servers write there")
+        return warn(
+            "home", seen, "free some space, or set DTS_HOME to another disk: tasks work there, servers write there"
+        )
     return ok("home", seen)
 
 

@@ -55,9 +55,9 @@ DEADLINES = Rule(
 )
 LIMITS = Rule(
     "limits",
-    "places under limits belong to tasks with agents",
+    "only tasks that are assigned to agents hold slots of limits",
     "a wrong one keeps another task waiting",
-    repair="takes them back, and lets the next tasks start",
+    repair="frees the slots, and lets the next tasks start",
 )
 GHOSTS = Rule(
     "ghosts",

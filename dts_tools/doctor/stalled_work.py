@@ -108,7 +108,7 @@ class StalledWorkCheck:
             count = sum(number for number in counts if isinstance(number, int))
             if count and not lives:
                 yield Finding(
-                    HELD, keys.held(queue, consumer), f"{count} messages taken by {consumer}, which does not run"
+                    HELD, keys.held(queue, consumer), f"{count} messages are held by {consumer}, which is not running"
                 )
 
     def _overdue(self) -> Iterator[Finding]:

@@ -33,7 +33,7 @@ def foreign_name(name: str, project: str, role: Role, rights: Rights) -> NeedsAd
     if not own:
         english = "the name {} begins with the prefix of another project; choose another name"
         return NeedsAdmin(phrase("project.prefix", english, repr(name)))
-    english = "a name says whose it is, so yours must begin with {}; use {} instead of {}"
+    english = "the prefix of a name decides its project, so yours must begin with {}; use {} instead of {}"
     prefixes = ", ".join(f"{project}-" for project in own)
     first, dash, rest = name.partition("-")
     better = f"{first.lower()}-{rest}" if dash and first.lower() in own else f"{own[0]}-{name}"

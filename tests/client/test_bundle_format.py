@@ -83,7 +83,7 @@ def test_a_bundle_that_is_cut_anywhere_is_refused() -> None:
 def test_a_bundle_with_more_than_it_lists_is_refused_without_reading_the_rest() -> None:
     named, packed = unchecked([entry("a")])
     stream = io.BytesIO(packed + gzip.compress(bytes(2**20)) * 2000)
-    with pytest.raises(InvalidBundle, match="unpacks to more"):
+    with pytest.raises(InvalidBundle, match="contains more data"):
         list(Reader(named, stream).files())
     assert stream.tell() < len(stream.getvalue()) / 4
 

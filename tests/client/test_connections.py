@@ -135,7 +135,7 @@ def test_an_incomplete_download_fails(wire: Wire, data: bytes) -> None:
     downloaded = wire.threads.submit(b"".join, wire.http.download("/file"))
     with wire.accept() as connection:
         answer(connection, data)
-    with pytest.raises(Unready, match="broke off"):
+    with pytest.raises(Unready, match="download was interrupted"):
         downloaded.result()
 
 

@@ -57,9 +57,9 @@ class AutoEnclosures:
                 log.info("each task has a control group of its own, with %s", enforced)
                 return
         self._trees.open()
-        log.warning("no control groups (%s): processes of tasks are looked for in /proc", why)
+        log.warning("no control groups (%s): the agent finds the processes of tasks by scanning /proc", why)
         if self._limits:
-            log.warning("DTS_TASK_MEMORY and DTS_TASK_PROCESSES are not kept: there are no control groups")
+            log.warning("DTS_TASK_MEMORY and DTS_TASK_PROCESSES are not enforced: there are no control groups")
 
     def close(self) -> None:
         self._used.close()

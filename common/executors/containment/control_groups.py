@@ -118,7 +118,7 @@ class ControlGroups:
             self._base = self._root / f"{PREFIX}{self._boot}"
             self._move_in(self._unknown_pids(place) if former else set())
         except StopIteration:
-            raise NoControlGroups("this user can't create one that has cgroup.kill") from None
+            raise NoControlGroups("this user can't create a control group that has cgroup.kill") from None
         except (OSError, ValueError, IndexError) as error:
             raise NoControlGroups(str(error)) from error
         if former:
@@ -172,7 +172,9 @@ class ControlGroups:
             return launcher.launch(program, slot.group, slot.events, cancelled)
         except (OSError, ValueError) as error:
             if isinstance(error, OSError) and error.errno in _UNSUPPORTED:
-                log.warning("programs can't be started in their control groups, but only be moved there: %s", error)
+                log.warning(
+                    "programs can't start in their control groups, so they are moved there afterwards: %s", error
+                )
                 self.launcher = None
             return None
 

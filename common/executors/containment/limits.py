@@ -122,7 +122,7 @@ class LimitEnforcer:
             try:
                 enforced.append(self._limiting(controller, limit))
             except LimitNotEnforceable as error:
-                log.warning("%s is not kept: %s", _SETTING[controller], error)
+                log.warning("%s is not enforced: %s", _SETTING[controller], error)
         return enforced
 
     def tightened(self, usual: Sequence[LimitController], own: TaskLimits) -> list[LimitController]:

@@ -25,5 +25,5 @@ def kill_marked(mark: Mapping[str, str], spare: int) -> int:
             return len(killed)
         killed.update(found)
         kill(found, GONE_WITHIN)
-    log.warning("processes marked %s still come back after %d kills", dict(mark), _ROUNDS)
+    log.warning("processes with the mark %s keep reappearing after %d kills", dict(mark), _ROUNDS)
     return len(killed)

@@ -47,7 +47,7 @@ class ProcessTrees:
 
     def open(self) -> None:
         if self.reaper is None:
-            log.warning("no fence: a process that leaves its task's group and environment is not found")
+            log.warning("no fence is running: a process that leaves its task's group and environment can't be found")
         elif is_hidden(self.reaper):
             log.warning("/proc hides processes (hidepid), so the end of some tasks can't be proved: %s", SHOW_PROCESSES)
 

@@ -31,7 +31,7 @@ def compiled_file() -> Path:
         cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
         version = blake2b(SOURCE.read_bytes() + os.uname().machine.encode(), digest_size=8).hexdigest()
     except (OSError, RuntimeError) as error:
-        raise NotCompiled(f"there is no place for the compiled launch.c: {error}") from error
+        raise NotCompiled(f"there is no directory for the compiled launch.c: {error}") from error
     return cache / "dts" / "launch" / f"{version}.so"
 
 

@@ -86,7 +86,7 @@ class WorkerRunner:
     def _start(self, call: _Call) -> StartedWorker | Result:
         if surplus := self._pool.add():
             surplus.process.enclosure.resume()
-            self._retire(surplus, call, "another one needs its place")
+            self._retire(surplus, call, "another worker needs its slot")
         started = _not_started(call) if call.cancelled.is_set() else self._starter.start(call.task)
         if isinstance(started, Result):
             self._pool.remove()

@@ -49,7 +49,7 @@ class InterpreterManager:
         """Return an interpreter with no outdated module. Raises InterpreterGone or OSError if none can be started."""
         with self._lock:
             if self._current and self._current.changed():
-                log.info("a new warm interpreter: a module has changed, or the old one has ended")
+                log.info("starting a new warm interpreter: a module has changed, or the old one has ended")
                 self._current.retire()
                 self._current = None
                 self._try_again_at = 0.0

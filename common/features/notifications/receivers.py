@@ -81,7 +81,7 @@ class Notify(BaseModel):
         if self.headers and urlsplit(self.url).scheme == MAIL:
             raise ValueError("headers: they are for webhooks; the login for mail is in DTS_SMTP_URL")
         if self.headers and secret_of(self.url):
-            raise ValueError("headers: those of a secret receiver belong into the secret, in the lines after its URL")
+            raise ValueError("headers: for a secret receiver, put them into the secret, in the lines after its URL")
         return self
 
 

@@ -95,5 +95,5 @@ class HintListener:
 
     def _doubt(self, error: Exception) -> None:
         if self.working:
-            log.debug("no hints, so waiting relies on polling: %s", error)
+            log.debug("no change notifications arrive, so waiting relies on polling: %s", error)
         self._doubted_until = self._clock.monotonic() + DOUBT

@@ -80,7 +80,7 @@ def _count(words: list[str]) -> str:
         return phrase("cron.every", "'@every' is not cron: leave `cron` out and write `every: {}`", "".join(words[1:]))
     if words and words[0].startswith("@"):
         return Phrase(
-            f"{words[0][:20]!r} takes the place of all five fields: remove what follows it",
+            f"{words[0][:20]!r} replaces all five fields: remove what follows it",
             "cron.after-macro",
             words[0][:20],
         )

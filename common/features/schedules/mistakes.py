@@ -83,7 +83,7 @@ def zone_warning(name: str) -> str:
         english = "{} has no daylight saving time. Write `timezone: {}`, or {} for the same offset all year"
         return phrase("schedule.no-summer", english, name, meant, fixed)
     if hours := re.fullmatch(r"Etc/GMT([-+][1-9]\d?)", name):
-        english = "{} is UTC{}, with the opposite sign. Write the name of a place, like Europe/Berlin"
+        english = "{} is UTC{}, with the opposite sign. Write a zone name, like Europe/Berlin"
         return phrase("schedule.zone-sign", english, name, f"{-int(hours[1]):+}")
     return ""
 

@@ -320,7 +320,7 @@ class StoreSchedules(Operations):
             raise InvalidSchedule(
                 phrase(
                     "trouble.backfill",
-                    "more than {} runs are between these times: fill in a shorter time",
+                    "more than {} runs are between these times: backfill a shorter period",
                     f"{MOST_FILLED:,}",
                 )
             )

@@ -96,7 +96,9 @@ class Schedule(Timetable):
         if self.params and not self.job:
             raise ValueError("params: only a job has parameters; give a task `env` or `args`")
         if self.start_by_next and not self.task:
-            raise ValueError("startByNext: it goes only with `task`; give the tasks of a workflow or job `startWithin`")
+            raise ValueError(
+                "startByNext: it works only with `task`; give the tasks of a workflow or job `startWithin`"
+            )
         if self.files and self.job:
             raise ValueError(phrase("field.files-beside-job", "files: a job gets only its own; add them to the job"))
         tasks = {".".join(path): task for path, task in tasks_by_path(self.task, self.workflow).items()}

@@ -188,9 +188,7 @@ class Timetable(BaseModel):
         if self.workday == 0:
             raise ValueError(phrase("calendar.zero", "workday: 1 is the first working day of a month, and -1 the last"))
         if self.workday and not self.calendar:
-            raise ValueError(
-                phrase("calendar.needed", "workday: it needs `calendar`, which says what the days off are")
-            )
+            raise ValueError(phrase("calendar.needed", "workday: it needs `calendar`, which lists the days off"))
         if self.start and self.end and self.end < self.start:
             raise ValueError(phrase("schedule.until", "until: it is before `from`, so there would be no run"))
         if max(self.start or "", self.end or "")[:10] > LAST_DAY.isoformat():

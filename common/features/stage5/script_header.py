@@ -40,7 +40,7 @@ def read_header(script: str) -> ScriptHeader:
     unknown += [f"tool.uv.{name}" for name in options if name != "exclude-newer"]
     if unknown:
         english = (
-            "the script's header has {}, but dts takes only dependencies, requires-python and tool.uv.exclude-newer. "
+            "the script's header has {}, but dts reads only dependencies, requires-python and tool.uv.exclude-newer. "
             "Package indexes are set on the agents"
         )
         raise ValueError(phrase("header.unknown", english, repr(unknown[0][:100])))

@@ -191,7 +191,7 @@ class StoreWorkflows(Operations):
             if submitted.answer is Answer.OK:
                 return f"{first}-{following}"
             if submitted.answer is Answer.FULL:
-                raise QueueFull(submitted.reason or "too many tasks wait already; try again when some have run")
+                raise QueueFull(submitted.reason or "too many tasks are waiting; try again when some have run")
         raise InvalidWorkflow(f"{TRIES} runs of {first!r} exist already; submit it with another workflowId")
 
     def _series(self, stored: StoredWorkflow) -> tuple[str, int]:

@@ -6,7 +6,9 @@ from itertools import islice
 from common.features.workflows.answers import StepDocument
 from common.text.phrases import phrase
 
-AFRESH = phrase("retry-afresh", "A retry by hand begins afresh: it does not get the progress of earlier attempts.")
+AFRESH = phrase(
+    "retry-afresh", "A manual retry starts from the beginning: it does not get the progress of earlier attempts."
+)
 CHILDREN_READ = 5
 """How many child runs of a workflow are searched. Each takes a request."""
 

@@ -190,7 +190,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
             english = "can't be a list with `reached`, which may skip the first machines; give a number or a share"
             raise BadField(("atOnce",), phrase("reference.reached-waves", english))
         if self.require_all and not self.on_each:
-            raise BadField(("requireAll",), phrase("reference.require-all", "goes with onEach; add `onEach: true`"))
+            raise BadField(("requireAll",), phrase("reference.require-all", "requires onEach; add `onEach: true`"))
         if isinstance(self.on_each, Reference) and self.on_each.task:
             english = "the agents are chosen when the run starts, so no step can return them; write {{from: PARAMETER}}"
             raise BadField(("onEach",), phrase("reference.late-agents", english))
@@ -228,7 +228,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
                 raise BadField(("params", name), phrase("reference.twice", english))
         for name, value in self.constants.items() if self.type != CALL else ():
             if "\0" in (text := as_text(value)) or len(text.encode()) > MAX_VARIABLE:
-                english = "a variable takes at most {} bytes, and no NUL; put this value into a file"
+                english = "a variable can have at most {} bytes, and no NUL; put this value into a file"
                 raise BadField(("params", name), phrase("reference.variable", english, MAX_VARIABLE))
         self.model_copy(update=fields_with(self, self.constants))._check_size()  # noqa: SLF001
 

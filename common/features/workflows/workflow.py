@@ -83,7 +83,7 @@ class Workflow(MayBeRun):
             if len(task.needs) > MAX_NEEDS and len(task.needs) - len(_in_lists(task)) > MAX_NEEDS:
                 raise ValueError(
                     Phrase(
-                        f"{name}.needs: names {len(task.needs)} tasks; at most {MAX_NEEDS} are taken",
+                        f"{name}.needs: names {len(task.needs)} tasks; at most {MAX_NEEDS} are allowed",
                         "workflow.needs",
                         name,
                         MAX_NEEDS,

@@ -132,7 +132,7 @@ class DeadLetterReader:
                 if time.monotonic() > give_up:
                     break
         if within is None and any(self._next[place] < ends[place] for place in behind):
-            raise Unavailable("Kafka is away: it does not send the dead letters that it has")
+            raise Unavailable("Kafka is away: it did not return the stored dead letters")
 
     def _read_some(self, consumer: Consumer, places: Sequence[TopicPartition]) -> bool:
         polled = consumer.poll(200, max_records=BATCH_SIZE)
@@ -163,7 +163,7 @@ class DeadLetterReader:
                 known = admin.list_group_offsets([FORMER]).get(FORMER, {})
         except Unready as error:
             # A task-manager's user may lack access to that group. Users of `dts dlq` have it.
-            log.debug("what earlier versions remembered of dead letters can't be read: %s", error)
+            log.debug("can't read the dead-letter offsets that earlier versions committed: %s", error)
             return
         for place in places:
             if place in known and known[place].offset >= 0:

@@ -225,7 +225,7 @@ class KafkaQueue(Generic[T]):
             else:
                 consumer.seek_to_beginning(partition)
             if consumer.position(partition, timeout_ms=within) is None:
-                raise Unavailable(f"Kafka is away: it does not say where {self._name} begins")
+                raise Unavailable(f"Kafka is away: it did not return the first offset of {self._name}")
 
     def _notice(self, consumer: Consumer, *, brought: bool) -> None:
         """Raise Unavailable without a connection or a group: then an empty poll does not mean an empty queue."""

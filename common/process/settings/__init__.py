@@ -124,7 +124,7 @@ def check_access(settings: Settings) -> None:
     for name in ("redis", "zookeeper", "kafka", "rpc"):
         settings.tls(name).check()
     if settings.redis_url and settings.tls("redis") and not uses_tls(settings.redis_url):
-        raise BadSetting("DTS_REDIS_CA: goes with TLS, but DTS_REDIS_URL does not begin with rediss")
+        raise BadSetting("DTS_REDIS_CA: requires TLS, but DTS_REDIS_URL does not begin with rediss")
     if settings.redis_user and not settings.redis_password:
         raise BadSetting("DTS_REDIS_USER: has no password; set DTS_REDIS_PASSWORD, or DTS_REDIS_PASSWORD_FILE")
     user, colon, password = settings.zookeeper_auth.partition(":")
@@ -158,13 +158,13 @@ def _check_archive(settings: Settings) -> None:
 def _check_kafka(settings: Settings) -> None:
     protocol = settings.kafka_security
     if "SASL" in protocol and not (settings.kafka_user and settings.kafka_password):
-        raise BadSetting(f"DTS_KAFKA_SECURITY: {protocol} takes DTS_KAFKA_USER and DTS_KAFKA_PASSWORD")
+        raise BadSetting(f"DTS_KAFKA_SECURITY: {protocol} requires DTS_KAFKA_USER and DTS_KAFKA_PASSWORD")
     if "SASL" not in protocol and (settings.kafka_user or settings.kafka_password):
         raise BadSetting(
-            f"DTS_KAFKA_USER: goes with SASL, but DTS_KAFKA_SECURITY is {protocol}; set SASL_SSL or SASL_PLAINTEXT"
+            f"DTS_KAFKA_USER: requires SASL, but DTS_KAFKA_SECURITY is {protocol}; set SASL_SSL or SASL_PLAINTEXT"
         )
     if "SSL" not in protocol and settings.tls("kafka"):
-        raise BadSetting(f"DTS_KAFKA_CA: goes with TLS, but DTS_KAFKA_SECURITY is {protocol}; set SSL or SASL_SSL")
+        raise BadSetting(f"DTS_KAFKA_CA: requires TLS, but DTS_KAFKA_SECURITY is {protocol}; set SSL or SASL_SSL")
 
 
 def full_redis_url(settings: Settings) -> str:

@@ -51,7 +51,7 @@ class ApiSettings:
         None, description="PEM file of the CA certificates that a client trusts for the API; the machine's if unset"
     )
     api_behind_proxy: bool = Field(
-        False, description="whether a proxy speaks HTTPS for the API, so that joined agents may come by plain HTTP"
+        False, description="whether a proxy terminates TLS for the API, so that joined agents may connect by plain HTTP"
     )
     api_proxies: tuple[str, ...] = Field(
         (), description="addresses or networks of proxies whose X-Forwarded-For is trusted, comma-separated"

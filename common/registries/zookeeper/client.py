@@ -213,7 +213,7 @@ class ZooKeeperClient:
                 self.zk.stop()
                 self.zk.close()
             except (KazooException, OSError) as error:
-                log.debug("session not closed well, it runs out by itself: %s", error)
+                log.debug("the session was not closed cleanly, and will expire: %s", error)
 
     def _changed(self, state: str) -> None:
         if state == KazooState.CONNECTED:

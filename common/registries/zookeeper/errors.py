@@ -57,12 +57,12 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
     (
         (exceptions.ThrottledOpError,),
         Unready,
-        "ZooKeeper refuses it now: it has too much to do; that ends by itself",
+        "ZooKeeper refuses it now: it is overloaded; try again later",
     ),
     (
         (exceptions.NotReadOnlyCallError,),
         Unready,
-        "ZooKeeper refuses it now: the server has lost the others of its ensemble, and only answers reads; start them",
+        "ZooKeeper refuses it now: it has lost its quorum, and is read-only; start the other servers of its ensemble",
     ),
     (
         (exceptions.EphemeralOnLocalSessionError,),

@@ -91,7 +91,7 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[Kind, str, str], ...
         found.append((Kind.BACKGROUND, "&", phrase("shell.background", english, ended)))
     found += [(Kind.CONTAINER, *mistake) for mistake in _container_mistakes(shell, script)]
     if not code.isascii() and (character := _TYPOGRAPHIC.search(code)):
-        english = "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
+        english = "the command has typographic quotes, dashes or blanks, which a shell treats as letters. Retype them"
         found.append((Kind.PLAIN_TEXT, character[0], phrase("shell.typographic", english)))
     return tuple(found)
 

@@ -16,7 +16,7 @@ Path = tuple[str, ...]
 """The keys that lead to a value; "-" stands for an item of a list, and "?" for a key."""
 QUOTE = "put it in quotes, like 'this'"
 BLOCK = "write `content: |` and indent the lines below it"
-TAG = Phrase(f"YAML takes a ! at the start of a value for a tag, and drops it; {QUOTE}", "yaml.tag")
+TAG = Phrase(f"YAML reads a ! at the start of a value as a tag, and drops it; {QUOTE}", "yaml.tag")
 WRAPPED = 80
 """Programs that write YAML wrap a long value only after this column."""
 _UNPRINTABLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ud800-\udfff\ufffe\uffff]")
@@ -46,13 +46,13 @@ _MISTAKES = (
         _VALUE + r"""('[^']*+'|"([^"\\]|\\.)*+") *+[^\s#]""",
         phrase(
             "yaml.after-quote",
-            "the value goes on after its closing quote; put it in quotes as a whole, and write each ' inside as ''",
+            "the value continues after its closing quote; put it in quotes as a whole, and write each ' inside as ''",
         ),
     ),
-    (_VALUE + r"\[\[? [^\]]*+\]++ *+[^\s#]", Phrase(f"YAML takes the brackets for a list; {QUOTE}", "yaml.list")),
+    (_VALUE + r"\[\[? [^\]]*+\]++ *+[^\s#]", Phrase(f"YAML reads the brackets as a list; {QUOTE}", "yaml.list")),
     (
         _VALUE + r"""[^\s'"\[{].*:(\s|$)""",
-        Phrase(f"YAML takes a colon before a space for the end of a key; {QUOTE}", "yaml.inner-colon"),
+        Phrase(f"YAML reads a colon before a space as the end of a key; {QUOTE}", "yaml.inner-colon"),
     ),
 )
 """Patterns of lines that the parser refuses, in the order in which they are tried."""
@@ -171,7 +171,7 @@ class YamlSource:
                 isinstance(items[0], list) or re.match(r"[-$].* |.* (-\w\w|!?=) ", str(items[0]))
             ):
                 raise BadSyntax(
-                    event.start_mark.line + 1, Phrase(f"YAML takes the brackets for a list; {QUOTE}", "yaml.list")
+                    event.start_mark.line + 1, Phrase(f"YAML reads the brackets as a list; {QUOTE}", "yaml.list")
                 )
 
     def check_scalar(self, event: Any, path: Path) -> None:
@@ -198,7 +198,7 @@ class YamlSource:
         free = path[-1:] == ("name",) or not _FREE_TEXT.isdisjoint(path[-2:-1])
         if sign == "#" and free and rest[:1] not in ("", " ", "\t", "#"):
             return Phrase(
-                f"YAML takes the # for a comment; if it is text, {QUOTE}; otherwise put a space after the #",
+                f"YAML reads the # as a comment; if it is text, {QUOTE}; otherwise put a space after the #",
                 "yaml.hash",
             )
         return ""
@@ -211,7 +211,7 @@ class YamlSource:
                 phrase("yaml.wide-quotes", "the command is in typographic quotes; use straight ones, like 'this'"),
             )
         if not event.style and first and re.search(r"content: +#!", self._lines[first - 1] + self._lines[first]):
-            raise BadSyntax(first, Phrase(f"YAML takes #! for a comment; {BLOCK}", "yaml.shebang"))
+            raise BadSyntax(first, Phrase(f"YAML reads #! as a comment; {BLOCK}", "yaml.shebang"))
         if event.style == "|" or first == last:
             return
         lines = self._lines[first : last + 1]

@@ -79,7 +79,7 @@ class _Builder:
                 for line in self._unused.values():
                     raise BadSyntax(
                         line,
-                        Phrase(f"YAML takes a word with & for an anchor, which nothing uses; {QUOTE}", "yaml.anchor"),
+                        Phrase(f"YAML reads a word with & as an anchor, which nothing uses; {QUOTE}", "yaml.anchor"),
                     )
         if self._deferred_error:
             raise self._deferred_error
@@ -112,7 +112,7 @@ class _Builder:
     def _alias(self, anchor: str, line: int, depth: int) -> Any:
         if anchor not in self._anchors:
             advice = Phrase(
-                f"YAML takes a word with * for an alias, but no value above has that anchor; if it is text, {QUOTE}",
+                f"YAML reads a word with * as an alias, but no value above has that anchor; if it is text, {QUOTE}",
                 "yaml.alias",
             )
             raise BadSyntax(line, advice)
@@ -162,7 +162,7 @@ class _Builder:
             line, key = event.start_mark.line + 1, self._value(event, (*path, "?"))
             if not isinstance(key, str | UnquotedScalar):
                 raise BadSyntax(
-                    line, Phrase(f"YAML takes the brackets for a key; if they are text, {QUOTE}", "yaml.key")
+                    line, Phrase(f"YAML reads the brackets as a key; if they are text, {QUOTE}", "yaml.key")
                 )
             key = str(key)
             self._source.check_key(event, key, flow=flow)

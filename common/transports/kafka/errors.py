@@ -30,7 +30,7 @@ ERROR_TABLE: Sequence[ErrorRule] = (
     ErrorRule(
         (errors.MessageSizeTooLargeError, errors.RecordListTooLargeError),
         BadMessage,
-        "the message is too large for Kafka; its topic's max.message.bytes says how large one may be",
+        "the message is too large for Kafka; the limit is its topic's max.message.bytes",
     ),
     ErrorRule((errors.InvalidRecordError,), BadMessage, "Kafka does not accept the message"),
     ErrorRule(

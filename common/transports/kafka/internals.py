@@ -121,7 +121,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
             return super().send(topic, *message)
         except (RuntimeError, ValueError) as error:
             if self._closed:
-                raise KafkaConnectionError("the connection was given up") from error
+                raise KafkaConnectionError("the connection was abandoned") from error
             if self._metadata.partitions_for_topic(topic) is None:
                 raise UnknownTopicOrPartitionError(topic) from error
             raise

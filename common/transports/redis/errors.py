@@ -63,7 +63,7 @@ ERROR_TABLE: Mapping[str, ErrorRule] = {
     "READONLY": ErrorRule(_REPLICA, moved=True),
     "REDIRECT": ErrorRule(_REPLICA, moved=True),
     "TRYAGAIN": ErrorRule("its cluster is moving these keys; that ends by itself"),
-    "UNBLOCKED": ErrorRule("it has just become a replica; dts goes on when the new primary is found", moved=True),
+    "UNBLOCKED": ErrorRule("it has just become a replica; dts continues when it has found the new primary", moved=True),
     "WRONGPASS": ErrorRule("wrong user or password; check DTS_REDIS_USER and DTS_REDIS_PASSWORD"),
 }
 """Refusals by error code. MAXCLIENTS and NODATABASE are not codes of Redis, which has none for these refusals."""

@@ -162,7 +162,7 @@ def _replicas(client: Redis, info: Info) -> Iterator[Risk]:
     if sentinels and "min_slaves_good_slaves" not in info:
         yield Risk(
             "replicas",
-            "durability is 'durable', but this Redis takes writes without a replica, which a failover would lose",
+            "durability is 'durable', but this Redis accepts writes without a replica, which a failover would lose",
             "set min-replicas-to-write 1 and min-replicas-max-lag 10 on all servers",
         )
     if (sentinels or info.get("connected_slaves")) and not getattr(client, "copies", 0):

@@ -48,7 +48,7 @@ def get(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     from dts_tools.cli.watcher import TaskWatcher
 
     if options["page"] and not options["step"]:
-        raise click.UsageError("--page turns the pages of one step; name it with --step.")
+        raise click.UsageError("--page selects a page of one step; name it with --step.")
     with open_tasks(ctx, options["redis_url"]) as place:
         run = run_to_read(place, task_id)
         if run.is_task:

@@ -22,7 +22,7 @@ _RETRIED = {
     "SAME": (ExitCode.OK, "waits to run again already"),
     "STALE_STATE": (ExitCode.REFUSED, "refused: it has not ended yet"),
     "TERMINAL": (ExitCode.REFUSED, "refused: it succeeded; submit it again to repeat it"),
-    "CONFLICT": (ExitCode.REFUSED, "refused: it can't take these files"),
+    "CONFLICT": (ExitCode.REFUSED, "refused: its files can't be replaced by these"),
     "FULL": (ExitCode.FAILED, "left: the task queue has no room for it"),
     "NOT_FOUND": (ExitCode.NOT_FOUND, "not found"),
 }

@@ -104,7 +104,7 @@ def _fields(
     if given["job"] and task:
         raise click.UsageError("with --job, the job says what runs and how: leave out COMMAND and the task's options")
     if not given["job"] and command is None:
-        raise click.UsageError("say what it runs: a COMMAND, or --job JOB")
+        raise click.UsageError("specify what it runs: a COMMAND, or --job JOB")
     params = given.pop("params")
     notify = notify_from(given.pop("notify"), given.pop("notify_on"), given.pop("notify_header"))
     given["onDayOff"] = given.pop("on_day_off")

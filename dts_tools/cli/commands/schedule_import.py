@@ -50,7 +50,7 @@ _PREVIEWS = {
 @click.option(
     "--system/--user",
     default=None,
-    help="Whether lines have a user, as in /etc/crontab.  [default: by the file's place, or by its lines]",
+    help="Whether lines have a user, as in /etc/crontab.  [default: by the file's path, or by its lines]",
 )
 @click.option(
     "--keep-users/--drop-users",
@@ -160,7 +160,7 @@ def _options(given: dict[str, Any]) -> "ImportOptions":
     if not source and (given["prune"] or given["source"] is not None):
         raise click.UsageError("give the crontab a name with --source NAME. --prune deletes only its schedules")
     if not re.fullmatch(ID, f"{prefix}a"):
-        raise click.UsageError("--prefix takes up to 62 letters, digits, '.', '_' and '-'; a letter or digit first")
+        raise click.UsageError("--prefix can have up to 62 letters, digits, '.', '_' and '-'; a letter or digit first")
     return ImportOptions(
         prefix,
         source,

@@ -36,7 +36,7 @@ def whoami(ctx: click.Context, as_json: bool) -> None:
         except Refused as error:
             if error.status != 404 or isinstance(error, Misdirected):
                 raise
-            raise NotFound(f"{place.api.urls} can't tell who you are; that needs dts 0.5.0 on the server") from error
+            raise NotFound(f"{place.api.urls} can't report who you are; that needs dts 0.5.0 on the server") from error
     if as_json:
         print_json(me)
         return

@@ -98,7 +98,7 @@ def submit(
         _warn_of_mistakes(wanted)
         if submitted.answer is Answer.CONFLICT:
             raise Refused(
-                f"{submitted.task_id} exists and says something else; nothing was submitted. Use another id: --id"
+                f"{submitted.task_id} exists with another definition; nothing was submitted. Use another id: --id"
             )
         if submitted.answer is Answer.FULL:
             raise Refused(submitted.reason or "the task queue is full; nothing was submitted. Try again later")

@@ -121,5 +121,5 @@ def _why_no_task_can_run(picture: SystemSnapshot) -> str:
         return "no agent holds a lease any more"
     slots = sum(int(lease.fields.get("slots") or 0) for lease in held)
     if picture.counts.get(Status.RUNNING, 0) >= slots:
-        return f"all {slots} slots are taken by other tasks"
+        return f"all {slots} slots are used by other tasks"
     return ""

@@ -13,7 +13,7 @@ def check_durability(life: TaskRecords, *, retention: float, now: float) -> Iter
     if life.stored is None:
         yield from _gone(life, [call for call in stored if now < call.until + retention])
     elif _refused(life, submissions, now):
-        seen = "its client was told each time that nothing was done, and it is there"
+        seen = "each answer to its client said that nothing was stored, but it exists"
         yield Violation(I11, life.task_id, seen, tuple(map(str, submissions)))
     else:
         yield from _others(life, life.stored.request_id, stored)
@@ -27,7 +27,7 @@ def _refused(life: TaskRecords, submissions: Sequence[ClientCall], now: float) -
 
 def _gone(life: TaskRecords, stored: Sequence[ClientCall]) -> Iterator[Violation]:
     if stored:
-        yield Violation(I1, life.task_id, "a client was told that it is stored, and it is not there", (str(stored[0]),))
+        yield Violation(I1, life.task_id, "a client got a confirmation, but the task does not exist", (str(stored[0]),))
 
 
 def _others(life: TaskRecords, request_id: str, stored: Sequence[ClientCall]) -> Iterator[Violation]:

@@ -178,7 +178,7 @@ def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any], late: 
         yield f"the parameter {name} is {'not declared' if name in params else 'missing'}"
     for name in sorted((params.keys() & declared.keys()) - late):
         if not _takes(declared[name], params[name]):
-            yield f"the parameter {name} has a value that it does not take"
+            yield f"the parameter {name} has a value that it does not accept"
 
 
 def _takes(rules: Mapping[str, Any], value: Any) -> bool:

@@ -155,7 +155,7 @@ class StoredTask:
     phase: str = ""
     group: Group | None = None
     held: bool = False
-    """Whether it waits for a place in its group."""
+    """Whether it waits for a slot in its group."""
     item_of: str = ""
     reached: str = ""
     """With `onEach: {reached: STEP}`: the task of STEP for the same machine."""

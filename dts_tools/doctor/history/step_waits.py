@@ -80,7 +80,7 @@ class StepWaits:
             needs = [self._tasks.get(need, _Work(self.now)) for need in ((step,) if stored.item_of else stored.needs)]
             ready, group = step in self._open or not any(need.unfinished for need in needs), self._groups[step]
             if ready and group.placed < places and self._overdue(*(work.changed for work in (group, *needs))):
-                yield Violation(I2, task_id, f"it waits for a place in {step}, which has a free one")
+                yield Violation(I2, task_id, f"it waits for a slot in {step}, which has a free one")
 
     def _overdue(self, *changes: float) -> bool:
         return self.now > self.quiet.later(max(changes), LOOK_AGAIN + WITHIN)

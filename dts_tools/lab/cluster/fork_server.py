@@ -131,7 +131,7 @@ class ForkServer:
     def _send(self, order: Mapping[str, Any]) -> None:
         """Raises OSError if the fork server has ended."""
         if not self._process:
-            raise OSError(errno.EPIPE, "the nursery has ended")
+            raise OSError(errno.EPIPE, "the fork server has exited")
         with self._closed_after_an_error():
             self._line.write(json.dumps(order).encode() + b"\n")
             self._line.flush()
@@ -141,7 +141,7 @@ class ForkServer:
         with self._closed_after_an_error():
             if answer := self._line.readline():
                 return answer
-            raise OSError(errno.EPIPE, "the nursery has ended")
+            raise OSError(errno.EPIPE, "the fork server has exited")
 
     @contextlib.contextmanager
     def _closed_after_an_error(self) -> Iterator[None]:

@@ -83,7 +83,7 @@ class ClusterStarter:
             taken = _taken([member]) if member.state == "dead" else []
             if not taken:
                 raise
-            raise StartFailed(f"{name} can't come back: another program listens on its port {taken[0]}") from error
+            raise StartFailed(f"{name} can't restart: another program listens on its port {taken[0]}") from error
 
     def reap(self) -> None:
         """Reap children that have ended, so that they don't stay zombies."""

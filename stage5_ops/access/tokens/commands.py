@@ -275,7 +275,7 @@ def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterat
     typed += ["api_url"] if ctx.meta.get(API_URL) else []
     if len(typed) > 1:
         options = " and ".join(f"--{name.replace('_', '-')}" for name in typed)
-        raise click.UsageError(f"{options} name different places for tokens; keep one.", ctx)
+        raise click.UsageError(f"{options} name different token stores; keep one.", ctx)
     if file and typed in ([], ["file"]):
         refuse_project(ctx)
         yield FileTokens(file)

@@ -92,7 +92,7 @@ class Uploader(Service):
             self._begun[path] = replace(upload, offset=progress.offset)
         elif progress.answer != "DONE":
             known = {"task_id": upload.of.task_id, "attempt": upload.of.attempt}
-            log.warning("files are dropped, because the server no longer takes files of this attempt", extra=known)
+            log.warning("files are dropped, because the server no longer accepts files of this attempt", extra=known)
         return progress.answer not in ("OK", "NO_LIST")
 
     def _send_piece(self, path: Path, upload: _Upload) -> Progress:

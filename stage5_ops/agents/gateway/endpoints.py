@@ -69,4 +69,4 @@ class Endpoints:
 def unknown_path() -> Refused:
     """Return the refusal of a path that is not part of the protocol."""
     names = ", ".join(call.name for call in CALLS.values())
-    return Refused("NOT_FOUND", f"this server speaks {PREFIX} with join, {names}; it may be older than the agent")
+    return Refused("NOT_FOUND", f"this server serves {PREFIX} with join, {names}; it may be older than the agent")

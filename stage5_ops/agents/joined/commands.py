@@ -56,7 +56,7 @@ def join(url: str, token: str | None, agent: str | None, data: str | None, ca: s
     from stage5_ops.agents.joined.address import ServerAddress
 
     if agent is not None and not re.fullmatch(AGENT_ID, agent):
-        raise click.UsageError("--id takes up to 64 letters, digits, dots, dashes and underscores, like db-1.")
+        raise click.UsageError("--id can have up to 64 letters, digits, dots, dashes and underscores, like db-1.")
     urls = ",".join(address.url for address in ServerAddress.parse_list(url))
     options |= {"url": urls, "ca": "" if ca is None else certificates_in(ca, "--ca")}
     _become_agent(data, {**options, "agent": agent, "token": JoinToken.parse(_token(token)).text})

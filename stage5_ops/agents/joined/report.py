@@ -167,7 +167,7 @@ def log_answers(ends: Sequence[End], answers: Sequence[str]) -> None:
         log_by_outcome(log, "reported", [(e.status, e.task_id, e.attempt) for e, stored in outcomes if stored])
     for end, stored in outcomes:
         if not stored:
-            log.warning("report refused: the task has gone on without this attempt", extra=_about(end))
+            log.warning("report refused: this is no longer the task's current attempt", extra=_about(end))
 
 
 def _about(end: End) -> dict[str, object]:

@@ -123,7 +123,7 @@ def loans(ctx: click.Context, as_json: bool, redis_url: str | None) -> None:
         return
     print_table(("agent", "owner", "guest", "state", "labels"), map(_row, found))
     for agent in sorted({loan["agent"] for loan in found if loan["takesGuests"] is False}):
-        print_note(f"{agent} takes no guests: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse.")
+        print_note(f"{agent} accepts no guests: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse.")
 
 
 SUBCOMMANDS = {"agent": [give, share, accept, unshare, loans]}

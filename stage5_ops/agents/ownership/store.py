@@ -67,7 +67,7 @@ def unknown_machine(agent: str) -> str:
 
 def no_guests(agent: str) -> str:
     """Return why guests' tasks don't start on a machine."""
-    return f"{agent} takes no guests: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse"
+    return f"{agent} accepts no guests: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse"
 
 
 def _refusals(agent: str, project: str) -> dict[str, str]:

@@ -28,7 +28,7 @@ def support_sandbox(process: AgentProcess, users: AgentUsers) -> None:
             policy = REFUSE
             log.warning("no sandbox, so this agent refuses untrusted tasks: %s, then restart the agent", error)
         else:
-            log.info("this agent takes no tasks with `sandbox`: %s, then restart the agent", error)
+            log.info("this agent accepts no tasks with `sandbox`: %s, then restart the agent", error)
     process.lease_fields["untrusted"] = policy
     if policy != RUN:
         process.executors = {type_: TrustCheck(executor, policy) for type_, executor in process.executors.items()}

@@ -40,7 +40,7 @@ BY_ANSWER = {
         FORBIDDEN,
         phrase(
             "approval.anonymous",
-            "dts can't tell you from who started this run, because this API requires no tokens. "
+            "dts can't check whether you started this run, because this API requires no tokens. "
             "Use `dts server`, or set DTS_API_TOKENS",
         ),
     ),

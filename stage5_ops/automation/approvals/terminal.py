@@ -63,7 +63,7 @@ class ApprovalApi(Approvals):
 @contextmanager
 def open_approvals(ctx: click.Context) -> Iterator[ApprovalApi]:
     """Yield the approvals of the API that this command uses. Raises a CommandError without an API, or if it refuses."""
-    with open_api(ctx, "only an API can tell who approves") as (place, api):
+    with open_api(ctx, "only an API can identify who approves") as (place, api):
         yield ApprovalApi(place, api)
 
 

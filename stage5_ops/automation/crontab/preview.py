@@ -108,7 +108,7 @@ def _check_fields(pasted: PastedCrontab) -> None:
 
 
 def _parse(pasted: PastedCrontab) -> list[CrontabEntry]:
-    english = "one import takes up to {} jobs and {} characters. Paste the crontab in parts"
+    english = "one import can have up to {} jobs and {} characters. Paste the crontab in parts"
     too_large = phrase("crontab.too-large", english, MOST_JOBS, MOST_CHARACTERS)
     if len(pasted.text) > MOST_CHARACTERS:
         raise InvalidSchedule(too_large)

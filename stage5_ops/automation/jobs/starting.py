@@ -144,7 +144,7 @@ class JobStarter:
         if cause.untrusted and not revision.job.any_input:
             if guard := Protection(self._store).guard_of(start.job_id):
                 english = (
-                    "the job {} is protected, and takes no values of untrusted tasks. "
+                    "the job {} is protected, and accepts no values of untrusted tasks. "
                     "An admin can store the jobs that they come from, or give it `anyInput: true`"
                 )
                 raise InvalidJob(phrase("nested.untrusted", english, repr(guard)))

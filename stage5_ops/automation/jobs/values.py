@@ -42,7 +42,7 @@ def problems_of(parameters: Parameters, given: Mapping[str, Any], stored: Collec
         elif name in given and (problem := parameter.problem(value)) and not (problem is EMPTY and name in stored):
             problems[name] = problem
         elif (size := size + len(as_text(value).encode())) > MAX_BYTES:
-            english = "is too long: all parameters together take at most {} bytes"
+            english = "is too long: all parameters together can have at most {} bytes"
             return problems | {name: phrase("param.too-large", english, str(MAX_BYTES))}
     return problems
 

@@ -47,7 +47,7 @@ class ChatRateLimiter:
             )
         rate = TEAMS_RATE if form == "teams" else USUAL_RATE
         if wait := self._store.take_turn(notification_id, chat, lane, rate, self._by):
-            why = f"the chat has got as many messages as it takes; try again in {ceil(wait)} s"
+            why = f"the chat's rate limit is reached; try again in {ceil(wait)} s"
             raise Postponed(why, again_after=wait) if lane else NotSent(why)
         if not (others := self._store.combined_with(notification_id)):
             return body

@@ -133,7 +133,7 @@ class Adoption:
         for key, (staying, moving) in sorted(users.items()):
             if staying and moving:
                 yield (
-                    f"the key {key!r} of `{wanted_kind}s` would no longer hold between {some_of(moving)} and "
+                    f"the key {key!r} of `{wanted_kind}s` would no longer apply between {some_of(moving)} and "
                     f"{some_of(staying)}, because it counts within a project. Give one side another key, or rename "
                     "them so that they are in one project"
                 )
@@ -219,7 +219,7 @@ class Adoption:
                     if any(wanted <= labels for wanted in choices)
                 ):
                     yield (
-                        f"{what} of {name} will no longer reach {some_of(lost)}, because it takes only machines that "
+                        f"{what} of {name} will no longer reach {some_of(lost)}, because it uses only machines that "
                         f"{new} owns. If that work is still needed there, their owner needs a copy of {name}"
                     )
 

@@ -94,17 +94,17 @@ class Payload:
             return phrase("hook.deletes", english) if deletes and not _expects_deletions(hook) else ""
         wanted = _listed(hook.events)
         if not self.event:
-            return phrase("hook.no-event", "it names no event, and the hook takes only {}", wanted)
-        return phrase("hook.other-event", "the event is {}, and the hook takes only {}", shown(self.event), wanted)
+            return phrase("hook.no-event", "it names no event, and the hook accepts only {}", wanted)
+        return phrase("hook.other-event", "the event is {}, and the hook accepts only {}", shown(self.event), wanted)
 
     def why_other_value(self, hook: Hook) -> str:
         """Return the first condition in the hook's `only` that the body does not meet, or ''."""
         for pointer, allowed in hook.only.items():
             values, patterns = self.all_at(pointer), [allowed] if isinstance(allowed, str) else allowed
             if not values:
-                return phrase("hook.no-value", "it has no {}, and the hook takes only {}", pointer, _listed(patterns))
+                return phrase("hook.no-value", "it has no {}, and the hook accepts only {}", pointer, _listed(patterns))
             if not any(_matches(_as_text(value), patterns) for value in values if not isinstance(value, dict | list)):
-                english = "{} is {}, and the hook takes only {}"
+                english = "{} is {}, and the hook accepts only {}"
                 return phrase(
                     "hook.other-value", english, pointer, _listed([*map(shown, values[:6])]), _listed(patterns)
                 )

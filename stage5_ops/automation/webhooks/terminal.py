@@ -78,7 +78,7 @@ def read_body(data: str | None, file: Path | None) -> bytes | None:
     except OSError as error:
         raise click.UsageError(f"--file: can't read {file}: {error.strerror}.") from None
     if len(body) > LARGEST:
-        raise click.UsageError(f"--file: {file} has more than 1 MiB, which no hook takes. Send a smaller body.")
+        raise click.UsageError(f"--file: {file} has more than 1 MiB, which no hook accepts. Send a smaller body.")
     return body
 
 

@@ -23,4 +23,4 @@ def parse(call: Call[Q, Any], body: bytes | str) -> Q:
 
 def too_large(call: Call[Any, Any]) -> Refused:
     """Return the refusal of a body that exceeds the limit of its request."""
-    return Refused("TOO_LARGE", f"`{call.name}` takes at most {call.largest:,} bytes; send less in one request")
+    return Refused("TOO_LARGE", f"`{call.name}` accepts at most {call.largest:,} bytes; send less in one request")

@@ -33,7 +33,7 @@ const readPieces = async (address, signal, onData, onPiece) => {
         if (line.startsWith("data: ")) onPiece(JSON.parse(line.slice(6)));
       }
     }
-    throw new Error("the stream broke off");
+    throw new Error("the stream was interrupted");
   } finally {
     clearTimeout(silence);
     close();

@@ -112,7 +112,7 @@ def new_backup(path: Path, *, replace: bool = False) -> Iterator[zipfile.ZipFile
             Path(name).unlink(missing_ok=True)
     except OSError as error:
         advice = "Free some space, or choose" if error.errno in (errno.ENOSPC, errno.EDQUOT) else "Choose"
-        raise BackupError(f"can't write {path}: {error.strerror}. {advice} another place") from error
+        raise BackupError(f"can't write {path}: {error.strerror}. {advice} another path") from error
 
 
 def write_manifest(archive: zipfile.ZipFile, manifest: Manifest) -> None:

@@ -122,7 +122,7 @@ def _check_own(directory: DataDirectory) -> None:
     raise BadSetting(
         f"the archive's database {directory.archive_database} is missing. Put it back, or restore a backup into a new "
         f"directory: dts restore FILE --data NEW. "
-        f"To go on without the older history: dts archive off{directory.option}"
+        f"To continue without the older history: dts archive off{directory.option}"
     )
 
 
@@ -163,6 +163,6 @@ def _move(own: Archive, target: Archive, store: TaskStore) -> None:
     except DtsError as error:
         raise BadSetting(
             f"can't move the archive: {error}. Nothing is lost. Remove the cause and start the server again, or remove "
-            f"the DTS_ARCHIVE_* settings to go on with {files.parent}"
+            f"the DTS_ARCHIVE_* settings to continue with {files.parent}"
         ) from None
     log.info("moved the archive in %.0f s; %s is no longer used", time.monotonic() - began, files.parent)

@@ -35,7 +35,7 @@ FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
 @click.option("--private-address", metavar="IP[:PORT]", help="Replicate the store to other servers from this address.")
 @click.option("--advertise", metavar="URL", help="The address at which agents reach this one of several servers.")
-@click.option("--behind-proxy", is_flag=True, help="Serve plain HTTP on any address, for a proxy that speaks HTTPS.")
+@click.option("--behind-proxy", is_flag=True, help="Serve plain HTTP on any address, for a proxy that terminates TLS.")
 @click.option("--oidc-config", type=FILE, help="Let people log in with OpenID Connect; see `dts docs login`.")
 @click.option("--json", "as_json", is_flag=True, help="Log JSON, one object per line.")
 @click.pass_context

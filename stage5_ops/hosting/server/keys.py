@@ -8,7 +8,10 @@ KEYS = {
     "server:keys": ("hash", "fingerprints of the keys that all servers of this store must have"),
     "server:names": ("hash", "a server's name -> the id of its data directory"),
     "settings:processes": ("hash", "a task-manager or scheduler -> JSON: its retentions, and digests of its settings"),
-    "settings:remembered": ("hash", "a setting -> JSON: a retention, the receivers' events, or the place of files"),
+    "settings:remembered": (
+        "hash",
+        "a setting -> JSON: a retention, the receivers' events, or the location of the archive's files",
+    ),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
 

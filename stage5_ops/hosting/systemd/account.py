@@ -55,7 +55,7 @@ def check_readable(account: pwd.struct_passwd, path: Path) -> None:
     if not _succeeds(account, ["test", "-r", str(path)]):
         raise BadSetting(
             f"the service runs as {account.pw_name}, who can't read {path}. Give that account access to it and to "
-            "the folders above it, or choose another place"
+            "the folders above it, or choose another path"
         )
 
 

@@ -35,7 +35,7 @@ def grouped(found: Sequence[Problem], before: Scan, most: int) -> Iterator[Probl
 
 def _as_one(problems: Sequence[Problem]) -> Problem:
     first = problems[0]
-    text = "There are too many problems of this kind to list. This one stands for at least {}, such as: {}"
+    text = "There are too many problems of this kind to list. This one represents at least {}, such as: {}"
     # A job's own receiver is found by its run.
     with_runs = [problem for at, problem in enumerate(problems) if at < MOST_RUNS or problem.jobs or problem.schedules]
     return replace(

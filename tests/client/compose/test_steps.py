@@ -81,7 +81,7 @@ MISTAKES: dict[str, Callable[[], object]] = {
     "scale: items[1]: values are sent as JSON": lambda: scale.map([1, range(1)]),
     "scale: the arguments have 1,000,009 bytes": lambda: scale.step("é" * 500_000),
     "scale: `map` takes items in order, not a value of type str": lambda: scale.map("abc"),
-    "scale: `map` takes at most 10,000 items": lambda: scale.map(itertools.count()),
+    "scale: `map` accepts at most 10,000 items": lambda: scale.map(itertools.count()),
     "scale: `after` takes steps": lambda: scale.step(1).after(numbers),
     "as a whole argument": lambda: pair.step([[scale.step(1)]], 2),
     "scale: the items of `map` can't be steps": lambda: scale.map([scale.step(1)]),

@@ -151,7 +151,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "a set as items": (lambda shop: shop.share.map(shop.same.step({1})).submit(), "not a set"),
     "a handler without after": (
         lambda shop: shop.same.step(shop.share.step(0).value_or(1)).options(when="failure").submit(),
-        r"goes with `needs`.*\.after",
+        r"requires `needs`.*\.after",
     ),
     "a handler by its id": (
         lambda shop: default_client().result_of(handler(shop, shop.share.step(1)).submit().task_id, 120),

@@ -85,5 +85,5 @@ def test_the_form_that_submits_a_task_again_keeps_its_files() -> None:
 
 @pytest.mark.parametrize("files", ["[., !tests/]", "[!tests/, .]", "[., !**/*.md ]", "[., !测试/]", "\n- .\n- !tests/"])
 def test_an_exclusion_without_quotes_is_explained(files: str) -> None:
-    with pytest.raises(BadSyntax, match=r"takes a ! at the start .* put it in quotes"):
+    with pytest.raises(BadSyntax, match=r"reads a ! at the start .* put it in quotes"):
         parse_yaml(f"files: {files}\ntask: {{content: a}}\n")

@@ -242,7 +242,7 @@ def test_an_exception_fails_the_task_and_its_traceback_is_in_the_output(call: Ca
         ("operator:add", [1, "a"], Reason.EXIT_CODE, "operator:add raised TypeError: unsupported operand type(s)"),
         ("shoop.x:y", [], Reason.SPAWN_ERROR, "the agent has no module shoop. It looks in its working directory"),
         ("shop:charge; rm", [], Reason.SPAWN_ERROR, "names a function as module:function, like shop.billing:charge"),
-        ("echo", ["x" * LARGEST_VALUE], Reason.EXIT_CODE, "it is 65,538 bytes of JSON, and at most 65,536 are taken"),
+        ("echo", ["x" * LARGEST_VALUE], Reason.EXIT_CODE, "it is 65,538 bytes of JSON, and at most 65,536 are allowed"),
         ("fail_oddly", [], Reason.EXIT_CODE, "raised RuntimeError: ?; the output has the traceback"),
         ("crash", [], Reason.SIGNAL, "ended by SIGABRT"),
         ("leave", [3], Reason.EXIT_CODE, "exit code 3"),

@@ -68,7 +68,7 @@ def test_a_directory_that_can_not_be_removed_is_logged(unprivileged: Path, caplo
     directory = AttemptDirectories(unprivileged / "work").make(task_of("x"), {})
     directory.parent.chmod(0o500)
     remove_directory(directory)
-    assert f"{directory} can't be removed" in caplog.text
+    assert f"can't remove the task directory {directory}" in caplog.text
     directory.parent.chmod(0o700)
 
 
@@ -77,7 +77,7 @@ def test_a_very_deep_tree_is_removed_or_logged(tmp_path: Path, caplog: pytest.Lo
     deep = tmp_path / "deep"
     subprocess.run(["sh", "-c", f"mkdir -p {deep}/$(printf 'd/%.0s' $(seq 1500))"], check=True)
     remove_directory(deep)
-    assert not deep.exists() or "can't be removed" in caplog.text
+    assert not deep.exists() or "can't remove the task directory" in caplog.text
     subprocess.run(["rm", "-rf", deep], check=True)
 
 

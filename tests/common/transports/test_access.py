@@ -28,9 +28,9 @@ def test_without_these_settings_nothing_changes() -> None:
 
 @pytest.mark.parametrize("name", ["REDIS", "ZOOKEEPER", "KAFKA", "RPC"])
 def test_an_incomplete_pair_is_reported(name: str, ours: CertificateFiles) -> None:
-    with pytest.raises(BadSetting, match=f"DTS_{name}_CERTIFICATE: goes with DTS_{name}_KEY, which is not set"):
+    with pytest.raises(BadSetting, match=f"DTS_{name}_CERTIFICATE: requires DTS_{name}_KEY, which is not set"):
         load(**{f"{name}_CERTIFICATE": ours.certificate})
-    with pytest.raises(BadSetting, match=f"DTS_{name}_KEY: goes with DTS_{name}_CERTIFICATE, which is not set"):
+    with pytest.raises(BadSetting, match=f"DTS_{name}_KEY: requires DTS_{name}_CERTIFICATE, which is not set"):
         load(**{f"{name}_KEY": ours.key})
 
 
@@ -55,12 +55,15 @@ def test_a_file_of_another_kind_is_reported(ours: CertificateFiles, tmp_path: Pa
 @pytest.mark.parametrize(
     ("environ", "message"),
     [
-        ({"REDIS_URL": "redis://h/0", "REDIS_CA": "CA"}, "DTS_REDIS_CA: goes with TLS"),
+        ({"REDIS_URL": "redis://h/0", "REDIS_CA": "CA"}, "DTS_REDIS_CA: requires TLS"),
         ({"REDIS_USER": "dts"}, "DTS_REDIS_USER: has no password"),
         ({"ZOOKEEPER_AUTH": "hidden"}, "DTS_ZOOKEEPER_AUTH: is not user:password"),
-        ({"KAFKA_SECURITY": "SASL_SSL", "KAFKA_USER": "dts"}, "SASL_SSL takes DTS_KAFKA_USER and DTS_KAFKA_PASSWORD"),
-        ({"KAFKA_USER": "dts", "KAFKA_PASSWORD": "hidden"}, "DTS_KAFKA_USER: goes with SASL"),
-        ({"KAFKA_CA": "CA"}, "DTS_KAFKA_CA: goes with TLS"),
+        (
+            {"KAFKA_SECURITY": "SASL_SSL", "KAFKA_USER": "dts"},
+            "SASL_SSL requires DTS_KAFKA_USER and DTS_KAFKA_PASSWORD",
+        ),
+        ({"KAFKA_USER": "dts", "KAFKA_PASSWORD": "hidden"}, "DTS_KAFKA_USER: requires SASL"),
+        ({"KAFKA_CA": "CA"}, "DTS_KAFKA_CA: requires TLS"),
         ({"KAFKA_SECURITY": "TLS"}, "DTS_KAFKA_SECURITY: input should be"),
         ({"KAFKA_MECHANISM": "GSSAPI"}, "DTS_KAFKA_MECHANISM: input should be"),
     ],

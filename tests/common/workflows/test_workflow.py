@@ -21,7 +21,7 @@ A, B = {"content": "a"}, {"content": "b", "needs": ["a"]}
         ({"a": {"content": "a", "needs": ["a"]}}, "wait for each other for ever: a needs a"),
         ({"a": {"content": "a", "needs": ["b"]}, "b": B}, "wait for each other for ever"),
         ({"a": A, "b": {**B, "needs": ["a", "a"]}}, "names a task more than once"),
-        ({"a": {"content": "a", "when": "failure"}}, "`failure` goes with `needs`"),
+        ({"a": {"content": "a", "when": "failure"}}, "`failure` requires `needs`"),
         ({"a": {"content": "a", "when": "sometimes"}}, "'success', 'failure' or 'always'"),
         ({"a": {"content": "a", "retrys": 1}}, "did you mean 'retries'?"),
         ({"a": {"content": "a", "taskId": "x"}}, "a.taskId: the id of a task is made of"),

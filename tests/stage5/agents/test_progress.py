@@ -61,4 +61,4 @@ def test_a_retry_by_hand_of_items_and_child_runs_begins_afresh_and_says_so(site:
             retried = site.dts("retry", name, "--wait")
             # With its checkpoint, it would succeed.
             assert retried.returncode == 1, retried.stderr
-            assert "begins afresh" in retried.stderr, name
+            assert "starts from the beginning" in retried.stderr, name

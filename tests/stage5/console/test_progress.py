@@ -19,8 +19,8 @@ def test_pages_have_a_bar_until_a_retry_drops_it(backend: ConsoleBackend, browse
 
     backend.ends(held, exit_result(1))
     text = browser.get("/tasks/import").text
-    assert "A retry by hand begins afresh" in text
+    assert "A manual retry starts from the beginning" in text
     assert "about 2 h" not in text
     text = browser.followed(browser.post("/tasks/import/retry")).text
-    assert "It begins afresh" in text
+    assert "It starts from the beginning" in text
     assert "<progress" not in text

@@ -305,7 +305,7 @@ REPORTED = [
     Inconsistency(
         "held messages",
         "queue:tasks:held:a:2",
-        "3 messages taken by a:2, which does not run",
+        "3 messages are held by a:2, which is not running",
         lambda redis: [
             redis.hset("queue:tasks:held:a:2", mapping={"1": "x", "2": "y"}),
             redis.lpush("queue:tasks:moving:a:2", "z"),

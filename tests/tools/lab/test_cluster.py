@@ -109,7 +109,7 @@ def test_a_server_whose_port_was_taken_meanwhile_reports_it(embedded: str) -> No
         port = cluster.member("redis").port
         with (
             socket.create_server((LOOPBACK, port)),
-            pytest.raises(StartFailed, match=f"redis can't come back: another program listens on its port {port}"),
+            pytest.raises(StartFailed, match=f"redis can't restart: another program listens on its port {port}"),
         ):
             cluster.start("redis")
         cluster.start("redis")

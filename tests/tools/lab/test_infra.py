@@ -230,7 +230,7 @@ def test_a_server_that_does_not_start_is_reported_with_its_taken_port_or_its_log
     with socket.create_server(("127.0.0.1", port)):
         done = run_dts(home / "infra", "fault", "start", "zookeeper")
     assert done.returncode == ExitCode.FAILED
-    assert f"zookeeper can't come back: another program listens on its port {port}" in done.stderr
+    assert f"zookeeper can't restart: another program listens on its port {port}" in done.stderr
 
     assert dts("down", "--keep-data").returncode == ExitCode.OK
     data = home / "infra" / "cluster.data" / "zookeeper" / "version-2"

@@ -105,7 +105,7 @@ class Reference(BaseModel):
         why = error_message(detail)
         if detail["type"] == "extra_forbidden":
             known = ", ".join(str(field.alias) for field in cls.model_fields.values())
-            why = phrase("reference.field", "is not a field of this reference, which takes {}", known)
+            why = phrase("reference.field", "is not a field of this reference, which allows {}", known)
         inner = getattr(detail.get("ctx", {}).get("error"), "path", ())
         raise BadField((*map(str, detail["loc"]), *inner), why)
 

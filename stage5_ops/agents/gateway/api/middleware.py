@@ -93,7 +93,7 @@ class AgentApi:
         if not self._private(environ):
             raise Refused(
                 "HTTPS_REQUIRED",
-                "use https://; if a proxy speaks HTTPS for this server, start it with --behind-proxy "
+                "use https://; if a proxy terminates TLS for this server, start it with --behind-proxy "
                 "(DTS_API_BEHIND_PROXY)",
             )
         if call is None:

@@ -48,19 +48,19 @@ class JoinedLeases:
             fields += [StoredLease.lapsed_at_ms.name, lapsed_at]
         answer, length = yield from self._gateway.take_lease(agent, boot, seconds, ended, fields)
         if answer == Answer.STALE_STATE:
-            raise Unavailable("the agent's labels changed while it took its lease")
+            raise Unavailable("the agent's labels changed while it acquired its lease")
         if answer == Answer.TERMINAL:
-            raise Refused("BOOT_ENDED", "end all tasks of this boot, then take the lease with a new random boot id")
+            raise Refused("BOOT_ENDED", "end all tasks of this boot, then acquire the lease with a new random boot id")
         if answer == Answer.FENCED:
             raise Refused(
                 "LEASE_HELD",
-                f"another boot of agent {agent!r} holds the lease; if it has stopped, that ends within {seconds:g} s",
+                f"another boot of agent {agent!r} holds the lease; if it has stopped, it expires within {seconds:g} s",
             )
         renewal = yield from self._presence.renewal(agent, boot, length, request.unready)
         if renewal is None:
-            raise Unavailable("the lease ended while it was taken")
+            raise Unavailable("the lease expired while it was being acquired")
         if answer == Answer.OK:
-            log.info("a joined agent took its lease", extra={"agent": agent, "boot": boot})
+            log.info("a joined agent acquired its lease", extra={"agent": agent, "boot": boot})
         return protocol.LeaseAnswer(
             agent=agent,
             labels=dict(who.labels),
@@ -121,7 +121,7 @@ class JoinedLeases:
 
 
 def _lost() -> Refused:
-    return Refused("LEASE_LOST", "the lease has expired, or another boot has it; take it again with `lease`")
+    return Refused("LEASE_LOST", "the lease has expired, or another boot has it; acquire it again with `lease`")
 
 
 def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | int | float]:

@@ -114,4 +114,4 @@ class InventoryScan(Service):
         if strays:
             self._wakeups.ring([one.agent])
             about = task_fields(strays, epoch=self._term.epoch)
-            log.warning("%s runs tasks that are not its own any more; stopping them", one.agent, extra=about)
+            log.warning("%s runs tasks that are no longer assigned to it; stopping them", one.agent, extra=about)

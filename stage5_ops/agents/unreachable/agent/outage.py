@@ -182,7 +182,7 @@ class OutageGuard(Service):
                 return False
             self._outage = True
             log.error(
-                "lease lost: %d tasks with onAgentLost: wait go on, %d others are ended, and no new one starts",
+                "lease lost: %d tasks with onAgentLost: wait keep running, %d others are ended, and no new one starts",
                 len(self._limits),
                 len(self._others),
             )

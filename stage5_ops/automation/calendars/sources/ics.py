@@ -84,7 +84,7 @@ def _sorted_out(events: list[Event], selection: Selection) -> tuple[list[Event],
     if doubtful := [event for event in off if _is_doubtful(event)]:
         raise InvalidCalendar(
             f"these events may not be days off: {_titles(doubtful)}. Say which is which by a part of their titles: "
-            "--days-off TEXT, --working-days TEXT, --ignore TEXT. --days-off '*' takes all other events as days off. "
+            "--days-off TEXT, --working-days TEXT, --ignore TEXT. --days-off '*' counts all other events as days off. "
             f"The file has: {_titles(events)}"
         )
     return off, working, [event for event in rest if texts_off and not _matches(event, texts_off)]
@@ -104,7 +104,7 @@ def _is_doubtful(event: Event) -> bool:
 
 def _notes(off: list[Event], others: list[Event], base: Calendar, selection: Selection) -> Iterator[str]:
     if not selection.days_off:
-        yield f"all events are taken as days off: {_titles(off)}. --days-off TEXT or --ignore TEXT selects"
+        yield f"all events count as days off: {_titles(off)}. --days-off TEXT or --ignore TEXT selects"
     if on_weekends := [event for event in off if all(map(base.is_weekend, event.days))]:
         yield f"these days off are on a weekend: {_titles(on_weekends)}. If people work then, give --working-days TEXT"
     if partial := sorted((day, event.title) for event in off for day in event.days - event.whole_days):

@@ -34,7 +34,7 @@ def read_values(store: TaskStore, task_ids: Sequence[str]) -> list[Any]:
 def check_size(size: int) -> None:
     """Raise BadValue if values with so many bytes are too large for one list."""
     if size > LARGEST_RETURN:
-        english = "the values are {:,} bytes together; at most {:,} are taken. {}"
+        english = "the values are {:,} bytes together; at most {:,} are allowed. {}"
         raise BadValue(phrase("large-values", english, size, LARGEST_RETURN, _ADVICE))
 
 
@@ -46,7 +46,7 @@ def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dic
     if not values:
         return {}
     if (size := len(compact_json(values).encode()) + int(fields.get("sharedBytes", 0))) > ALL_PARAMS:
-        english = "its parameters are {:,} bytes together; at most {:,} are taken. {}"
+        english = "its parameters are {:,} bytes together; at most {:,} are allowed. {}"
         raise BadValue(phrase("large-params", english, size, ALL_PARAMS, _ADVICE))
     kwargs = json.loads(fields.get("kwargs") or "{}") | dict(values)
     if fields["type"] == CALL:

@@ -7,8 +7,8 @@ KEYS = {
     TAKEN: ("string", "when a task-manager last took such a step (ms); expires"),
     "run:<id>:full": ("zset", "steps of an outermost run whose child runs wait for room, by their depth; expires"),
     BELL: ("list", "at most one element, which wakes a task-manager that resolves steps"),
-    "group:<id>:held": ("zset", "tasks of a step that wait for a place under its atOnce, by their numbers"),
-    "group:<id>:placed": ("set", "tasks of a step that have such a place"),
+    "group:<id>:held": ("zset", "tasks of a step that wait for a slot of its atOnce, by their numbers"),
+    "group:<id>:placed": ("set", "tasks of a step that hold such a slot"),
     "values:<id>": ("hash", "large values that many tasks of this workflow get, as JSON"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""

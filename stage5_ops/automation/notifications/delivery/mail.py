@@ -86,7 +86,7 @@ class MailServer:
             what = _REFUSED.get(type(error), "the mail")
             raise self._refusal(what, error.smtp_code, error.smtp_error) from error
         except smtplib.SMTPNotSupportedError as error:
-            raise NotSent(f"the mail server does not take it: {error}", final=True) from error
+            raise NotSent(f"the mail server refuses it: {error}", final=True) from error
         except OSError as error:
             raise NotSent(self._shown(_reason(error))) from error
 
@@ -165,7 +165,7 @@ def _reason(error: OSError) -> str:
     if isinstance(error, ssl.SSLError) and error.reason == "WRONG_VERSION_NUMBER":
         return "the mail server does not begin with TLS on this port: write smtp instead of smtps in DTS_SMTP_URL"
     if isinstance(error, smtplib.SMTPException):
-        return f"the mail server does not take it: {error}"
+        return f"the mail server refuses it: {error}"
     return f"the mail server can't be reached: {error.strerror or type(error).__name__}"
 
 

@@ -12,7 +12,7 @@ from stage5_ops.history.archive.objects.errors import BUCKET_IN_ENDPOINT, Missin
 _ADVICE = {
     "SecondLevelDomainForbidden|PathStyleDomainForbidden|VirtualHostDomainRequired|InvalidPathAccess": "needs the "
     "bucket in the host name ({answer}); set DTS_ARCHIVE_S3_ADDRESSING=virtual",
-    "NoSuchKey": "takes the bucket for an object ({answer}). " + BUCKET_IN_ENDPOINT,
+    "NoSuchKey": "treats the bucket's name as an object's ({answer}). " + BUCKET_IN_ENDPOINT,
     "NoSuchBucket": "has no bucket {bucket.name}; create it, or correct DTS_ARCHIVE_FILES",
     "^507|Quota|StorageFull": "is full ({answer}); free some space, or lower DTS_ARCHIVE_RETENTION",
     "RequestTimeTooSkewed": "refuses requests because its clock and this machine's differ; set the clocks",

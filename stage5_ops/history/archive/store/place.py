@@ -1,4 +1,4 @@
-"""Keeps all task-managers to one place for the archive's files. Internal."""
+"""Makes all task-managers use one location for the archive's files. Internal."""
 
 from contextlib import closing
 from itertools import islice

@@ -51,8 +51,8 @@ def archive_to_restore(
         settings = settings.model_copy(update=target.directory.own_archive())
     if wanted and not settings.archive_url and not _is_still_in_place(manifest):
         raise BackupError(
-            f"the backup has an archive, and {target.name} has no place for it. Set {SETTINGS} to an empty database "
-            "and an empty folder or bucket (`dts docs archive`). Nothing was changed"
+            f"the backup has an archive, and {target.name} has no archive to restore it into. Set {SETTINGS} to "
+            "an empty database and an empty folder or bucket (`dts docs archive`). Nothing was changed"
         )
     # Without its archive, the store keeps that archive's id, and the operator brings it.
     if not settings.archive_url or (manifest.archive_id and not wanted):

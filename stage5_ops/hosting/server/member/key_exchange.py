@@ -43,7 +43,7 @@ class KeyExchange:
         providers = self._registry.members(provider_group(TASK_MANAGER))
         found = provider_addresses({url: info for url, info in providers.items() if info.get("manager") == member})
         if not found:
-            raise Unavailable(f"{member} is away")
+            raise Unavailable(f"{member} is unreachable")
         with closing(RpcConnection(found[0], self._settings.rpc_secret, TASK_MANAGER, WITHIN, self._tls)) as connection:
             answer = connection.call(METHOD, {"key": self._shared.seal("request", 0, key_id)}, WITHIN)
         line = self._shared.open(f"answer {key_id}", 0, str(answer)) or ""

@@ -64,7 +64,7 @@ class Member:
             views = self._views([self._address, *self._peers])
         has_data, sole = has_files(self._directory.valkey), self._state.sole_primary
         if obstacle := decisions.start_obstacle(views, self._cluster, has_data=has_data, sole_primary=sole):
-            self._warn(f"the store waits: {obstacle}")
+            self._warn(f"the store can't start yet: {obstacle}")
             return False
         epoch, primary, *_ = max(views)
         self._primary_in, self._logged = epoch if primary == self._address else None, ""

@@ -109,7 +109,7 @@ class AgentCheck:
             else:
                 summary = phrase("found.no-agent", "No agent is running.")
             advice = _add_agent(oldest)
-        cancel = phrase("found.cancel", "To give a run up: `{}`.", oldest.run.cancel_command)
+        cancel = phrase("found.cancel", "To cancel a run: `{}`.", oldest.run.cancel_command)
         return Problem(Kind.NO_AGENT_FITS, subject, summary, sentences(advice, cancel), page=oldest.run.page)
 
 
@@ -179,10 +179,10 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
             text = "Check the network and any proxy between the machine {} and the servers, and read the agent's log."
             advice = phrase("found.lapses-do", text, agent.host)
         elif agent.unready == STALLED:
-            text = "Read its log on the machine {}. The agent takes tasks again when its requests are answered."
+            text = "Read its log on the machine {}. The agent accepts tasks again when its requests are answered."
             advice = phrase("found.not-fetching-do", text, agent.host)
         else:
-            text = "Fix that on the machine {}. The agent then takes tasks again by itself."
+            text = "Fix that on the machine {}. The agent then accepts tasks again by itself."
             advice = phrase("found.unready-do", text, agent.host)
         yield holding_up(survey, Problem(Kind.AGENT_UNREADY, name, summary, advice, page=f"/agents/{name}"), tasks)
     elif agent.state is State.UNKNOWN:
@@ -204,7 +204,7 @@ def _lost(survey: Survey, agent: Agent, awaited_until: str) -> Problem:
     summary = phrase("found.lost", "Agent {} is lost: it has not answered since {}.", name, minute(agent.seen_at))
     check = phrase("found.lost-do", "Check that the machine {} is on and connected, and start its agent.", agent.host)
     if _lacks_its_server(survey, agent):
-        text = "The server on the machine {} is away, so its own agent {} has been cut off since {}."
+        text = "The server on the machine {} is unreachable, so its own agent {} has been cut off since {}."
         summary = phrase("found.serverless", text, agent.host, name, minute(agent.seen_at))
         text = "Check that the machine {} is on and connected, and start `dts server` or the unit dts-server there."
         check = phrase("found.serverless-do", text, agent.host)

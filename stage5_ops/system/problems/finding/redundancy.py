@@ -119,14 +119,14 @@ def _drop_idle_agent(survey: Survey, name: str) -> None:
 def _facts(servers: Sequence[ExpectedServer], redis: RedisLosses | None) -> Iterator[str]:
     if servers:
         names = listed([server.name for server in servers])
-        yield phrase("found.servers-away", "Servers of dts that are away: {}.", names)
+        yield phrase("found.servers-away", "Servers of dts that are unreachable: {}.", names)
     if not redis:
         return
     if redis.replicas:
-        text = "Redis servers that are away or don't replicate: {}."
+        text = "Redis servers that are unreachable or don't replicate: {}."
         yield phrase("found.replicas-away", text, listed(redis.replicas))
     if redis.sentinels:
-        yield phrase("found.sentinels-away", "Sentinels that are away: {}.", listed(redis.sentinels))
+        yield phrase("found.sentinels-away", "Sentinels that are unreachable: {}.", listed(redis.sentinels))
     if redis.blind:
         text = "Sentinels that notice no failure, because their clock has stepped back: {}."
         yield phrase("found.sentinels-blind", text, listed(redis.blind))

@@ -42,7 +42,7 @@ def test_a_value_that_is_not_a_receiver_is_refused_without_showing_it(value: str
 def test_a_secret_receiver_has_a_name_and_no_headers_beside_it() -> None:
     with pytest.raises(ValueError, match="the name of a secret"):
         check_notify("secret://ops/chat")
-    with pytest.raises(ValueError, match="belong into the secret"):
+    with pytest.raises(ValueError, match="put them into the secret"):
         check_notify({"url": "secret:ops", "headers": {"X-Forwarded-Host": "other"}})
 
 

@@ -65,7 +65,7 @@ def test_a_damaged_cache_is_repaired(agent: FilesAgent, damage: str) -> None:
     until(lambda: not agent.copies(), within=60)
 
 
-@pytest.mark.parametrize(("extra", "error"), [(0, "missing in the archive"), (10**7, "unpacks to more")])
+@pytest.mark.parametrize(("extra", "error"), [(0, "missing in the archive"), (10**7, "contains more data")])
 def test_no_task_starts_with_a_wrong_bundle(agent: FilesAgent, extra: int, error: str) -> None:
     name, packed = bundle(FILES)
     agent.archive[name] = packed + gzip.compress(bytes(extra)) if extra else b""

@@ -158,7 +158,7 @@ def test_the_only_offer_is_accepted_without_naming_its_project(teams: Teams) -> 
 def test_a_loan_warns_of_an_old_agent_and_of_an_unchecked_name(teams: Teams) -> None:
     teams.machine("build1", "billing", fields=[])
     old, unchecked = change_machine(teams.admin("billing"), "share", "build1", "shop", "test").warnings
-    assert ("takes no guests" in old, "shop is spelled right" in unchecked) == (True, True)
+    assert ("accepts no guests" in old, "shop is spelled right" in unchecked) == (True, True)
     assert change_machine(teams.admin("shop"), "accept", "build1", "", "test").warnings == [old]
 
 

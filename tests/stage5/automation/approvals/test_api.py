@@ -157,7 +157,7 @@ def test_a_command_without_an_api_can_not_approve(store: Store, dts: As) -> None
     direct = dts("bob")
     direct.asked = None
     refused = direct("approve", store.start(), "--yes")
-    assert (refused.exit_code, "only an API can tell who approves" in refused.stderr) == (2, True)
+    assert (refused.exit_code, "only an API can identify who approves" in refused.stderr) == (2, True)
 
 
 def test_the_client_takes_a_timedelta(team: Team) -> None:

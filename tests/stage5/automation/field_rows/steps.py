@@ -55,7 +55,7 @@ STEP: list[Warned | Counts] = [
     Refused("forEach", {"forEach": BUILD}, "needs the type list", {"forEach": [1, 2]}),
     Refused("atOnce", {"atOnce": 1}, "single task", {**EACH, "atOnce": 1}),
     Warned("stopAfter", {**EACH, "stopAfter": 1}, "add `atOnce`", {**EACH, "stopAfter": 1, "atOnce": 2}),
-    Refused("requireAll", {"requireAll": True}, "goes with onEach", {**EACH, "requireAll": True}),
+    Refused("requireAll", {"requireAll": True}, "requires onEach", {**EACH, "requireAll": True}),
     Refused("allowFailure", {**EACH, "allowFailure": True, "stopAfter": 1}, "remove one", {"allowFailure": True}),
     Warned("allowFailure", {**FAILURE, "needs": "lint"}, "does not start", {**FAILURE, "needs": ["lint", "build"]}),
 ]

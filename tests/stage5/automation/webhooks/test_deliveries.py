@@ -92,15 +92,15 @@ def test_a_form_is_read_like_json(api: ApiClient) -> None:
 @pytest.mark.parametrize(
     ("only", "value", "reason"),
     [
-        ("refs/heads/main", "refs/heads/main2", "/a is 'refs/heads/main2', and the hook takes only refs/heads/main"),
+        ("refs/heads/main", "refs/heads/main2", "/a is 'refs/heads/main2', and the hook accepts only refs/heads/main"),
         (["x", "refs/tags/*"], "refs/tags/v1/2", None),
         ("renovate[bot]", "renovate[bot]", None),
-        ("a?", "ab", "/a is 'ab', and the hook takes only a?"),
+        ("a?", "ab", "/a is 'ab', and the hook accepts only a?"),
         (False, False, None),
         (7, 7, None),
-        (False, 0, "/a is 0, and the hook takes only false"),
-        ("*", None, "it has no /a, and the hook takes only *"),
-        ("*", {}, "/a is {...}, and the hook takes only *"),
+        (False, 0, "/a is 0, and the hook accepts only false"),
+        ("*", None, "it has no /a, and the hook accepts only *"),
+        ("*", {}, "/a is {...}, and the hook accepts only *"),
     ],
 )
 def test_a_filtered_delivery_succeeds_and_says_why(api: ApiClient, only: Any, value: Any, reason: str | None) -> None:
@@ -113,7 +113,7 @@ def test_a_filtered_delivery_succeeds_and_says_why(api: ApiClient, only: Any, va
 def test_events_are_filtered_and_a_ping_starts_nothing(api: ApiClient) -> None:
     assert push(api, PUSH | {"zen": "Keep it simple"}, "ping").json["outcome"] == "ping"
     change(api, events="push")
-    assert push(api, event="create").json["reason"] == "the event is 'create', and the hook takes only push"
+    assert push(api, event="create").json["reason"] == "the event is 'create', and the hook accepts only push"
     for kind, outcome in (("tag_push", "filtered"), (None, "filtered"), ("push", "started")):
         assert post(api, PUSH | {"object_kind": kind}, {"X-Gitlab-Token": SECRET}).json["outcome"] == outcome
     assert len(runs(api)) == 1

@@ -74,7 +74,7 @@ def test_a_damaged_or_missing_file_is_never_saved(system: System, tmp_path: Path
     objects = system.archive.objects
     first, _, last, _ = sorted(one.name for one in objects.list())
     objects.put(last, b"wrong")
-    with pytest.raises(Unavailable, match="broke off"):
+    with pytest.raises(Unavailable, match="download was interrupted"):
         client.download_artifacts("a", tmp_path / "out")
     assert tree(tmp_path / "out") == {}
     objects.delete([first])

@@ -68,7 +68,7 @@ def test_invalid_uploads_are_refused_and_leave_nothing(system: System) -> None:
     system.serve()
     # It would unpack to 8 GiB.
     bomb = Packed(OLD.id, OLD.data + gzip.compress(bytes(1 << 20)) * 8192)
-    with pytest.raises(InvalidBundle, match="unpacks to more"):
+    with pytest.raises(InvalidBundle, match="contains more data"):
         bomb.upload(system.service)
     for text, answer in {
         "does not match its id": post(system, Packed(OLD.id, NEW.data)),

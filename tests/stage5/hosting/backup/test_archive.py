@@ -136,7 +136,7 @@ def test_an_archive_with_data_and_a_target_without_one_are_refused(
     assert "has files of an archive already" in dts("restore", file, "--redis-url", target.url, code=4)
     assert "is not the archive of this store" in dts("backup", file, "--force", "--redis-url", source.url, code=2)
     use({"DTS_ARCHIVE_URL": "", "DTS_ARCHIVE_FILES": ""})
-    assert "has no place for it" in dts("restore", file, "--redis-url", target.url, code=2)
+    assert "has no archive to restore it into" in dts("restore", file, "--redis-url", target.url, code=2)
     assert "--without-archive" in dts("backup", file, "--force", "--redis-url", source.url, code=2)
     assert (contents(target.client()), answers(source, old.archive)) == ({}, before)
     assert not (tmp_path / "other.db").exists()

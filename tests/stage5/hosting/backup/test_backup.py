@@ -232,7 +232,7 @@ def test_wrong_usage_names_the_way_out(source: RedisProcess, file: Path) -> None
     assert "not a data directory" in dts("backup", file, "--data", file.parent / "missing", code=2)
     assert "can't be combined" in dts("backup", file, "--data", file.parent, *there, code=2)
     assert "Name a new file" in dts("backup", file.parent, *there, "--force", code=2)
-    assert "No such file or directory. Choose another place" in dts("backup", file / "below", *there, code=2)
+    assert "No such file or directory. Choose another path" in dts("backup", file / "below", *there, code=2)
     assert "name a file" in dts("backup", "-", *there, code=2)
     assert "--with-keys needs --data" in dts("backup", file, *there, "--with-keys", code=2)
     assert list(file.parent.iterdir()) == []

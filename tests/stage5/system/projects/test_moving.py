@@ -189,7 +189,7 @@ def test_a_borrowed_machine_keeps_schedules_running_unless_they_need_an_own_one(
 
     assert "no machine of its own" in obstacles("hr", "db2")
     assert "--borrow" not in obstacles("hr", "db2")
-    assert "takes no guests" in obstacles("sales", "old")
+    assert "accepts no guests" in obstacles("sales", "old")
     assert "no joined agent 'typo'" in obstacles("sales", "typo")
     assert [obstacles("sales", "db2") for _ in range(2)] == ["", ""]
     assert teams.store.ownerships()["db2"].guests == ("sales",)

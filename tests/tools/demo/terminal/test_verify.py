@@ -96,7 +96,7 @@ def test_nothing_can_be_checked_without_a_free_slot_an_agent_the_stage_or_redis(
     for _ in range(2):
         assert up("submit", "sleep 600").returncode == 0
     until(lambda: len({one.task_id for one in task_processes(up.home)}) == 2, what="both tasks to run")
-    assert "all 2 slots are taken" in refused("--within", "1").stdout
+    assert "all 2 slots are used" in refused("--within", "1").stdout
     state = Home(up.home).run / "state.json"
     state.write_text(state.read_text().replace('"stage": 1,', '"stage": 2,'))
     assert "stage 2" in refused().stderr

@@ -76,7 +76,7 @@ GOOD: dict[str, tuple[TaskRecords, ...]] = {
 }  # fmt: skip
 
 BAD: dict[str, tuple[TaskRecords, ...]] = {
-    "I1 t: a client was told that it is stored, and it is not there": (task(gone=True, calls=["1 submit ok t r OK"]),),
+    "I1 t: a client got a confirmation, but the task does not exist": (task(gone=True, calls=["1 submit ok t r OK"]),),
     "I2 t: SCHEDULED for 999 s: agent-1 has not started it": (task(SUBMIT, RUN[0], agent="agent-1", boot="b1"),),
     "I2 t: RUNNING for 998 s: boot b0 of agent-1 has no lease": (task(SUBMIT, *RUN, agent="agent-1", boot="b0"),),
     "I2 t: PENDING for 1000 s: 4 slots are free": (task(SUBMIT),),
@@ -124,7 +124,7 @@ BAD: dict[str, tuple[TaskRecords, ...]] = {
     "I11 t: a client got it for requestId 'other', and its own is 'r'": (
         task(SUBMIT, *RUN, DONE, journal=ONCE, request_id="r", calls=["1 submit ok t other OK"]),
     ),
-    "I11 t: its client was told each time that nothing was done, and it is there": (
+    "I11 t: each answer to its client said that nothing was stored, but it exists": (
         task(SUBMIT, *RUN, DONE, journal=ONCE, request_id="r", calls=["1 submit fail - r"]),
     ),
     "I12 t: epoch 4 acts after epoch 5": (

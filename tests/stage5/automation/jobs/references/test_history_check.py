@@ -42,7 +42,7 @@ def test_runs_of_every_kind_match_their_revisions(system: System) -> None:
         ({"content": "id"}, "another content"),
         ({"env": '{"PARAM_DAY": "2020-01-01", "PARAM_REGION": "eu"}'}, "another env"),
         ({"secrets": '{"A": "b"}', "user": "root"}, "another user and secrets"),
-        ({"jobParams": '{"day": "2027-02-28", "region": "asia"}'}, "region has a value that it does not take"),
+        ({"jobParams": '{"day": "2027-02-28", "region": "asia"}'}, "region has a value that it does not accept"),
         ({"jobParams": '{"day": "2027-02-28"}'}, "region is missing"),
         ({"jobRevision": "1"}, "not the newest revision"),
         ({"jobRevision": "9"}, "has only 2 revisions"),

@@ -58,7 +58,7 @@ def run_of(job: Job, **params: Any) -> Any:
         ("params: {a: {from: item}}", "params.a: only a job has parameters"),
         ("params: {a-b: 1}", "params: 'a-b' can't be the name"),
         ("params: {used: 1}", "params.used: is also set in env"),
-        ('params: {a: "\\0"}', "params.a: a variable takes"),
+        ('params: {a: "\\0"}', "params.a: a variable can have"),
         ("forEach: {task: word}", "forEach: needs the type list, but {task: word} has the type text"),
         ("forEach: pages", "forEach: write one of these"),
         ("onlyIf: {task: word}", "onlyIf: needs the type boolean"),
@@ -68,7 +68,7 @@ def run_of(job: Job, **params: Any) -> Any:
         ("onEach: []", "onEach: list 1 to"),
         ("onEach: [a, a]", "onEach: list 1 to"),
         ("atOnce: 2", "atOnce: this step is a single task"),
-        ("requireAll: true", "requireAll: goes with onEach"),
+        ("requireAll: true", "requireAll: requires onEach"),
     ],
 )
 def test_a_mistake_in_a_workflow_is_refused_with_its_line(line: str, message: str) -> None:

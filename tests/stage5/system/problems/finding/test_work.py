@@ -134,7 +134,7 @@ def test_a_server_that_is_away_is_named_instead_of_its_own_agent(system: Watched
     first, second = (Member(name=name, boot="b", host=f"{name}.lan", pid=1, url=None) for name in ("one", "two"))
     system.cluster["managers"] = [first]
     problem = system.only("agent-lost:two")
-    assert problem.summary.startswith("The server on the machine two.lan is away")
+    assert problem.summary.startswith("The server on the machine two.lan is unreachable")
     assert "start `dts server`" in problem.advice
     system.cluster["managers"] = [first, second]
     assert "start its agent" in system.only("agent-lost:two").advice
