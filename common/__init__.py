@@ -1,4 +1,4 @@
-"""What every stage of dts stands on: a small core, the features around it, and adapters. Begin with README.md."""
+"""The code that all stages share: a small core, the features around it, and adapters. Begin with README.md."""
 
 from common.moved import keep_old_names
 

@@ -10,7 +10,7 @@ from simulation.rollouts import WIDTHS
 BATCH = 3
 """How many items one script creates in a simulation, so that a crash can interrupt a short list."""
 FAILS, ATTEMPT = "!", "#"
-"""Marks in an item: its first attempt fails; the place for the attempt number of the task that returns the list."""
+"""Marks in an item: its first attempt fails; a placeholder for the attempt number of the task that returns the list."""
 
 
 def list_workflow(random: Random) -> Workflow:

@@ -9,7 +9,7 @@ FAULTS_UNTIL = 3.0
 REACHED_WITHIN = 3.0
 """How long it takes at most until a process reaches a crash point, in seconds."""
 SERVERS = {1: ("redis",), 2: ("redis", "registry")} | dict.fromkeys((3, 4, 5), ("redis", "registry", "bus"))
-"""The servers of each stage. The registry and the bus are Redis servers that take the place of ZooKeeper and Kafka."""
+"""The servers of each stage. The registry and the bus are Redis servers that replace ZooKeeper and Kafka."""
 DIRECT = "agent-2"
 """The agent of stage 5 that does not join."""
 

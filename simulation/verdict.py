@@ -29,7 +29,7 @@ WAIT_BOUND = 30.0
 
 @dataclass(frozen=True, slots=True)
 class SimulationResult:
-    """The result of a run: its figures, and each violation with its evidence."""
+    """The result of a run: its counts, and each violation with its evidence."""
 
     seed: int
     tasks: int

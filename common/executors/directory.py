@@ -46,7 +46,7 @@ class AttemptDirectories:
 
     def __init__(self, work_dir: Path) -> None:
         self._work_dir = work_dir.absolute()
-        # Joining texts is much faster than joining paths.
+        # Joining strings is much faster than joining paths.
         self._beginning = f"{self._work_dir}/"
         self.short = ShortPathLink(self._work_dir).to
         """Returns the path of a file in one of these directories, if possible with less than 60 characters."""
@@ -93,7 +93,7 @@ class AttemptDirectories:
         return Path(directory, name)
 
     def make_needs(self, needed: Iterable[DependencyResult] = ()) -> Path:
-        """Create a separate directory that says how other tasks ended, with a subdirectory for each.
+        """Create a separate directory with the results of other tasks, with a subdirectory for each.
 
         `Commands` takes an empty one, and writes the whole results there. Raises OSError, like `make`.
         """
@@ -137,7 +137,7 @@ class AttemptDirectories:
 def _set_free(directory: str | Path, free: str) -> bool:
     """Rename a directory if it is as `mkdir` made it. Returns whether it did."""
     if library := loaded():
-        # One call, because after each system call Python's threads compete for its lock.
+        # One call, because after each system call Python's threads compete for the GIL.
         return bool(library.set_free(os.fsencode(directory), os.fsencode(free)))
     return _untouched(directory) and _renamed(directory, free)
 
@@ -224,7 +224,7 @@ class ShortPathLink:
     """A link in the system's temporary directory to a directory with a long path. Thread-safe."""
 
     def __init__(self, directory: Path) -> None:
-        # Texts, because each attempt uses them, and paths take much longer.
+        # Strings, because each attempt uses them, and Path objects are much slower.
         self._directory = str(directory)
         self._link = str(_folder() / (PREFIX + blake2b(os.fsencode(directory), digest_size=4).hexdigest()))
         self._checked: tuple[int, int, int] | None = None
@@ -259,7 +259,7 @@ class ShortPathLink:
         try:
             os.symlink(self._directory, self._link)  # noqa: PTH211
         except FileExistsError:
-            # Another thread was first.
+            # Another thread has created the link first.
             return self._exists()
         except OSError as error:
             log.warning("tasks have a long TMPDIR: can't make the link %s: %s", self._link, error.strerror)

@@ -91,7 +91,7 @@ def unless_cancelled(cancelled: Cancellation, request: Callable[[], T]) -> T:
 
 
 class NeedsWriter:
-    """Fills the directory of one attempt. While Redis is away, it waits."""
+    """Fills the directory of one attempt. While Redis is unavailable, it waits."""
 
     def __init__(self, directory: Path, cancelled: Cancellation, command: str = "") -> None:
         """A masked value is worth a warning only if the `command` names its file."""

@@ -46,7 +46,7 @@ class NoSandbox(Exception):
 
 
 class Sandbox(Protocol):
-    """Keeps commands away from the rest of the machine. stage5_ops/agents/sandbox implements it."""
+    """Isolates commands from the rest of the machine. stage5_ops/agents/sandbox implements it."""
 
     def run(self, command: Command, cancelled: Cancellation, output: Output, enclosures: Enclosures) -> Result:
         """Do what `run_process` does, in a new sandbox."""

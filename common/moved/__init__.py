@@ -160,7 +160,7 @@ def new_name(module: str) -> str:
         return MOVED[module]
     package, _, last = module.rpartition(".")
     moved = package and new_name(package)
-    # It may have moved again from its place in the new package.
+    # It may have moved again from its location in the new package.
     return MOVED.get(f"{moved}.{last}", f"{moved}.{last}") if moved else ""
 
 

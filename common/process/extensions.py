@@ -63,7 +63,7 @@ def implementing(interface: type, part: T) -> T:
 
 
 def describe_error(error: BaseException) -> str:
-    """Return an error that the caller has caught from an extension, with its place there. Internal."""
+    """Return an error that the caller has caught from an extension, with its file and line. Internal."""
     return f"{error!r:.300}{place_of(error)}"
 
 

@@ -1,4 +1,4 @@
-"""Refuses on other systems what needs Linux. Internal."""
+"""Refuses to run Linux-only features on other systems. Internal."""
 
 import sys
 
@@ -8,7 +8,7 @@ SYSTEMS = {"darwin": "macOS", "win32": "Windows"}
 
 
 class NeedsLinux(DtsError):
-    """Something can't run on this operating system. The message names the ways to get a Linux."""
+    """Something can't run on this operating system. The message names the ways to run Linux."""
 
 
 def is_linux() -> bool:

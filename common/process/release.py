@@ -3,7 +3,7 @@
 from functools import cache
 
 DISTRIBUTION = "dts-scheduler"
-"""On the package index `dts` is another project."""
+"""The name `dts` belongs to another project on the package index."""
 
 
 @cache

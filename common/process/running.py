@@ -83,7 +83,7 @@ class Lifecycle(Protocol):
 
 @runtime_checkable
 class Drainable(Protocol):
-    """A boot whose clients must be able to leave before it ends, such as an API behind a load balancer."""
+    """A boot that must drain its clients before it ends, such as an API behind a load balancer."""
 
     def leave(self, pause: Callable[[float], bool]) -> None:
         """Announce the shutdown, and keep serving until `pause`, which waits for so many seconds, returns."""

@@ -1,4 +1,4 @@
-"""Keeps the code of an extension from blocking dts. Python can't kill a thread, so these are the nearest things."""
+"""Keeps the code of an extension from blocking dts. Python can't kill a thread, so these are the workarounds."""
 
 import ctypes
 import threading

@@ -48,7 +48,7 @@ class Token:
     jobs: tuple[str, ...] = ()
     """The patterns of a runner's jobs."""
     grants: tuple[Grant, ...] = ()
-    """Its roles, if one of them holds only in a project. `role` is then the highest of them. Internal."""
+    """Its roles, if one of them applies only in a project. `role` is then the highest of them. Internal."""
     task_id: str = ""
     """The task, if this is the token of one of its attempts. Internal."""
 
@@ -197,7 +197,7 @@ class Tokens:
 def append_token(path: Path, token: Token) -> None:
     """Add a token to the file. A missing file is created, readable only by its owner.
 
-    Raises BadSetting if the name is taken or the file can't be written.
+    Raises BadSetting if the name is in use or the file can't be written.
     """
     try:
         known = read_tokens(path)[0] if path.exists() else []

@@ -1,4 +1,6 @@
-"""Leader election: a thread that runs for an office, and another one for each term of leadership.
+"""Leader election: one thread campaigns, and another one runs each term of leadership.
+
+An `office` is the name of a role that has one leader at a time, like "scheduler".
 
   stand ◄──────────────── released
     │ won                    ▲
@@ -19,11 +21,11 @@ from common.registries.expiry import LostEvent
 from common.registries.periodic import PeriodicThread
 
 LEAD_STOP_TIMEOUT = 1.0
-"""How long to wait for `lead` to return before the office is released anyway, in seconds."""
+"""How long to wait for `lead` to return before the leadership is released anyway, in seconds."""
 CLOSE_WITHIN = 10.0
 """How long `close` waits for `lead` to return, in seconds."""
 CAMPAIGN_EVERY = 0.25
-"""Seconds between two checks of an office that another candidate holds, if no notification arrives."""
+"""Seconds between two checks while another candidate leads, if no notification arrives."""
 AFTER_TERM = 0.2
 """Seconds before a candidate runs again, so that others can lead first."""
 
@@ -32,24 +34,24 @@ log = logging.getLogger("dts.registry")
 
 @dataclass(frozen=True, slots=True)
 class Leadership:
-    """A held office: its epoch, and the monotonic time until which leadership is certain."""
+    """A term of leadership: its epoch, and the monotonic time until which leadership is certain."""
 
     epoch: int
     until: float
 
 
 class Candidacy(Protocol):
-    """A candidate's entry for an office on a server. Called by one thread."""
+    """A candidate's entry in an election, as the server stores it. Called by one thread."""
 
     def stand(self) -> Leadership | None:
-        """Add or renew the entry, and return whether it holds the office. A recreated entry has a new epoch.
+        """Add or renew the entry. Returns the leadership if it leads, or None. A recreated entry has a new epoch.
 
         Raises Unavailable.
         """
         ...
 
     def resign(self) -> None:
-        """Remove the entry and release the office. The next `stand` creates a new entry. Raises Unavailable."""
+        """Remove the entry and give up the leadership. The next `stand` creates a new entry. Raises Unavailable."""
         ...
 
 
@@ -65,7 +67,7 @@ class _Term(Term):
 
 
 class Campaign:
-    """Runs for an office until it is closed. `pace` returns the seconds between two renewals."""
+    """Takes part in an election until it is closed. `pace` returns the seconds between two renewals."""
 
     def __init__(
         self,

@@ -27,7 +27,7 @@ class MemberEntry:
 
 @dataclass(frozen=True, slots=True)
 class ElectionState:
-    """The last term of an office."""
+    """The last term of leadership in one election."""
 
     candidate: str = ""
     token: str = ""

@@ -20,7 +20,7 @@ class PeriodicThread:
     """Repeats `step`, which returns the seconds until the next one. At the end it calls `finish`.
 
     After an error it waits and continues; repeated errors are logged once. `finish` is repeated as long as it
-    raises Unavailable, because its entries would otherwise stay on a server that was away for a moment.
+    raises Unavailable, because its entries would otherwise stay on a server that was down for a moment.
     """
 
     def __init__(self, name: str, step: Callable[[], float], finish: Callable[[], None], clock: Clock) -> None:

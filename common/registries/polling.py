@@ -22,7 +22,7 @@ class PollingRegistry(ABC):
     """A Registry that polls a server. Members that are silent for `session` seconds are considered gone."""
 
     stand_every, look_every = CAMPAIGN_EVERY, POLL_INTERVAL
-    """Seconds between two checks of an office that another candidate holds, and between two polls of a watch."""
+    """Seconds between two checks while another candidate leads, and between two polls of a watch."""
     slower = 1.0
     """How many times less often a registration is checked if its owner needs no proof."""
 
@@ -90,7 +90,7 @@ class PollingRegistry(ABC):
 
     @abstractmethod
     def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        """Create a candidate's entry for an office. `hint` is called when the candidates may have changed."""
+        """Create a candidate's entry in an election. `hint` is called when the candidates may have changed."""
 
     @abstractmethod
     def _disconnect(self) -> None: ...

@@ -1,4 +1,4 @@
-"""A registry with leases in Redis: members and leaders that don't renew in time lose their place.
+"""A registry with leases in Redis: members and leaders that don't renew in time are removed.
 
 Leases expire by Redis' clock. The owner uses its own clock, counts from before its request, and subtracts a margin.
 A channel notifies watchers, so that they see changes sooner.
@@ -27,7 +27,7 @@ from common.transports.redis.client import ReplicatedClient, redis_errors
 LISTEN = 0.3
 """How long one step listens, in seconds. It is short, so that a shutdown is noticed soon."""
 LISTEN_LONG = 30.0
-"""The same if it can be interrupted."""
+"""How long one step listens if the wait can be interrupted, in seconds."""
 
 
 class RedisLeaseRegistry(PollingRegistry):

@@ -32,7 +32,7 @@ class NoProvider(Unavailable):
 class Providers:
     """The last known addresses of a service. Thread-safe; never blocks.
 
-    If the registry is away or lists no provider, the last known ones are kept, because they may still answer.
+    If the registry is unavailable or lists no provider, the last known ones are kept, because they may still answer.
     """
 
     def __init__(self, registry: Registry, service: str) -> None:

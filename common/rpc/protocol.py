@@ -1,4 +1,4 @@
-"""The protocol of RPC connections: both sides prove who they are, then they exchange plain values as JSON.
+"""The protocol of RPC connections: both sides authenticate, then they exchange plain values as JSON.
 
     server → client    "DTSRPC", the version, 32 random bytes s
     client → server    "DTSRPC", the version, 32 random bytes c, HMAC(secret, "client", service, s, c)
@@ -69,7 +69,7 @@ VERSION = 1
 NONCE = 32
 PROOF = 32
 WITHIN = 3.0
-"""The time limit for each step of the proofs, in seconds."""
+"""The time limit for each step of the handshake, in seconds."""
 
 
 class HandshakeFailed(Exception):

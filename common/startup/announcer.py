@@ -53,7 +53,7 @@ class FeatureAnnouncer(Service):
         """Gets the features that are in use."""
 
     def admit(self) -> None:
-        """Raise Outdated if this process lacks a feature that is in use. If Redis is away, `step` checks it later.
+        """Raise Outdated if this process lacks a feature that is in use. If Redis is down, `step` checks it later.
 
         Raises BadSetting if a restore has not finished, because the next one would delete what is accepted now.
         """

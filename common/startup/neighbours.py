@@ -75,7 +75,7 @@ class NeighbourCheck:
         """Wait while only neighbours use the path or the topics. Returns False if `pause` ended the wait.
 
         After Redis was emptied, our own processes look like neighbours, until they announce themselves again or their
-        sessions expire. Raises BadSetting if neither happens. A server that is away at first does not delay the start.
+        sessions expire. Raises BadSetting if neither happens. A server that is down at first does not delay the start.
         """
         seen: Neighbours | None = None
         since = clock.monotonic()
@@ -102,7 +102,7 @@ class NeighbourCheck:
                 return False
 
     def owners(self) -> Iterator[Neighbours]:
-        """Like `find`, but only for the places that have no process of ours."""
+        """Like `find`, but only for servers on which no process of ours is registered."""
         return (others for others in self.find() if not others.beside_ours)
 
     def _refusal(self, first: Neighbours) -> str:
@@ -161,7 +161,7 @@ class PathGuard:
     """Makes the check for a process that has started without it, before its first node in ZooKeeper. Thread-safe."""
 
     def __init__(self, check: NeighbourCheck, clock: "Clock", lost: threading.Event | None) -> None:
-        """`lost` is set if the path is taken. The next boot then refuses to start."""
+        """`lost` is set if another installation uses the path. The next boot then refuses to start."""
         self._check = check
         self._clock = clock
         self._lost = lost

@@ -99,7 +99,7 @@ class Resources:
         """Raise BadSetting if another installation uses our ZooKeeper path or Kafka topics. Internal.
 
         Only the servers that this process uses are checked. It may wait, and returns False if `pause` ended that.
-        If ZooKeeper is away, its path is checked later, and `lost` is set if that is taken.
+        If ZooKeeper is away, its path is checked later, and `lost` is set if another installation uses it.
         """
         settings = self.settings
         uses_zookeeper = "registry" in vars(self) and settings.zookeeper

@@ -1,4 +1,4 @@
-"""Lets services rest while the store has no work for them, and wakes them when it has. Internal.
+"""Lets services sleep while the store has no work for them, and wakes them when work arrives. Internal.
 
     waker.work(keys.unreachable).wakes(scan)
 
@@ -44,7 +44,7 @@ class Work:
     def wakes(self, service: Service, rest: float = LONGEST_REST, *, alone: float = LONGEST_REST) -> Service:
         """Let the service rest for `rest` seconds at a time while there is no such work, and return it.
 
-        `alone` replaces `rest` in a server that is alone with its own store, because it has no others to look after.
+        `alone` replaces `rest` in a server that is alone with its own store, because it monitors no other servers.
         Several kinds of work can wake one service; the last call decides when it rests.
         """
         waker = self._waker
@@ -78,7 +78,7 @@ class Work:
             return [service for known in self.services if (service := known())] if was_quiet else []
 
     def begin_quiet(self, checked_at: float) -> None:
-        """Let the services rest, unless they were stirred during the check that found no work."""
+        """Let the services rest, unless they were woken during the check that found no work."""
         with self._lock:
             self._quiet = self.awake_until <= checked_at
 

@@ -88,7 +88,7 @@ class AgentPool:
         self._by_label: dict[tuple[str, str], dict[str, Candidate]] = {}
         self._turn = 0
         self.version = 0
-        """Internal. It rises when agents come or go, get other labels or owners, or are shut or opened."""
+        """Internal. It rises when agents join or leave, change labels or owners, or stop or resume getting tasks."""
 
     def __len__(self) -> int:
         return len(self._members)
@@ -275,7 +275,7 @@ def awaited_machine(lent: Candidate, asked: Requirements) -> str:
     """Return the machine of the task's own project that keeps it off this borrowed one, or ''. Internal.
 
     Unless the task asks for a sandbox, it may need that machine's files. So it waits while the machine is full,
-    drained or away, or refuses untrusted tasks.
+    drained or disconnected, or refuses untrusted tasks.
     """
     type_, labels, fields, _, project = asked
     machines = () if SANDBOX in fields else lent.ownership.machines_of_guests.get(project, ())

@@ -1,1 +1,1 @@
-"""Helpers for text, JSON, YAML and times. They know nothing about tasks."""
+"""Helpers for text, JSON, YAML and times. They don't depend on tasks."""

@@ -26,7 +26,7 @@ EXAMPLES = "like 90s, 5m or 1h30m"
 def parse_duration(text: str) -> float | None:
     """Return the seconds of a duration, or None if the text is not one. Units must go from large to small.
 
-    A capital M is no unit, because other programs take it for a month.
+    A capital M is no unit, because other programs read it as a month.
     """
     if not re.fullmatch(DURATION, text.strip()):
         return None

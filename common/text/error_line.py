@@ -19,7 +19,7 @@ _MOST_LINES = 10_000
 _NEAR = 8
 """How many ordinary lines may follow an error. An earlier one was probably handled."""
 _LONGEST_MESSAGE = 60
-"""How many lines may lie between the name of an error and its stack trace."""
+"""How many lines may be between the name of an error and its stack trace."""
 
 _ERROR = re.compile(
     r"""(?:Exception\ in\ thread\ "|Caused\ by:\ |\ *\[cause\]:\ |panic:\ |fatal\ error:\ )

@@ -18,7 +18,7 @@ MAX_FILE = 10_000_000
 """The largest file, in bytes."""
 _TOO_LARGE = f"is larger than {MAX_FILE:,} bytes; split it, or put large data into files that the tasks read"
 _NEEDS_QUOTES = re.compile(r"[\x85\u2028\u2029]|^[^\S \t\n]|^[\u2018\u201c]")
-"""Line breaks that only YAML knows, and first characters that the reader takes for mistakes."""
+"""Line breaks that only YAML knows, and first characters that the reader treats as mistakes."""
 _LIKE_JSON = re.compile(r'[\s\[]*+(\{\s*+)?+("|//|/\*|$)')
 
 

@@ -1,4 +1,4 @@
-"""The results of a benchmark: figures with their floors, and the ratio between them."""
+"""The results of a benchmark: measurements with their baselines (floors), and the ratio between them."""
 
 import math
 from collections.abc import Iterable, Sequence
@@ -12,7 +12,7 @@ GROUPS = {
     SERVER: "dts server with its defaults, through the API",
     ENGINE: "The engine: no archive, and nothing is synced to disk",
 }
-"""The groups of figures, with their headings."""
+"""The groups of measurements, with their headings."""
 QUIET = 0.35
 """How many cores other programs may use. Results are marked if they used more."""
 IN_MEMORY = "The server's data was in memory (tmpfs), where a sync costs nothing. Set TMPDIR to a folder on a disk."
@@ -102,7 +102,7 @@ class BenchmarkReport:
 
     @property
     def noisy(self) -> list[str]:
-        """The ids of figures that were measured while other programs kept the machine busy."""
+        """The ids of measurements that were made while other programs kept the machine busy."""
         return [figure.id for figure in self.figures if not figure.quiet]
 
     @property
@@ -112,7 +112,7 @@ class BenchmarkReport:
 
     @property
     def groups(self) -> dict[str, list[Measurement]]:
-        """The figures under the heading of each group that has any."""
+        """The measurements under the heading of each group that has any."""
         found = {title: [one for one in self.figures if one.group == group] for group, title in GROUPS.items()}
         return {title: figures for title, figures in found.items() if figures}
 

@@ -1,4 +1,4 @@
-"""The sections of `dts bench`, and the figures of each."""
+"""The sections of `dts bench`, and the measurements of each."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -28,7 +28,7 @@ class MeasurementSpec:
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """One benchmark: its function, its number of tasks by default and with --quick, and its figures."""
+    """One benchmark: its function, its number of tasks by default and with --quick, and its measurements."""
 
     measure: Callable[[Target, int, Progress], list[Reading]]
     tasks: int

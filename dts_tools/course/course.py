@@ -32,7 +32,7 @@ class NoSuchStep(DtsError):
 
 @dataclass(frozen=True, slots=True)
 class Lesson:
-    """A step with its place in the course."""
+    """A step with its position in the course."""
 
     stage: int
     number: int

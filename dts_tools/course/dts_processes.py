@@ -43,7 +43,7 @@ def start_dts_processes(trial: CheckRun, *names: str) -> None:
 
 def _load(trial: CheckRun) -> None:
     """Load the modules once for all processes, also those of later checks."""
-    log = _log(trial, "nursery")
+    log = _log(trial, "fork-server")
     FORK_SERVER.load(MODULES, os.environ, log)
     if not FORK_SERVER.loaded():
         raise StartFailed("the modules of dts can't be loaded", log.read_text())

@@ -81,7 +81,7 @@ class Program:
 
     @property
     def lost_port(self) -> bool:
-        """Whether another program has taken its port."""
+        """Whether another program uses its port."""
         if not (self.port and self._child and self._serves()):
             return False
         return not any(self.port in listening_ports(pid) for pid in (self._child.pid, *self._below()))

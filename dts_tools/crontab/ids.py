@@ -58,7 +58,7 @@ def names_of(jobs: Sequence[tuple[str, str]]) -> list[str]:
 
 
 def free_id(name: str, taken: Container[str]) -> str:
-    """Return `name`, or the first of `name-2`, `name-3` … that is not taken. Long names are cut."""
+    """Return `name`, or the first of `name-2`, `name-3` … that is not in use. Long names are cut."""
     endings = (f"-{number}" if number > 1 else "" for number in count(1))
     return next(one for ending in endings if (one := name[: LONGEST - len(ending)] + ending) not in taken)
 

@@ -9,7 +9,7 @@ from common.text.passwords import is_password, passwords_in
 from dts_tools.crontab.parsing import CrontabEntry
 
 IN_URL = "URL_PASSWORD"
-"""The variable that takes the place of a password in a URL in a command."""
+"""The variable that replaces a password in a URL in a command."""
 _CLOSED = re.compile(r"""(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"])*""", re.DOTALL)
 
 

@@ -62,7 +62,7 @@ def _replicas(unreplicated: list[str], brokers: int) -> CheckResult:
 
 
 def _neighbours(check: NeighbourCheck, registry: Registry) -> Iterator[CheckResult]:
-    # Other checks report a server that is away.
+    # Other checks report a server that is unavailable.
     with suppress(Unavailable):
         for found in check.find():
             leader = registry.leader("scheduler")

@@ -31,7 +31,7 @@ class KeyKind(Enum):
     SCHEDULE_HISTORY = auto()
     WORKFLOW = auto()
     LIMIT = auto()
-    """The tasks that have places under a limit, or wait for one."""
+    """The tasks that hold slots of a limit, or wait for one."""
     PLUGIN = auto()
     """A key of a plug-in with an id in its name."""
     FIXED = auto()

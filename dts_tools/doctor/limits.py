@@ -1,4 +1,4 @@
-"""LimitCheck: are the places under them taken only by tasks with agents?"""
+"""LimitCheck: checks that only tasks that are assigned to agents hold slots of limits."""
 
 import json
 from collections.abc import Iterable, Sequence
@@ -19,7 +19,7 @@ class LimitCheck:
         self._store, self._redis, self._tally, self._repair = store, redis, tally, repair
 
     def check(self, names: Iterable[str]) -> None:
-        """Look at these limits, and note tasks that have a place without being with an agent."""
+        """Look at these limits, and note tasks that hold a slot without being assigned to an agent."""
         for name in names:
             if not name.endswith(":waiting"):
                 # Two looks, because a task may just be leaving.

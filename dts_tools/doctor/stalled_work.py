@@ -57,7 +57,7 @@ class StalledWorkCheck:
     def _uncovered(self) -> Iterator[Finding]:
         for status in sorted(IN_PROGRESS):
             for part in scan_members(self._redis, self._keys.index(status), BATCH):
-                # Read the tasks before the leases. Otherwise a lease that was just taken would be missed.
+                # Read the tasks before the leases. Otherwise a lease that was just acquired would be missed.
                 facts = [one for one in self._looker.look(part) if one.status in IN_PROGRESS]
                 boots = self._boots({one.fields.agent for one in facts})
                 for one in facts:

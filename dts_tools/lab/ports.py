@@ -80,7 +80,7 @@ def listening_ports(pid: int) -> set[int]:
 def _first_ephemeral() -> int:
     """Return the lowest port that the kernel uses for outgoing connections.
 
-    Servers must not use such ports. While a server is away, the kernel may choose its port for a client that tries to
+    Servers must not use such ports. While a server is down, the kernel may choose its port for a client that tries to
     reconnect. The client would be connected to itself, and the server could not start again.
     """
     try:

@@ -20,7 +20,7 @@ def where_to_begin(language: str) -> str:
 
 
 def what_next(done: PathStep, language: str) -> str:
-    """Return the last lines of a step: its place in the stage, and the commands of the next step.
+    """Return the last lines of a step: its position in the stage, and the commands of the next step.
 
     Returns '' for the stages of other packages.
     """

@@ -9,7 +9,7 @@ from dts_tools.learning_path.directions import SOURCE_ROOT
 
 
 class ExcerptError(Exception):
-    """A place is missing in its file, or ambiguous."""
+    """An excerpt is missing in its file, or ambiguous."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Excerpt:
 
 
 def cut(place: Place) -> Excerpt:
-    """Read the lines of a place from its file. Raises ExcerptError."""
+    """Read the lines of an excerpt from its file. Raises ExcerptError."""
     try:
         lines = (SOURCE_ROOT / place.file).read_text(encoding="utf-8").split("\n")
         spans = _spans(place, lines)

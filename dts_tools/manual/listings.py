@@ -63,7 +63,7 @@ def with_code(root: Path, stage: int, readme: str, texts: Texts) -> str:
 
 
 def with_excerpts(readme: str, guide: ReadingGuide) -> str:
-    """Return a README with the excerpts of `dts read`. Raises ValueError if it has no place for them."""
+    """Return a README with the excerpts of `dts read`. Raises ValueError if it has no marker for them."""
     before, after = readme.split(EXCERPTS)
     return before + as_markdown(guide, _side_by_side) + after
 

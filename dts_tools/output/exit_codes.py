@@ -13,7 +13,7 @@ class ExitCode(IntEnum):
     """The command line or a setting is wrong, or a check could not run."""
     NOT_FOUND = 3
     REFUSED = 4
-    """The server refused the request: the id is taken, the task has ended, or the queue is full."""
+    """The server refused the request: the id is in use, the task has ended, or the queue is full."""
     UNREACHABLE = 5
     """The server can't be reached, or its configuration is unsafe."""
     INCOMPLETE = 6

@@ -131,7 +131,7 @@ class SimulatedRedisServer:
 
 
 def _nested(row: tuple[Any, ...], at: int) -> tuple[Any, int]:
-    """Read one value at place `at` of a row from data.lua. Returns the value, and the place after it.
+    """Read one value at index `at` of a row from data.lua. Returns the value, and the index after it.
 
     A list is stored as True, its length, and its elements.
     """

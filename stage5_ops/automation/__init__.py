@@ -1,1 +1,1 @@
-"""What runs, when, and who is told: jobs, approvals, webhooks, calendars, late runs and notifications."""
+"""What runs, when, and who is notified: jobs, approvals, webhooks, calendars, late runs and notifications."""

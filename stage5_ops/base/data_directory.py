@@ -58,7 +58,7 @@ class State:
 
     format: int = FIRST_FORMAT
     id: str = field(default_factory=lambda: secrets.token_hex(8))
-    """Tells this directory from those of other servers on the same store."""
+    """Distinguishes this directory from those of other servers on the same store."""
     installation: str = ""
     """The id of the data that this server has served; '' before its first start."""
     redis_url: str = field(default="", repr=False)

@@ -29,7 +29,7 @@ def sync(path: Path) -> None:
 
 
 def state_directory(name: str) -> Path:
-    """Return the directory with this name in the place where this user's programs keep their state."""
+    """Return the directory with this name in the folder where this user's programs keep their state."""
     if os.geteuid() == 0:
         return Path("/var/lib", name)
     state = Path(os.environ.get("XDG_STATE_HOME", ""))

@@ -55,7 +55,7 @@ def masked_gaps(before: str, after: str) -> str:
 def _masked_parts(before: Any, after: Any) -> Gaps:
     if before == after:
         return ""
-    # Its parts are listed only to tell masks from asterisks that the task has returned itself.
+    # Its parts are listed only to distinguish masks from asterisks that the task has returned itself.
     if has_mask(before) and isinstance(after, list) and len(before) == len(after):
         return gaps_of_parts(enumerate(map(_masked_parts, before, after)))
     if has_mask(before) and isinstance(after, dict) and before.keys() == after.keys():

@@ -42,7 +42,7 @@ class Placement(TypedDict):
 
 
 def placements_of(definition: Mapping[str, Any]) -> list[Placement]:
-    """Like `machines_of`, but it tells one machine from all, and names the steps."""
+    """Like `machines_of`, but it distinguishes one machine from all, and names the steps."""
     steps = (definition.get("workflow") or {}).get("tasks") or {"": definition.get("task")}
     found: dict[tuple[str, ...], Placement] = {}
     for name, step in steps.items():

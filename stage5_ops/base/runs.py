@@ -108,7 +108,7 @@ class RunRef:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """A run as it stands. Times are timestamps. A field is empty if the run has no value for it, or it was not read."""
+    """The state of a run. Times are timestamps. A field is empty if the run has no value for it, or it was not read."""
 
     ref: RunRef
     status: Status

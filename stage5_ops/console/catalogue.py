@@ -21,7 +21,7 @@ class Catalogue:
     def __call__(self, text_id: str, **values: object) -> str:
         """Return the text with its values. An unknown id, from an API with another version, is returned itself."""
         text = self.texts.get(text_id, text_id).format_map(values)
-        # With the values, a page can tell our backticks from those of users.
+        # With the values, a page can distinguish our backticks from those of users.
         return Phrase(text, text_id, *values.values()) if "`" in text else text
 
     def get(self, text_id: str, otherwise: str = "") -> str:

@@ -28,7 +28,7 @@ SIGN_OF_LIFE = 2.0
 """After so many seconds without content, an empty line is sent."""
 RUNNER_EVERY = 2
 """Seconds between two updates of a runner's or a team's page that is not that of a task. With the shared marks, the
-moment of an update would tell them that a foreign task or an agent has changed."""
+moment of an update would reveal to them that a foreign task or an agent has changed."""
 BYTES_PER_SECOND = 250_000
 LONGEST_SPACING = 3.0
 """In seconds. With SIGN_OF_LIFE, it must stay well below the time for which the browser accepts silence."""
@@ -54,7 +54,7 @@ class _OpenPage:
     def __init__(self, console: Console, page: PageRoute, path: Mapping[str, str]) -> None:
         self._console, self._page, self._path = console, page, path
         self.streams = console.context.streams
-        """The places for requests that stay open. After `content`, it is the share of the user's projects."""
+        """The connection slots for requests that stay open. After `content`, it is the share of the user's projects."""
         task_id = path.get("task_id", "")
         # A step's id has a dot. Its page also shows the other steps, so it follows all tasks.
         self._task_id = "" if "." in task_id else task_id

@@ -173,7 +173,7 @@ class PageRequest:
         if self.unchecked:
             return [outage(self.unchecked)]
         if not self.may(Role.VIEWER):
-            # Alarms tell of agents and of other tasks. A runner learns only of old data and its own late runs.
+            # Alarms reveal agents and other tasks. A runner learns only of old data and its own late runs.
             return [replace(alarm, runbook="", kind="") for alarm in self._runner_alarms()] if self.role else ()
         return banner_alarms(seen, stale()) if seen else ()
 

@@ -1,4 +1,4 @@
-"""Sentences about a task: how it stands, why an attempt failed, and what happened to it."""
+"""Sentences about a task: its state, why an attempt failed, and what happened to it."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

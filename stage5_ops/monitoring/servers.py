@@ -89,7 +89,7 @@ def _listening(on_alert: OnAlert) -> Iterator[AlertReceiver]:
 def _running(
     folder: Path, name: str, command: Callable[[int], Sequence[str]]
 ) -> Iterator[tuple["subprocess.Popen[bytes]", int]]:
-    """Start a server on a free port, and wait until it is ready. If the port is taken meanwhile, try another one."""
+    """Start a server on a free port, and wait until it is ready. If the port is in use meanwhile, try another one."""
     for port in free_ports():
         with _process(folder, name, command(port)) as process:
             if _ready(process, port):

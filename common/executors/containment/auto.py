@@ -66,5 +66,5 @@ class AutoEnclosures:
 
     def _use(self, enclosures: Enclosures) -> None:
         self._used = enclosures
-        # Not a method that calls it, because each attempt does.
+        # Bound directly instead of wrapped in a method, because each attempt calls it.
         self.enclose: Callable[..., Enclosure] = enclosures.enclose

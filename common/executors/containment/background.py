@@ -18,7 +18,7 @@ _HELPER = re.compile(
       | python\S*\ .*-c\ from\ \S*\.(?:resource_tracker|forkserver)\ import""",
     re.VERBOSE,
 )
-"""Matches the commands of caches and key agents. Only their names tell them from a service that somebody needs."""
+"""Matches the commands of caches and key agents. Only their names distinguish them from services that are needed."""
 _INTERPRETER = re.compile(r"(?:ba|da|a|z|k)?sh|(?:python|perl|ruby|php|node)[\d.]*")
 _STAT = re.compile(rb"(\d{1,9}) \((.{0,64})\) [A-Za-z] (\d{1,9}) (\d{1,9}) (\d{1,9}) ", re.DOTALL)
 _FIRST_WORD = re.compile(r"[A-Za-z0-9]{1,14}(?![A-Za-z0-9])|")

@@ -51,7 +51,7 @@ log = logging.getLogger("dts.executors")
 
 _POLL_INTERVAL = 0.001
 _LONGEST_USUAL = 64
-"""More bytes than the pids of an agent, its fence and its warm interpreters take."""
+"""A buffer size that exceeds the pids of an agent, its fence and its warm interpreters."""
 _KNOWN_FOR = 1.0
 """Seconds for which the agent's own children are remembered. No pid is used again so soon."""
 _UNSUPPORTED = frozenset({errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EBUSY})
@@ -90,9 +90,9 @@ class ControlGroups:
         self._unclaimed = False
         self._listed = -1
         self._usual = b""
-        """What the agent's cgroup.procs has if there are no other processes."""
+        """The content of the agent's cgroup.procs if there are no other processes."""
         self._known, self._known_until = b"", 0.0
-        """What it has if the only others are children of the agent, like warm interpreters."""
+        """The content of that file if the only other processes are children of the agent, like warm interpreters."""
         self._root = self._base = Path()
         self._keeper = LimitEnforcer([], self._root, self._base)
         self.limitings: list[LimitController] = []
@@ -212,7 +212,7 @@ class ControlGroups:
     def take_back(self, slot: CgroupSlot, *, empty: bool = False) -> bool:
         """Reuse a slot if it is empty. Returns whether it is certain that no process of its attempt is left.
 
-        `empty` says that this is known already.
+        `empty` means that the caller already knows that the slot is empty.
         """
         with self._lock:
             self._count_end()

@@ -45,7 +45,7 @@ _KNOWN_FOR = 1.0
 
 
 class FenceOrphans:
-    """The orphans that the fence has adopted, and the tags that tell whose they are. Thread-safe.
+    """The orphans that the fence has adopted, and the tags that identify their attempts. Thread-safe.
 
     `fence` is its pid, or None without a fence. `adopted` is an open file that lists its children.
     """

@@ -117,7 +117,7 @@ class ProcessTree:
         return process
 
     def launch(self, program: Program, cancelled: int) -> None:
-        """Return None: there is nothing to be inside of."""
+        """Return None: a process tree has no control group to start the program in."""
         return
 
     def signal(self, number: int, *, spare_main: bool = False) -> int:
@@ -147,7 +147,7 @@ class ProcessTree:
             if not members or not kill(members, within):
                 break
         with self._trees.lock:
-            # Other attempts must not start now, because their processes could be taken for this one's.
+            # Other attempts must not start now, because their processes could be mistaken for this one's.
             strays = self._own_strays()
             kill(strays, within)
         return len(killed | strays)

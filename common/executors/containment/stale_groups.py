@@ -1,4 +1,4 @@
-"""Finds and removes the control groups that dead boots left. Each boot writes down its groups for that."""
+"""Finds and removes the control groups that dead boots left. Each boot records its groups for that."""
 
 import contextlib
 import os

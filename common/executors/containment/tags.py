@@ -39,5 +39,5 @@ def read_tag(pid: int) -> int:
 
 @cache
 def _prctl() -> Callable[..., int]:
-    # PyDLL keeps the interpreter's lock, which would take longer to get back than the call takes.
+    # PyDLL does not release the GIL. Acquiring it again would take longer than the call itself.
     return ctypes.PyDLL(None).prctl

@@ -12,7 +12,7 @@ SOURCE = Path(__file__).with_name("launch.c")
 COMPILER = "cc"
 _OTHERS_MAY_WRITE = 0o022
 _COMPILE_WITHIN = 60.0
-"""Seconds. It takes a tenth of one on an idle machine."""
+"""The time limit for compiling, in seconds. It takes about 0.1 s on an idle machine."""
 
 
 _loaded: list[ctypes.CDLL] = []
@@ -25,7 +25,7 @@ class NotCompiled(Exception):
 def compiled_file() -> Path:
     """Return where the compiled file is, or will be. Its name depends on the source and the kind of processor.
 
-    Raises NotCompiled if there is no place for it.
+    Raises NotCompiled if there is no directory for it.
     """
     try:
         cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")

@@ -7,7 +7,7 @@ import signal
 from collections.abc import Sequence
 
 Words = ctypes.Array[ctypes.c_char_p]
-"""Texts for a C function, with a NULL at the end."""
+"""An array of strings for a C function, with a NULL at the end."""
 _STDERR = 2
 _ROOM = 1024
 """Bytes for each of glibc's structures. The largest has 336."""

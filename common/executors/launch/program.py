@@ -38,4 +38,4 @@ class LaunchedProgram:
     code: int | None
     """The exit code of a reaped program, negative for a signal, or None if that is unknown."""
     seconds: float
-    """For how long it was waited for."""
+    """How long the launcher waited for it."""

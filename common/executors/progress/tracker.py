@@ -27,7 +27,7 @@ class ProgressTracker:
         self.update = replace(self.update, number=self.update.number + 1, text=text, seconds_left=left)
 
     def drop(self, flaw: str) -> None:
-        """Note why a value is not taken."""
+        """Record why a value was refused."""
         if flaw != self.update.flaw:
             self.update = replace(self.update, number=self.update.number + 1, flaw=flaw)
 

@@ -171,7 +171,7 @@ class WorkerRunner:
         if worker.calls >= self._context.reuse.calls:
             return f"it has run {worker.calls} calls"
         if call.cancelled.is_set():
-            # Whoever cancelled it may be about to kill the process that had its mark.
+            # The thread that cancelled it may be about to kill the process that had its mark.
             return "its call was cancelled"
         if has_progress and not worker.places.empty(progress=True):
             return "its progress can't be deleted"

@@ -29,7 +29,7 @@ _LATER_WAIT_WITHOUT_PIDFD = 20
 
 
 class Answer(NamedTuple):
-    """What a worker says about a call. The function can write to the socket too, so nothing in it is certain."""
+    """A worker's answer to a call. The function can write to the socket too, so nothing in it is certain."""
 
     state: str = ""
     why: str = ""
@@ -128,7 +128,7 @@ class Worker:
         return bool(self._unsent) or self._reset or self.answer().state == OUTDATED
 
     def dismiss(self) -> None:
-        """Tell it that no more calls come. It then ends by itself."""
+        """Signal to the worker that no more calls follow. It then exits by itself."""
         with contextlib.suppress(OSError):
             self._control.shutdown(socket.SHUT_WR)
 

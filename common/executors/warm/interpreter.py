@@ -146,7 +146,7 @@ class Interpreter:
             self._leave()
 
     def kill(self) -> None:
-        """End it at once. Processes that it forked go on."""
+        """End it at once. Processes that it forked keep running."""
         self._control.close()
         self._process.kill()
         self._process.wait()
@@ -174,7 +174,7 @@ class Interpreter:
                 self._control.sendall(request)
             return self._line()
         except (OSError, InterpreterGone) as error:
-            # Whatever it answers later would be taken for the answer to another question. Once it has ended, `changed`
+            # A late response would be mistaken for the response to another request. Once it has ended, `changed`
             # says so, and the next call gets a new one.
             self._process.kill()
             self._process.wait()

@@ -132,7 +132,7 @@ def import_in_call(modules: list[str], directory: str) -> dict[str, BaseExceptio
 
 
 def safe_modules_in_use() -> list[str]:
-    """Return the modules of SAFE that are loaded, unless a module of the user has taken their name."""
+    """Return the modules of SAFE that are loaded, unless a module of the user shadows them."""
     return [name for name in SAFE if name in sys.modules and _is_standard(_file_of(name))]
 
 

@@ -1,6 +1,6 @@
-"""Starts program.py or worker.py as a module, so that Python takes its compiled file.
+"""Starts program.py or worker.py as a module, so that Python loads its cached bytecode.
 
-Compiling it would leave free memory behind, which takes time in each fork.
+Python would compile a file that is run as a script. That leaves freed memory in the heap, which slows each fork.
 """
 
 import os

@@ -67,7 +67,9 @@ class SharedLoop:
         return self._current
 
     def _cancel_others(self, loop: AbstractEventLoop, kept: set[Task[Any]]) -> None:
-        """Otherwise they would go on during the next call, perhaps beside another attempt of their own."""
+        """Cancel leftover asyncio tasks. They would run during the next call,
+        perhaps beside another attempt of their own.
+        """
         import asyncio
 
         # One more turn closes the sockets and generators that the function has just dropped.
@@ -86,7 +88,7 @@ def _first_loop() -> AbstractEventLoop:
     import warnings
 
     if sys.version_info < (3, 12):
-        # A forked child must not use its parent's loop. Later versions see to that themselves.
+        # A forked child must not use its parent's loop. Later versions of Python ensure that.
         policy = asyncio.get_event_loop_policy
         os.register_at_fork(after_in_child=lambda: asyncio.set_event_loop_policy(type(policy())()))
     with warnings.catch_warnings():

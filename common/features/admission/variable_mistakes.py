@@ -47,7 +47,7 @@ def variable_mistakes(path: Path, task: TaskSpec, around: Collection[When] = ())
 
 
 def relies_on(task: TaskSpec, name: str, *, except_by: Read = Read.EMPTY_DEFAULT) -> bool:
-    """Return whether the script reads a variable of dts that it has not taken care of itself."""
+    """Return whether the script reads a variable of dts that it neither sets nor tests itself."""
     return name in str(task.content) and any(found == name and read is not except_by for found, read in _reads(task))
 
 

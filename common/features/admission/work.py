@@ -13,7 +13,7 @@ from common.features.stage5.teams.projects import DEFAULT_PROJECT
 
 
 class Way(Enum):
-    """How work comes in."""
+    """The entry point through which work arrives."""
 
     SUBMIT = auto()
     """Somebody submits tasks or a workflow."""
@@ -47,7 +47,7 @@ class Notifying(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """Tasks that somebody wants to have run: now, again, or by a definition."""
+    """Tasks that a caller asks to run: now, again, or by a definition."""
 
     way: Way
     refusal: type[Rejected]

@@ -30,7 +30,7 @@ class AuditEntry:
     tried: str = ""
     """What was refused: method and path."""
     count: int = 1
-    """How many equal refusals this entry stands for."""
+    """How many equal refusals this entry represents."""
     projects: tuple[str, ...] = ()
     """Stage 5: the projects whose admins may read it. Where it can, the store takes them from what was changed."""
 

@@ -17,7 +17,7 @@ class _Receiver(TypedDict, total=False):
 
 
 Change = Callable[[str, _Receiver], _Receiver]
-"""Takes the place of a `notify` in its document, and a receiver with headers. Returns the changed receiver."""
+"""Called with the path of a `notify` in its document, and a receiver with headers. Returns the changed receiver."""
 _STRING = r'"(?:\\.|[^"\\])*+"?'
 _HEADERS = re.compile(rf'("headers?"\s*:\s*)(?:[{{\[](?:{_STRING}|[^"}}\]])*+[}}\]]?|{_STRING})', re.IGNORECASE)
 
@@ -35,7 +35,7 @@ def hide_headers_in(message: str) -> str:
 def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> Document:
     """Return the document with the stored value for each header that is ***.
 
-    Raises ValueError if `stored` has no such header at the same place and for the same URL. Otherwise, whoever may edit
+    Raises ValueError if `stored` has no such header at the same path and for the same URL. Otherwise, whoever may edit
     a schedule could have the secret sent to another server.
     """
     known: dict[tuple[str, str, str], list[str]] = {}

@@ -1,4 +1,4 @@
-"""Whoever has the URL of a chat can write there, so viewers see only the scheme and host of receivers. Internal."""
+"""Anyone with the URL of a chat can post to it, so viewers see only the scheme and host of receivers. Internal."""
 
 import re
 from collections.abc import Collection, Iterator, Mapping

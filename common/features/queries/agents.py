@@ -41,7 +41,7 @@ class AgentReader(BaseReader):
         return bool(current if held else fenced)
 
     def epoch_conflict(self, epoch: int) -> tuple[str, str] | None:
-        """Return the cause and the cure if the store refuses the current leader, which has this epoch. Internal."""
+        """Return the cause and the fix if the store refuses the current leader, which has this epoch. Internal."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             pipe.get(self.keys.epoch)
             pipe.get(self.keys.current_epoch)

@@ -1,4 +1,4 @@
-"""HintListener: wakes the threads of a process when the tasks end or change that they wait for. Internal."""
+"""HintListener: wakes a waiting thread when the task that it waits for ends or changes. Internal."""
 
 import logging
 import threading

@@ -27,7 +27,7 @@ from common.text.timestamps import from_ms, to_seconds_or_none
 from common.transports.redis.client import redis_errors
 
 SEEN_WITHIN = 25
-"""Within how many seconds the leading scheduler checks a task again that it has set aside."""
+"""Within how many seconds the leading scheduler checks a task again that it has parked."""
 
 
 class Line(NamedTuple):
@@ -222,7 +222,7 @@ class WaitingReader(AgentReader):
         return phrase("quota.running", english, project, most) if most else ""
 
     def _limited_by(self, key: str) -> dict[str, Any]:
-        """Return the reason for a task that waits under this limit, with the tasks that hold the limit's places."""
+        """Return the reason for a task that waits under this limit, with the tasks that hold the limit's slots."""
         with redis_errors():
             held = sorted(map(str, self._redis.smembers(self.keys.limit(key))))
         others = f" and {len(held) - 10} more" if len(held) > 10 else ""

@@ -1,6 +1,6 @@
 """Watches: a process asks for a hint when a task ends or changes, so that it need not poll often. Internal.
 
-As in ZooKeeper, a watch fires once. A hint can be lost, so whoever waits for one must also poll now and then.
+As in ZooKeeper, a watch fires once. A hint can be lost, so a caller that waits for one must also poll.
 """
 
 from contextlib import suppress

@@ -32,10 +32,10 @@ class Assumptions:
     missing: Path
     """The field for the time zone, if it is not set although it matters; otherwise empty."""
     other_zones: list[tuple[str, str]]
-    """Each place that has a time zone, and that zone."""
+    """Each job or variable that has a time zone, and that zone."""
 
     def mistakes(self) -> list[Mistake]:
-        """Return a mistake if UTC is assumed, although another place has a different zone."""
+        """Return a mistake if UTC is assumed, although a job or a variable has a different zone."""
         english = "is not set, so UTC is used, but {0} has {1}. Write `timezone: {1}`, or `timezone: UTC` to keep UTC"
         for place, zone in self.other_zones:
             if self.missing and any(zone_offsets(zone)):

@@ -202,7 +202,7 @@ class StoreSchedules(Operations):
     def recent_failures(self, seconds: float, limit: int) -> Document:
         """Return the `total` of tasks that failed in the last `seconds`, and up to `limit` of their `jobs`.
 
-        A job stands for all failures with one name and `scheduleId`: it has their `count`, and the newest one's
+        A job represents all failures with one name and `scheduleId`: it has their `count`, and the newest one's
         `taskId`, `name`, `reason`, `exitCode`, `updatedAt`, and the end of its `result`.
         """
         groups, total = self._store.failures(self._store.now() - seconds, scope())
@@ -212,7 +212,7 @@ class StoreSchedules(Operations):
             {name: value for name, value in task_document(task).items() if name in _OF_A_FAILURE}
             | {"scheduleId": group.schedule_id, "count": len(group.task_ids), "result": _end_of(task)}
             for group, task in zip(groups, newest, strict=False)
-            # Another project can have taken the id of an archived task.
+            # Another project may have reused the id of an archived task.
             if isinstance(task, Task) and (own is None or own.has(task))
         ]
         return {"jobs": jobs, "total": total}

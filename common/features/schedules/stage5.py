@@ -50,7 +50,7 @@ _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]](
 STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]](
     "stage5_ops.system.problems.store:stuck_ids"
 )
-"""Returns the jobs or schedules whose runs can't go on, according to the last scan for problems."""
+"""Returns the jobs or schedules whose runs can't continue, according to the last scan for problems."""
 
 
 def stored_calendars(redis: Redis, keys: Keys) -> CalendarLookup:

@@ -177,7 +177,7 @@ class ScheduleOperations(ResultReader):
     def schedule_args(
         self, schedule_id: str, schedule: Schedule, decision: Decision, revision: str, source: str = ""
     ) -> list[str]:
-        """Return the arguments that go with `schedule_keys`."""
+        """Return the arguments that correspond to `schedule_keys`."""
         document, calendar = schedule.document(), schedule.timing.calendar
         return [
             *(schedule_id, revision, json.dumps(document, ensure_ascii=False), schedule.digest(), schedule.overlap),

@@ -35,7 +35,7 @@ def shortest(*spans: float | None) -> float | None:
 
 
 class AccessFields(BaseFields):
-    """Only stage 5 takes `user`, the account that runs the task, and `secrets` and `secret_files`.
+    """Only stage 5 accepts `user`, the account that runs the task, and `secrets` and `secret_files`.
 
     These map variables to the names of secrets: the variable gets the value, or the path of a private file with it.
     """
@@ -68,12 +68,12 @@ class AccessFields(BaseFields):
 
 
 class ServerFields(BaseFields):
-    """Only stage 5 takes these fields.
+    """Only stage 5 accepts these fields.
 
     - `dependencies`: with "inline", a PYTHON script runs with the packages that its PEP 723 header names. With
       "project", a SHELL, PYTHON or CALL task runs with the packages of the project in its `files`.
     - `late_after`: a task that has not ended so many seconds after it was due is reported as late.
-    - `sandbox` keeps the task away from the other processes and files of its machine.
+    - `sandbox` isolates the task from the other processes and files of its machine.
     - `max_lost` replaces DTS_MAX_LOST, and also counts attempts that their agent stopped. With 1, only a retry starts
       the command again.
     - `files` is the id of an uploaded bundle. Each attempt gets a private copy of its files.

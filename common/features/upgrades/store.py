@@ -51,7 +51,7 @@ def is_only_checking() -> bool:
 class Features(ClockOperations):
     """Refuses a feature until all processes have it. Thread-safe.
 
-    Once a feature has been used, processes that lack it are kept out.
+    Once a feature has been used, processes that lack it can't start.
     """
 
     def announce(

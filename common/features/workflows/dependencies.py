@@ -24,7 +24,7 @@ RETRIED = frozenset({"failure", "cancel", "gone"})
 
 @dataclass(frozen=True, slots=True)
 class WorkflowTaskState:
-    """How a task of a workflow stands. Times are ISO 8601 text in UTC, or empty."""
+    """The state of a task of a workflow. Times are ISO 8601 text in UTC, or empty."""
 
     name: str
     status: Status
@@ -46,7 +46,7 @@ class WorkflowTaskState:
     title: str = ""
     """Its machine or item, if its step has `onEach` or `forEach`."""
     held: bool = False
-    """Whether it waits only for a place under the `atOnce` of its step."""
+    """Whether it waits only for a slot of the `atOnce` of its step."""
     behind: str = field(default="", kw_only=True)
     """With `oneAtATime`: the run that it waits for, like release#41."""
     waits_for_rate: str = field(default="", kw_only=True)

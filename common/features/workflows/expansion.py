@@ -35,7 +35,7 @@ class Agent:
     shut: str = ""
     """Why it gets no tasks, like "gone" or "drained"."""
     refused: frozenset[str] = frozenset()
-    """The kinds of tasks that it does not take (common.features.stage5.trust)."""
+    """The kinds of tasks that it refuses (common.features.stage5.trust)."""
 
     def refuses(self, task: WorkflowTaskSpec, trust: Trust = TRUSTED) -> str:
         """Return why the task can't run here, or ''."""
@@ -120,7 +120,7 @@ def _reasons(agents: Iterable[str], refusals: Mapping[str, str]) -> str:
 
 
 def expanded_names(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[str, list[str]]:
-    """Return the names of the tasks for which each task of the workflow stands, like load, or load.0 and load.1."""
+    """Return the names of the tasks into which each step of the workflow expands, like load, or load.0 and load.1."""
     return {name: list(_names(name, task, each.get(name))) for name, task in workflow.tasks.items()}
 
 
@@ -130,8 +130,8 @@ def expand_tasks(
     """Yield the tasks of a workflow, ready to be stored, each after those that it needs. Their needs are ids."""
     each = each or {}
     names, tasks = expanded_names(workflow, each), workflow.tasks_with_files()
-    # Validated before: a need can stand for more tasks than a request may name. Copies, because constructing each task
-    # takes three times as long as all else.
+    # Validated before: a need can expand to more tasks than a request may name. Copies, because constructing each task
+    # takes three times as long as everything else.
     plain = Submission.model_construct(content="", project=workflow.project)
     sources = {reference.task for task in tasks.values() for reference in task.references.values()}
     for name in workflow.in_order():

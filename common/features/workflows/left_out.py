@@ -22,7 +22,7 @@ The time is limited, because containers leave for good without notice.
 OUTAGE = 2.5
 """If no task-api of stage 5 has reached the store for so many seconds, that counts as an outage."""
 BACK_WITHIN = 30.0
-"""How many seconds a direct agent has to take its lease again after an outage."""
+"""How many seconds a direct agent has to acquire its lease again after an outage."""
 SEEN_WITHIN = 10.0
 """A direct agent that was seen at most so many seconds before an outage counts as alive at its beginning."""
 

@@ -76,7 +76,7 @@ class StoreWorkflows(Operations):
 
     @reads(Role.VIEWER, f"GET {PATH}", project=From.WORKFLOW, first="id")
     def workflow(self, workflow_id: str) -> WorkflowDocument | None:
-        """Get a workflow: its status, and how each of its tasks stands.
+        """Get a workflow: its status, and the state of each of its tasks.
 
         Returns None if it does not exist.
         """

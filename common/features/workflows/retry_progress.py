@@ -1,4 +1,4 @@
-"""Finds out whether a retry by hand drops the progress of a step, so that people are told. Internal."""
+"""Finds out whether a manual retry drops the progress of a step, so that users can be warned. Internal."""
 
 from collections.abc import Callable, Iterable
 from itertools import islice

@@ -38,7 +38,7 @@ BESIDE_JOB |= {"on_each", "labels", "require_all", "allow_failure"}
 
 
 class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
-    """A task of a workflow, which can stand for many.
+    """A task of a workflow, which can expand into many tasks.
 
     `shards` tasks find their number in TASK_SHARD, from 0 on, and how many there are in TASK_SHARDS. With `on_each`,
     every agent that is alive when the workflow is submitted gets a task of its own.
@@ -69,7 +69,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
 
     @property
     def is_group(self) -> bool:
-        """Whether it stands for several tasks."""
+        """Whether it expands into several tasks."""
         return bool(self.shards or self.on_each) or self.for_each is not None
 
     @property
@@ -107,7 +107,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
 
     @property
     def references(self) -> dict[tuple[str, ...], Reference]:
-        """All its references by their places, like ("params", "tag"), ("onlyIf",) or ("onlyIf", "default")."""
+        """All its references by their paths, like ("params", "tag"), ("onlyIf",) or ("onlyIf", "default")."""
         if not (self.params or self.only_if or self.for_each or self.on_each):
             return {}
         places: dict[tuple[str, ...], object] = {("params", name): to for name, to in self.param_references.items()}
@@ -129,7 +129,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
         return [*given, *self.param_names[len(self.params) :]]
 
     def is_item(self, place: tuple[str, ...]) -> bool:
-        """Return whether the reference at this place stands for the item of its `forEach`."""
+        """Return whether the reference at this path refers to the item of its `forEach`."""
         return self.for_each is not None and place[0] == "params" and self.params[place[1]].get("from") == ITEM
 
     @field_validator(*_FORMS, mode="before")

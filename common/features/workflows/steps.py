@@ -76,7 +76,10 @@ def with_steps(
 
 
 def page_number(names: Sequence[str], opened: str, page: int) -> int:
-    """Return the page to list of a fan-out with these tasks; the last one if there are fewer. See `with_steps`."""
+    """Return the number of the page to list for a fan-out with these tasks. See `with_steps`.
+
+    If the fan-out has fewer pages than requested, this is its last page.
+    """
     if opened in names:
         return names.index(opened) // PAGE + 1
     return min(page, (len(names) - 1) // PAGE + 1) if step_name(names[0]) == opened else 1
@@ -159,7 +162,7 @@ def _fan_out(own: StepDocument | None, members: Sequence[StepDocument]) -> StepD
     group = [*members, own] if own else members
     left = [task for task in group if not Status(task["status"]).final]
     asking = next((task for task in left if task.get("approval") == "waiting"), None)
-    # The task that speaks for the step: one to approve, the last to wait for, or the one with the worst end.
+    # The task that represents the step: one to approve, the last to wait for, or the one with the worst end.
     first = asking or (left[-1] if left else own or tasks[0])
     status, failed = first["status"], [task for task in group if state_of(task) == "failed"]
     if left:

@@ -275,7 +275,7 @@ class WorkflowOperations(TaskWriter):
     ) -> tuple[list[StoredWorkflow], str]:
         """Return up to `limit` workflows, newest first, and the next cursor ('' at the end)."""
         if scope:
-            # A cursor that is only an id would tell whether a foreign workflow exists.
+            # A cursor that is only an id would reveal whether a foreign workflow exists.
             found = WorkflowFinder(self._redis, self.keys).find(with_scope(Query(), scope), limit, cursor)
             return [run for run in self.workflows(found.task_ids) if run and scope.has(run)], found.next_cursor
         ids = self.workflow_ids(limit + 1, cursor)
@@ -367,7 +367,7 @@ class WorkflowOperations(TaskWriter):
         return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, args))
 
     def bring_back(self, task_ids: Sequence[str]) -> bool:
-        """Copy those of these tasks into Redis that only an archive has. False if their ids are taken. Internal."""
+        """Copy the given tasks from the archive into Redis. Returns False if their ids are in use. Internal."""
         return True
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:

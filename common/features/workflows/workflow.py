@@ -189,7 +189,7 @@ class Workflow(MayBeRun):
         _READER.check_size(self.document())
 
     def digest(self) -> str:
-        """Return a short hash that is equal for workflows that say the same."""
+        """Return a short hash that is equal for workflows with the same definition."""
         document = self.document()
         if self.is_by_task:
             for part in (document, *document["tasks"].values()):

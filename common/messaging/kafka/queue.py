@@ -85,7 +85,7 @@ class KafkaQueue(Generic[T]):
         self._was_connected = False
         """Whether the consumer was ever connected. If not, it may still be connecting."""
         self._joining_since: float | None = None
-        """Since when it has been connected and waits for its group, by the monotonic clock."""
+        """The monotonic time since which it has been connected and waiting to join its group."""
         self.rejected = 0
 
     @property
@@ -110,7 +110,7 @@ class KafkaQueue(Generic[T]):
         self._link.send(messages)
 
     def open(self) -> None:
-        """Fix the place where reading begins; later calls do nothing. Raises Unavailable."""
+        """Set the offset at which reading begins; later calls do nothing. Raises Unavailable."""
         self._opened()
 
     def _opened(self) -> Consumer:

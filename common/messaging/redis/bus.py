@@ -29,7 +29,7 @@ STANDBY_EVERY = 0.3
 class RedisBus:
     """`client` creates clients and takes the options of `connect`.
 
-    A manager silent for `session` seconds is replaced.
+    A task-manager that does not renew its lock for `session` seconds is replaced.
     """
 
     def __init__(self, client: Callable[..., Redis], keys: Keys, ids: IdGenerator, session: float) -> None:
@@ -116,7 +116,7 @@ class RedisOrders(RedisDispatches):
 class ExclusiveReader(Queue[T]):
     """Lets one task-manager at a time read a list, because lists have no consumer groups.
 
-    If it is silent, another reads.
+    If the reader stops renewing its lock, another task-manager takes over.
 
     Messages that the previous reader had taken are delivered again. If it was only suspended, both may apply them, and
     the store refuses repeats.

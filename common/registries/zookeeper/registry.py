@@ -79,7 +79,7 @@ class ZooKeeperRegistry(PollingRegistry):
 
 
 class _Presence:
-    """The node of a boot. It replaces any other node in its place, except that of a later boot."""
+    """The node of a boot. It replaces any other node at its path, except that of a later boot."""
 
     def __init__(self, link: ZooKeeperClient, path: str, boot: str, text: bytes, watch: Watch, *, clock: Clock) -> None:
         self._link, self._path, self._watch, self._clock = link, path, watch, clock
@@ -89,7 +89,7 @@ class _Presence:
     def prove(self) -> float | None:
         """Create the node if this session lacks it. Returns until when it is certain to exist.
 
-        The time is monotonic. Returns None if a later boot has taken the node.
+        The time is monotonic. Returns None if a later boot owns the node.
         """
         while True:
             sent = self._clock.monotonic()
@@ -137,7 +137,7 @@ class _View:
         self._woken = (lambda _event: hint()) if hint else None
         self._known: dict[str, Info] = {}
         self._changed: deque[str | None] = deque()
-        """Paths of nodes that may have changed; None stands for all. kazoo's thread appends to it."""
+        """Paths of nodes that may have changed; None means all. kazoo's thread appends to it."""
         self._read_at = 0.0
 
     def look(self) -> Mapping[str, Info]:

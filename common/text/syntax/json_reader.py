@@ -82,7 +82,7 @@ _DECODER = json.JSONDecoder(object_pairs_hook=_object, parse_float=TypedFloat)
 
 
 def _duplicate(text: str) -> DuplicateKey:
-    """Find the first key that occurs twice. The parser does not tell positions."""
+    """Find the first key that occurs twice. The parser does not report positions."""
     objects: list[dict[str, int]] = []
     for token in _TOKEN.finditer(text):
         if token[0] == "{":

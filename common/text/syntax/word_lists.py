@@ -46,7 +46,7 @@ def program_name(word: str) -> str:
 
 
 def script_index(words: Sequence[str]) -> int:
-    """Return the place of the script in a list like [bash, -ec, SCRIPT], or 0 if it has none."""
+    """Return the index of the script in a list like [bash, -ec, SCRIPT], or 0 if it has none."""
     in_shell = False
     for number, word in enumerate(words[:-1]):
         if in_shell and _SCRIPT_OPTION.fullmatch(word):
@@ -94,7 +94,7 @@ def are_commands(words: Sequence[str]) -> bool:
 
 
 def shell_syntax(words: Sequence[str]) -> tuple[int, str] | None:
-    """Return the place of the first item that is written for a shell, and the part of it that shows this."""
+    """Return the index of the first item that is written for a shell, and the part of it that shows this."""
     if found := _NOT_A_PROGRAM.match(words[0]):
         return 0, found[0]
     script = script_index(words)

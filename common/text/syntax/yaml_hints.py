@@ -97,7 +97,7 @@ class YamlSource:
             return BadSyntax(
                 start + 1, phrase("yaml.open-quote", "a quote is opened and never closed; add the closing quote")
             )
-        # YAML takes such a space for text, and may notice something only many lines later.
+        # YAML reads such a space as text, and may notice something only many lines later.
         for number, line in enumerate(self._lines[: stop + 1], 1):
             if re.match(_ODD_LINE, line):
                 return BadSyntax(number, _ODD_BLANK)

@@ -41,7 +41,7 @@ def parse_yaml(text: str) -> list[Any]:
         except yaml.scanner.ScannerError as error:
             if "unexpected ':'" not in str(error.problem):
                 raise
-            # Only the parser in Python takes `{needs:[a]}`.
+            # Only the parser in Python accepts `{needs:[a]}`.
             return _Builder(source, yaml.SafeLoader).documents()
     except yaml.MarkedYAMLError as error:
         raise source.explained(error) from None

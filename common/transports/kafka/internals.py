@@ -112,7 +112,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
         super().__init__(**options)
         client = self._sender._client  # noqa: SLF001
         delay = client.connection_delay
-        # kafka-python (3.0.13) takes these seconds for milliseconds, and would check a thousand times a second.
+        # kafka-python (3.0.13) treats these seconds as milliseconds, and would check a thousand times a second.
         client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
 
     def send(self, topic: str, *message: Any) -> Any:

@@ -13,7 +13,7 @@ from common.transports.redis.replication import ReplicatedClient
 
 
 class Interruption:
-    """Ends a thread's wait for an answer by shutting down its connection. That works while Redis is away, too."""
+    """Ends a thread's wait for an answer by shutting down its connection. That works while Redis is down, too."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

@@ -57,7 +57,7 @@ def connect(
         if urlsplit(plain).query:
             _check_options(client.connection_pool)
     except ValueError as error:
-        # The URL is not shown: it may have a password, which could even be taken for the port.
+        # The URL is not shown: it may have a password, which could even be mistaken for the port.
         why = PORT_WRONG if str(error).startswith("Port ") else error
         raise BadSetting(f"not a Redis url: {why}") from None
     client.copies, client.copied_within = copies, answer_within / 2

@@ -27,7 +27,7 @@ class DirectExecutor:
         self._idle: deque[Any] = deque()
 
     def __getattr__(self, name: str) -> Any:
-        """For pipelines, it takes the place of its pool."""
+        """For pipelines, this object acts as the connection pool."""
         return getattr(self._pool, name)
 
     def run(
@@ -85,7 +85,7 @@ class DirectExecutor:
         if self._keeps and len(self._idle) < MOST_KEPT and not connection.should_reconnect():
             self._idle.append(connection)
         else:
-            # This closes the connection if the server has announced that it leaves.
+            # This closes the connection if the server has announced its shutdown.
             self._pool.release(connection)
 
     def get_connection(self) -> Any:

@@ -163,7 +163,7 @@ def redis_errors() -> _Errors:
 
 
 def store_error(text: str) -> str:
-    """Mark the message of an error as one of Redis, so that the console can name the server that is away."""
+    """Mark the message of an error as one of Redis, so that the console can name the server that is unavailable."""
     return Phrase(text, STORE_ERROR, text)
 
 

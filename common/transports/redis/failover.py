@@ -22,7 +22,7 @@ class ReconnectOnFailover(AbstractConnection):
     _stale = False
 
     def on_connect_check_health(self, check_health: bool = True) -> None:
-        """Shake hands with the server. Proxies refuse that in their own words, which get an error code here."""
+        """Perform the handshake. Proxies refuse it with their own messages, which get an error code here."""
         try:
             super().on_connect_check_health(check_health)
         except exceptions.ResponseError as error:

@@ -141,7 +141,7 @@ def run_script(client: ReplicatedClient, sha: str, text: str, keys: list[str], a
 def await_replicas(redis: Redis, key: str) -> None:
     """Wait until enough replicas have all changes so far. `key` is any key of the caller's namespace.
 
-    Call it before a read whose result tells a client that its change was made. Raises Unavailable and Unanswered.
+    Call it before a read whose result confirms to a client that its change was made. Raises Unavailable and Unanswered.
     """
     if isinstance(redis, ReplicatedClient) and redis.copies:
         with redis_errors():
@@ -189,7 +189,7 @@ def _all_refused(answers: Sequence[Any]) -> bool:
 def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any], Any, Any, int]:
     """Return the answers to the pipeline's commands, to the marker and to WAIT, and how many replicas are needed.
 
-    That number is read after the change, so a new value holds for all clients from the same moment on.
+    That number is read after the change, so a new value applies to all clients from the same moment on.
     """
     with client.direct.connection() as connection:
         # WAIT must follow on the same connection.

@@ -24,7 +24,7 @@ def check(trial: CheckRun) -> None:
 
 
 def _wakes_early(trial: CheckRun) -> None:
-    """Continue the frozen agent while the second attempt runs. The status alone can't tell the attempts apart then."""
+    """Continue the frozen agent while the second attempt runs. The status alone can't distinguish the attempts then."""
     task, sleeper = _frozen_at_the_end(trial, "import")
     trial.expect("again", trial.runs(task, 2), sleeper=sleeper)
     # The scheduler would take this task back before the agent wakes.

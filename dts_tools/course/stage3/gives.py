@@ -45,7 +45,7 @@ def check(trial: CheckRun) -> None:
         trial.expect("sent", trial.fields(unsent, status="SUCCESS"), within=TAKEOVER + 5, task=unsent.id)
         if trial.fields(unsent, attempt="1").look()[0]:
             break
-        # On a busy machine, the agent's lease had expired. So the task was taken back, which proves nothing.
+        # On a busy machine, the agent's lease had expired. So the task was reassigned, which proves nothing.
     trial.expect("resent", trial.fields(unsent, attempt="1"), within=0, task=unsent.id)
     long = trial.push(trial.task("report", ONLY_FIRST))
     trial.expect("began", trial.runs(long, 1), within=15)

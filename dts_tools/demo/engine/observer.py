@@ -205,7 +205,7 @@ class Observer:
 
 
 def _election(registry: Registry) -> list[ElectionNode]:
-    """Return the schedulers' nodes. ZooKeeper does not tell clients about watches: these follow Election.stand."""
+    """Return the schedulers' nodes. ZooKeeper does not report watches to clients: these follow Election.stand."""
     # Imported here, because the other profile does not need the ZooKeeper client.
     from common.registries.zookeeper.registry import ZooKeeperRegistry
 

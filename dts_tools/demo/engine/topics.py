@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def read_topics(world: World, keys: Keys, agents: Sequence[str]) -> Sequence[TopicSnapshot]:
-    """Return each agent's topic, then those that all agents write. Empty without a bus, or while it is away."""
+    """Return each agent's topic, then those that all agents write. Empty without a bus, or while it is unavailable."""
     if world.tap is None:
         return ()
     try:

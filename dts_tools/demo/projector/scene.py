@@ -32,7 +32,7 @@ class SceneBuilder:
         self._old = dict(self._ended)
 
     def draw(self, picture: SystemSnapshot) -> dict[str, Any]:
-        """Return the JSON document of a picture. While Redis is away, it has the last known tasks and topics."""
+        """Return the JSON document of a picture. While Redis is unavailable, it has the last known tasks and topics."""
         if not picture.away:
             self._renew(picture)
             self._tasks = self._drawn_tasks(picture)

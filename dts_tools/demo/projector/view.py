@@ -173,7 +173,7 @@ class ProjectorView:
     def _watch(self) -> None:
         while not self._closed.wait(EVERY):
             if time.monotonic() - self._taken > STALE:
-                # Redis may be away, or the cluster in the middle of a restart. Then the last picture stays.
+                # Redis may be unavailable, or the cluster in the middle of a restart. Then the last picture stays.
                 with suppress(DtsError):
                     self.look()
 

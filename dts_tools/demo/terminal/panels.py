@@ -141,7 +141,7 @@ def _task_cells(task: TaskSnapshot, statuses: int, words: Texts) -> Sequence[Con
 
 def _status_history(task: TaskSnapshot, many: int) -> Iterator[Cell]:
     cut = len(task.trail) > many
-    # The ellipsis takes the place of one status, so that the next column has room to say who made the change.
+    # The ellipsis replaces one status, so that the next column has room to say who made the change.
     last = task.trail[-(max(FEW, many - 1) if cut else many) :] or [task.status]
     if cut:
         yield Cell("… → ", "dim")

@@ -213,7 +213,7 @@ class HistoryChecker:
         """Return the result for each invariant. `left` is what a system at rest still has; None if not at rest."""
         self._note(self._assignments.violations())
         self._note(self._crowds.violations())
-        # A task that was read early in the check may have left its place since.
+        # A task that was read early in the check may have freed its slot since.
         self._note(self._places.violations(self._terms.now))
         self._note(self._rates.violations())
         self._note(self._groups.violations())

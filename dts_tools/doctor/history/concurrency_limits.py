@@ -21,7 +21,7 @@ class ConcurrencyLimitCheck:
     """
 
     _with_agents: dict[str, dict[str, Entry]] = field(default_factory=dict)
-    """For each key: the tasks that had its places after the moments that are checked already."""
+    """For each key: the tasks that had its slots after the moments that are checked already."""
 
     def note(self, life: TaskRecords) -> None:
         """Remember when this task was with an agent."""
@@ -37,7 +37,7 @@ class ConcurrencyLimitCheck:
                         self._moments[key].append((left.at, 0, life.task_id, left))
 
     def violations(self, before: float = math.inf) -> Iterator[Violation]:
-        """Yield each task that was assigned `before` a time although others had all places, and forget that period."""
+        """Yield each task that was assigned `before` a time although others had all slots, and forget that period."""
         for key, noted in sorted(self._moments.items()):
             with_agents = self._with_agents.pop(key, {})
             moments = [moment for moment in noted if moment[0] < before]

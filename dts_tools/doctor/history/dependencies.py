@@ -109,7 +109,7 @@ def _in_order(life: TaskRecords) -> Iterator[Violation]:
         if entry.verb is Verb.RETRY:
             judged, begun = None, False
         elif entry.verb is Verb.JUDGE:
-            # A stop skips the tasks of a group that have a place, or takes the place back from a returned attempt.
+            # A stop skips the tasks of a group that hold a slot, or frees the slot of a returned attempt.
             if judged and not (stops and not begun and (entry.after.final or entry.attempt > judged.attempt)):
                 yield Violation(I17, life.task_id, "it was judged twice", (judged.raw, entry.raw))
             judged = entry

@@ -195,7 +195,7 @@ def _takes(rules: Mapping[str, Any], value: Any) -> bool:
 
 
 def _drop_step_params(fields: dict[str, Any], spec: Mapping[str, Any], late: Set[str]) -> None:
-    """Remove the parameters that a step has beside those of its job, and the places of the `late` ones."""
+    """Remove the parameters that a step has beside those of its job, and the placeholders of the `late` ones."""
     names = (*late, *spec.get("params", ()), *([ITEM] if "forEach" in spec else ()))
     own = {name.partition(".")[0].upper() for name in names}
     fields["kwargs"] = {name: value for name, value in (fields["kwargs"] or {}).items() if name.upper() not in own}

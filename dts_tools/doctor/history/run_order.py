@@ -68,7 +68,7 @@ class RunOrderCheck:
             job, number, since, is_step = self._lookup(key, "job", "jobNumber", "inLineSince", "workflow")
             in_line = (period for period in _merged(periods) if period.opened >= to_seconds_or_zero(since))
             if is_step:
-                # A step joins the line only when it could start, so its number says nothing about its place.
+                # A step joins the line only when it could start, so its number says nothing about its position.
                 number = "0"
             lines[job] += [(period, int(number), key.partition(":")[2]) for period in in_line if number.isdecimal()]
         for line in lines.values():

@@ -40,7 +40,7 @@ class StepWaits:
     _runs: dict[str, _Work] = field(default_factory=dict)
     _open: dict[str, tuple[StoredTask, Entry]] = field(default_factory=dict)
     _held: dict[str, tuple[str, StoredTask, float]] = field(default_factory=dict)
-    """For each group: one of its held tasks, and how many places it has."""
+    """For each group: one of its held tasks, and how many slots it has."""
 
     def note(self, life: TaskRecords) -> None:
         """Record a task."""
@@ -59,7 +59,7 @@ class StepWaits:
         if unfinished and stored.phase == OPEN:
             self._open[life.task_id] = stored, last
         if unfinished and group and stored.held and not stored.behind:
-            # The next wave waits for the last task of this one, although places are free.
+            # The next wave waits for the last task of this one, although slots are free.
             self._held.setdefault(group.step, (life.task_id, stored, 1 if group.waves else group.at_once or math.inf))
 
     def violations(self) -> Iterator[Violation]:

@@ -91,7 +91,7 @@ class Cluster:
             cluster._down_if_owner(keep_data=keep)
             raise
         finally:
-            cluster._starter.end_nursery()
+            cluster._starter.stop_fork_server()
             guard.dismiss()
         return cluster
 
@@ -123,7 +123,7 @@ class Cluster:
             cluster._starter.start_all(progress)
             keep = keep or keep_data
             if not hurt:
-                cluster._starter.end_nursery()
+                cluster._starter.stop_fork_server()
             yield cluster
         finally:
             cluster.stopped = cluster._down_if_owner(keep_data=keep)
@@ -184,7 +184,7 @@ class Cluster:
     def start(self, name: str, *, fresh: bool = False) -> None:
         """Start a member again, with the same command, port and data, and wait until it is ready.
 
-        `fresh` deletes its data first. If Redis is away, it does not wait for an agent. Raises WrongState if the
+        `fresh` deletes its data first. If Redis is unavailable, it does not wait for an agent. Raises WrongState if the
         member runs, and StartFailed if it does not get ready; then the member is not stopped.
         """
         refuse_running(self.member(name))
@@ -232,7 +232,7 @@ class Cluster:
 
     def down(self, *, keep_data: bool = False) -> TeardownResult:
         """Stop all members and delete their files, except the data if `keep_data`. Does nothing if none runs."""
-        self._starter.end_nursery(shared=False)
+        self._starter.stop_fork_server(shared=False)
         taken = tear_down(self._home, keep_data=keep_data)
         self._starter.reap()
         return taken
@@ -282,7 +282,7 @@ class Cluster:
 
     def _down_if_owner(self, *, keep_data: bool) -> TeardownResult:
         """Like `down`, but leave a cluster alone that another process has started here since this one was stopped."""
-        self._starter.end_nursery(shared=False)
+        self._starter.stop_fork_server(shared=False)
         taken = tear_down(self._home, keep_data=keep_data, owner=os.getpid())
         self._starter.reap()
         return taken

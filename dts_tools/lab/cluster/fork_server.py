@@ -1,7 +1,7 @@
 """A process that loads the modules of roles once. The roles are forked from it.
 
 Otherwise each role would need most of a second to load the same modules, and more memory. All clusters that a process
-starts share its nursery. It ends with this process, or earlier to save memory. Roles that are started without a nursery
+starts share its fork server. It ends with this process, or earlier to save memory. Roles that are started without one
 load their modules themselves.
 
     python -m dts_tools.lab.cluster.fork_server FD ....        reads orders from the socket FD until it is closed
@@ -145,7 +145,7 @@ class ForkServer:
 
     @contextlib.contextmanager
     def _closed_after_an_error(self) -> Iterator[None]:
-        """The answer to an interrupted order might still come, and must not be taken for that to the next one."""
+        """A late answer to an interrupted order must not be mistaken for the answer to the next one."""
         try:
             yield
         except BaseException:
@@ -163,7 +163,7 @@ def import_variables(env: Mapping[str, str]) -> dict[str, str]:
 
 
 def serve(line: socket.socket) -> dict[str, Any]:
-    """Load modules and fork processes, as ordered. Returns the order in each new process, and never in the nursery."""
+    """Load modules and fork processes, as ordered. Returns the order in each child, and never in the fork server."""
     signal.signal(signal.SIGCHLD, reap)
     orders = line.makefile("rb")
     while text := orders.readline():

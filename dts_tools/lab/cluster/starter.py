@@ -66,10 +66,13 @@ class ClusterStarter:
             self._start_on_ports(roles)
             self._publish()
 
-    def end_nursery(self, *, shared: bool = True) -> None:
+    def stop_fork_server(self, *, shared: bool = True) -> None:
         """End the fork server of the roles. With `shared` false, keep one that later clusters can use."""
         if self._fork_server and (shared or self._fork_server is not FORK_SERVER):
             self._fork_server.close()
+
+    end_nursery = stop_fork_server
+    """The released name."""
 
     def start_again(self, name: str) -> None:
         """Start a member again on its ports, and wait until it is ready. Raises StartFailed.
@@ -96,11 +99,11 @@ class ClusterStarter:
         roles = [member for member in state.members if launch.is_role(member)]
         if len(roles) > 1 or (roles and FORK_SERVER.serves(shown)):
             self._fork_server = FORK_SERVER if import_variables(shown) == import_variables(os.environ) else ForkServer()
-            self._fork_server.load(launch.preloaded(state), shown, self._home.log("nursery"))
+            self._fork_server.load(launch.preloaded(state), shown, self._home.log("fork-server"))
 
     def _await_loaded(self) -> None:
         if self._fork_server and not self._fork_server.loaded():
-            raise self._failed("the roles can't be loaded", "nursery")
+            raise self._failed("the roles can't be loaded", "fork-server")
 
     def _publish(self) -> None:
         self._home.publish(launch.addresses(self._home.read()))

@@ -48,7 +48,7 @@ def discard(temporary: Path) -> None:
     from common.executors.directory import remove_dangling, remove_directory
 
     with contextlib.suppress(FileNotFoundError):
-        # After it was deleted, another user may have taken its name.
+        # After it was deleted, another user may have created one with its name.
         if temporary.lstat().st_uid == os.geteuid():
             # The processes first, or they would create files again.
             tear_down(Home(temporary))

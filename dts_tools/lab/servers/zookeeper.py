@@ -36,7 +36,7 @@ OPTIONS = (
     "-Dzookeeper.nio.numWorkerThreads=0",
     # The log grows by this many KB instead of 64 MB.
     "-Dzookeeper.preAllocSize=4096",
-    # Don't retry if a port is taken: the lab starts the node again on other ports.
+    # Don't retry if a port is in use: the lab starts the node again on other ports.
     "-Dzookeeper.electionPortBindRetry=1",
 )
 

@@ -78,7 +78,7 @@ class Keyring(Service):
     def current(self) -> Key:
         """Return the key for new values. Raises SecretError.
 
-        If no task-manager has the store's key, it is lost, and the newest one in the file takes its place. Secrets that
+        If no task-manager has the store's key, it is lost, and the newest one in the file replaces it. Secrets that
         were encrypted with the lost key stay as they are, so they work again if it is found.
         """
         while True:

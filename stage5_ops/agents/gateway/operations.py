@@ -42,7 +42,7 @@ class Gateway(Operations):
     def agent_requests(self, path: str, requests: Sequence[Sequence[str]], lease: float) -> list[tuple[str, str]]:
         """Answer requests of joined agents, each a credential's hash and a body, with '' and JSON, or with a refusal.
 
-        They share their round trips to the store, but each fails alone. Raises Unavailable if the store is away.
+        They share their round trips to the store, but each fails alone. Raises Unavailable if the store is unavailable.
         `lease` is the length of new leases, in seconds. Credentials are checked each time, so revoking works at once.
         """
         agents = self._identities.owners([credential_hash for credential_hash, _ in requests])

@@ -30,7 +30,7 @@ class ServerAddress:
 
     @classmethod
     def parse(cls, url: str) -> Self:
-        """Raises BadSetting, whose message never repeats the text: it could be a token in the wrong place."""
+        """Raises BadSetting, whose message never repeats the text: it could be a token in the wrong argument."""
         parts = _split(url.strip())
         if not parts or parts.scheme not in ("http", "https") or not parts.hostname:
             raise BadSetting("the server's address is not a URL like https://dts.example.com:8443")

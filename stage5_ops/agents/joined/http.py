@@ -25,7 +25,7 @@ from stage5_ops.base.agent_api.protocol import LEASE, RENEW
 
 CONNECT_WITHIN = 10.0
 IDLE = 20.0
-"""Seconds after which an unused connection is replaced. Firewalls forget such connections, and tell neither end."""
+"""Seconds after which an unused connection is replaced. Firewalls forget such connections, and notify neither end."""
 STALE_WITHIN = 0.5
 """If a reused connection breaks within so many seconds, the other side had probably closed it before the request."""
 LARGEST_ANSWER = 256 * 1_048_576

@@ -37,7 +37,7 @@ FEW, BACKLOG_REST = 8, 0.1
 
 
 class Orders(Service):
-    """Keeps `assigned` and `runs` as the server's last answer wants them. Thread-safe.
+    """Keeps `assigned` and `runs` in sync with the server's last answer. Thread-safe.
 
     `close` calls `hang_up`, which ends the poll that waits. So start this service after the OrderPoller.
     """

@@ -1,6 +1,6 @@
 """The files of `secretFiles`: private to the task's user, in memory if possible, and gone after the attempt. Internal.
 
-Each attempt has a directory, which its agent locks. So any later boot can tell those that a dead agent has left.
+Each attempt has a directory, which its agent locks. So any later boot can recognize those that a dead agent has left.
 """
 
 import contextlib

@@ -15,7 +15,7 @@ AS_ROOT = "DTS_USERS=root and DTS_TASK_USER=root"
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The users of an agent. None stands for the agent's own user, with the agent's environment."""
+    """The users of an agent. None means the agent's own user, with the agent's environment."""
 
     default: pwd.struct_passwd | None = None
     """The user of tasks that name none."""

@@ -55,7 +55,7 @@ class AgentUsers:
 
     def around(self, executors: Mapping[str, Executor], context: ExecutorContext) -> Mapping[str, Executor]:
         self.loaded, self._boot_dir, self._context = executors, context.work_dir, context
-        # From now on the place is not empty, so no other agent removes it.
+        # From now on the work directory is not empty, so no other agent removes it.
         if self._place and (problem := self._place.prepare(self._boot_dir.parent)):
             raise unusable([problem])
         made: dict[pwd.struct_passwd, UserExecutors] = {}

@@ -17,7 +17,7 @@ _OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
 
 
 class WorkPlace:
-    """The place is the same for each boot of an agent, so that it finds what earlier boots left. Raises BadSetting."""
+    """All boots of an agent use the same directory, so each finds what earlier ones left. Raises BadSetting."""
 
     def __init__(self, settings: Settings) -> None:
         self._own = settings.work_dir is None
@@ -31,7 +31,7 @@ class WorkPlace:
         raise unusable(problems)
 
     def prepare(self, directory: Path) -> str:
-        """Create a directory in this place, and those above it. Returns why users can't use it safely, or ''."""
+        """Create a subdirectory with its parents. Returns why users can't use it safely, or ''."""
         try:
             for step in (*reversed(directory.parents), directory):
                 ours = step.is_relative_to(self.path) and (self._own or step != self.path)
@@ -50,7 +50,7 @@ class WorkPlace:
 
 
 def unusable(problems: Sequence[str]) -> BadSetting:
-    """Return the error for an agent without a place."""
+    """Return the error for an agent without a usable work directory."""
     return BadSetting(
         f"tasks of other users can't have their directories here: {'; '.join(problems)}. "
         "Set DTS_WORK_DIR to a directory of root that all users can enter, like /var/lib/dts-work"
@@ -72,7 +72,7 @@ def _prepared(directory: Path, *, ours: bool) -> str:
             directory.mkdir(PASS_THROUGH)
             ours = True
     seen = directory.lstat()
-    # Whoever can rename a directory on the way could make the agent write or delete anywhere.
+    # A user who can rename a directory on the way could make the agent write or delete anywhere.
     if not stat.S_ISDIR(seen.st_mode) or seen.st_uid != 0:
         return f"{directory} is not a directory of root"
     if seen.st_mode & _OTHERS_WRITE and (ours or not seen.st_mode & stat.S_ISVTX):

@@ -114,7 +114,7 @@ def make_plan(
 
 
 def _in_projects_of_files(plan: Plan, gone: list[Stored], wanted: Mapping[Key, Definition]) -> list[Stored]:
-    """Leave out the objects of the projects that the files don't mention. Their teams have probably taken the files."""
+    """Leave out the objects of the projects that the files don't mention. Their teams probably have the files now."""
     known = {name.partition("-")[0] for _, name in wanted if "-" in name} | {""}
     # A project with settings does not count, because its quotas stay behind when its team takes the files.
     known |= {

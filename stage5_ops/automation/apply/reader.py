@@ -36,7 +36,7 @@ _NOTHING = "no .yaml, .yml or .json file has a definition; check the path. Even 
 
 @dataclass(frozen=True, slots=True)
 class FileError:
-    """An error and its place. `file` is None if it is about a stored object, or about all files."""
+    """An error and its location. `file` is None if it is about a stored object, or about all files."""
 
     file: str | None
     line: int | None

@@ -52,7 +52,7 @@ class RequestReader:
 
         For a workflow, or a task that waits for others under the workflow's approval, return one task of each open
         request, or else of those in its child runs. If none is open,
-        return one that shows how the workflow's approval stands.
+        return one that shows the state of the workflow's approval.
         """
         task = self._store.get(run_id)
         if task and approval_of(task).get("state") == WITHDRAWN:

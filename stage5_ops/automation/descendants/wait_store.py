@@ -37,7 +37,7 @@ def write_wait(store: TaskStore, task: StoredTask, wait: Wait) -> None:
 
 
 def open_descendants(store: TaskStore, task_id: str, most: int) -> list[str]:
-    """Return the ids of a task's unfinished descendants. A step stands for its items."""
+    """Return the ids of a task's unfinished descendants. A step represents its items."""
     path = read_task(store, task_id, StoredTask.ancestry).ancestry
     with redis_errors():
         members = store.redis.zrangebylex(store.keys.namespace + OPEN, f"[{path}0", f"({path}:", 0, most)

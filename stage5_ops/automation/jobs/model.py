@@ -259,7 +259,7 @@ class Job(BaseModel):
 
     @property
     def tasks(self) -> dict[str, TaskSpec]:
-        """Its tasks by their places in the document: `task`, or `workflow.tasks.NAME`."""
+        """Its tasks by their paths in the document: `task`, or `workflow.tasks.NAME`."""
         if self.workflow:
             return {f"workflow.tasks.{name}": task for name, task in self.workflow.tasks.items()}
         return {"task": self.task} if self.task else {}

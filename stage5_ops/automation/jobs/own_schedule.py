@@ -55,7 +55,7 @@ def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> l
 
 
 def timetable(zone: str, stored: StoredSchedule) -> Timetable:
-    """Return how a schedule stands, given its time zone and its `next`, `paused`, `trouble` and `trouble_id`."""
+    """Return the state of a schedule, given its time zone and its `next`, `paused`, `trouble` and `trouble_id`."""
     trouble = with_phrases(stored.trouble, decode_phrases(stored.trouble_id))
     found: Timetable = {"next": None, "paused": stored.paused, "trouble": trouble or None}
     if stored.next:

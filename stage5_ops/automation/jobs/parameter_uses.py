@@ -54,7 +54,7 @@ Labels = Annotated[dict[LabelName, _Label], Field(max_length=20)]
 
 
 def placeholders_of(task: TaskSpec) -> dict[tuple[str, str], Placeholder]:
-    """Return the placeholders of a task by their places, like ("env", "REGION")."""
+    """Return the placeholders of a task by their paths, like ("env", "REGION")."""
     if not (task.env or task.labels or isinstance(task.content, list)):
         return {}
     words = enumerate(task.content if isinstance(task.content, list) else ())
@@ -70,7 +70,7 @@ def type_of(parameter: Parameter) -> ValueType:
 
 
 def check_uses(task: TaskSpec, parameters: Parameters) -> None:
-    """Raise BadField unless each {from: NAME} of a task names a parameter that fits its place."""
+    """Raise BadField unless each {from: NAME} of a task names a parameter that fits its field."""
     if placeholders := placeholders_of(task):
         _check_placeholders(task, placeholders, parameters)
     if not isinstance(task, WorkflowTaskSpec):

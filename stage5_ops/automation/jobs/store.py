@@ -153,7 +153,7 @@ class JobStore:
         return {job_id: schedule.paused for job_id, schedule in zip(ids, schedules, strict=True)}
 
     def timetables(self, jobs: Sequence[StoredJob]) -> list[Timetable]:
-        """Return how each job's own schedule stands."""
+        """Return the state of each job's own schedule."""
         zones = {job.job_id: zone for job in jobs if (zone := job.timezone)}
         fields = StoredSchedule.next, StoredSchedule.paused, StoredSchedule.trouble, StoredSchedule.trouble_id
         schedules = zip(zones, read_schedules(self._store, zones, *fields), strict=True)

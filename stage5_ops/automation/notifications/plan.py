@@ -10,7 +10,7 @@ from stage5_ops.automation.notifications.streaks import FailureStreak
 RECORD = "notified"
 """The field of a job, schedule or run that has its Record. For a step, a dot and the step's name follow."""
 OLD_COUNT = "failing"
-"""Earlier releases had such a field for each place in the list of receivers, in the schedule or the run."""
+"""Earlier releases had such a field for each position in the list of receivers, in the schedule or the run."""
 
 
 @dataclass(frozen=True, slots=True)

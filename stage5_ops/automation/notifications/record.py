@@ -1,4 +1,4 @@
-"""Record: how a job or a run stands, and what each receiver has been sent about it. Internal."""
+"""Record: the state of a job or a run, and what each receiver has been sent about it. Internal."""
 
 import json
 from dataclasses import dataclass, field

@@ -227,7 +227,7 @@ class NotificationRules:
         *,
         branch: str | None,
     ) -> tuple[list[str], dict[str, object]]:
-        """Update the records. Returns the event for each receiver, and the fields that say how the job stands."""
+        """Update the records. Returns the event for each receiver, and the fields that hold the job's state."""
         keys = self._store.keys
         addresses = [address for _, address in receivers]
         run = plan.read_record(end.ref.key(keys), end.ref.key(keys), addresses, result.at)
@@ -471,7 +471,7 @@ def _left_out(payload: Mapping[str, Any], workflow: StoredWorkflow | None) -> Wa
 
 
 def _warning_receivers(receivers: Sequence[Notify]) -> list[Notify]:
-    """Return those that get warnings. Who wants to know of failures wants to know of these too."""
+    """Return those that get warnings. A receiver of failures also gets warnings."""
     return [receiver for receiver in receivers if "warning" in receiver.on or "failed" in receiver.on]
 
 

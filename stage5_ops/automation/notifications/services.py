@@ -68,7 +68,7 @@ class ReceiverCheck(Service):
 
     def step(self) -> float:
         if not self._checked:
-            # This raises while the store is away. Otherwise a receiver in a secret would seem to be wrong.
+            # This raises while the store is unavailable. Otherwise a receiver in a secret would seem to be wrong.
             self._store.now()
             for refusal in self._sender.refused_defaults():
                 log.warning("%s", refusal)

@@ -16,7 +16,7 @@ LARGEST_QUOTA = 1_000_000_000
 
 
 class ProjectSettings(BaseModel):
-    """The receiver and the quotas of a project. null stands for the default of a field."""
+    """The receiver and the quotas of a project. null means the default of a field."""
 
     model_config = DOCUMENT_CONFIG
 

@@ -27,7 +27,7 @@ class StoreHooks(Operations):
     # The receiver audits: most requests get no entry, and the author depends on the signature.
     @changes(None, None, forms={"delivery": Codec(Delivery.document, Delivery.of)})
     def deliver_hook(self, job_id: str, delivery: Delivery, by: str, arrival_id: str) -> HookResult:
-        """Check a delivery, and start the job if its hook wants that. With the same `arrival_id` it can be repeated."""
+        """Check a delivery, and start the job if it matches the hook. With the same `arrival_id` it can be repeated."""
         return self._receiver.receive(Arrival(job_id, delivery, by, arrival_id))
 
     @reads(Role.OPERATOR, "GET /api/v1/jobs/{jobId}/deliveries", project=From.NAME)

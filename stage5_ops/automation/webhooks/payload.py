@@ -1,4 +1,4 @@
-"""Reads the body of a signed delivery: its event, whether the hook wants it, and the parameters. Internal."""
+"""Reads the body of a signed delivery: its event, whether it matches the hook, and the parameters. Internal."""
 
 import json
 import re

@@ -38,7 +38,7 @@ log = logging.getLogger("dts.webhooks")
 NOT_SIGNED = (
     "the signature or token is wrong, or there is no such hook. An operator can see the reason: dts hook deliveries JOB"
 )
-"""The one answer for all that would tell a stranger whether a job exists."""
+"""The one answer for all that would reveal to a stranger whether a job exists."""
 _FULL = phrase("hook.full", "the task queue is full; deliver it again later")
 
 
@@ -127,7 +127,7 @@ class HookReceiver:
         return "" if first.key == digest else phrase("hook.spent", english)
 
     def _hook_of(self, job_id: str) -> tuple[Hook | None, Mapping[str, Parameter], int]:
-        # A job that can't be read is treated as missing, because its error would tell a stranger that it exists.
+        # A job that can't be read is treated as missing, because its error would reveal to a stranger that it exists.
         with suppress(InvalidJob):
             if stored := self._jobs.get(job_id):
                 return stored.job.hook, stored.job.params, stored.revision

@@ -151,7 +151,7 @@ def progress_from_wire(progress: ReportedProgress | None) -> ProgressUpdate | No
 
 
 def gap_filler(size: int) -> str:
-    """Return `size` bytes that stand in a log for output that neither side has any more."""
+    """Return `size` bytes that fill a log in place of output that neither side has any more."""
     return gap_note(size)[: size - 1].ljust(size - 1) + "\n" if size > 0 else ""
 
 

@@ -36,7 +36,7 @@ class StoredLease:
     stalled_until_ms = number_field("stalledUntil")
     """Renewals before this time leave it unready."""
     lapsed_at_ms = number_field("lapsedAt")
-    """When this lease was taken, if the one before had ended for lack of renewals; otherwise 0."""
+    """When this lease was acquired, if the one before had ended for lack of renewals; otherwise 0."""
     revoked = mark_field("revoked")
     failing = text_field("failing")
     """A JSON object with the `services` that keep failing (stage5_ops.base.failing_services), or ''."""

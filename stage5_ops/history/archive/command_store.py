@@ -43,7 +43,7 @@ class _WithoutArchive(ReadingStore):
 
 def _check_id(store: ArchivedStore) -> None:
     wanted = bound_id(store.redis, store.keys) or None
-    # Commands on live tasks work while it is away.
+    # Commands on live tasks work while it is unavailable.
     with suppress(ArchiveUnavailable):
         # Unlike all other calls, this one does not create a database at a misspelt path.
         found, _ = store.source.ask(lambda database: database.identify())

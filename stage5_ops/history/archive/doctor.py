@@ -23,7 +23,7 @@ RUNBOOK = "`dts docs troubleshooting#archive-failing` says what to do"
 
 
 def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
-    """Yield the checks; none if the store has no archive. Raises Unavailable if Redis is away."""
+    """Yield the checks; none if the store has no archive. Raises Unavailable if Redis is unavailable."""
     backlog = read_backlog(store.redis, store.keys)
     if backlog is None:
         yield from _sqlite(settings)

@@ -103,7 +103,7 @@ class ArchiveReader:
         marked = self._marked(task_ids)
         stored = self._tables.revisions(list(marked))
         behind = [key for key, revision in marked.items() if stored.get(key, -1) < revision]
-        # The retention may have deleted a task from both places meanwhile.
+        # The retention may have deleted a task from both Redis and the archive meanwhile.
         for key in self._marked([key.task_id for key in behind]).keys() & behind:
             has = "an older revision" if key in stored else "no row for it"
             yield key.task_id, f"Redis has it as archived, and the archive has {has}"

@@ -40,7 +40,7 @@ class Archive:
 def open_archive(settings: Settings) -> Archive | None:
     """Return the archive, or None if the settings name none. Raises BadSetting.
 
-    It connects on first use, so a task-manager also starts while the archive is away.
+    It connects on first use, so a task-manager also starts while the archive is unavailable.
     """
     if not settings.archive_url:
         return None

@@ -15,7 +15,7 @@ from stage5_ops.history.artifacts.routes import attachment
 
 
 def files_of_task(visit: PageRequest, task_id: str, attempt: int) -> Artifacts | dict[str, str] | None:
-    """Return the list for artifacts.html. The task's page is shown even if the archive is away."""
+    """Return the list for artifacts.html. The task's page is shown even if the archive is unavailable."""
     try:
         return StoreArtifacts.on(visit.context.service).artifacts(task_id, attempt) if attempt else None
     except Unavailable:
@@ -26,7 +26,7 @@ def files_of_task(visit: PageRequest, task_id: str, attempt: int) -> Artifacts |
 
 
 def files_of_workflow(visit: PageRequest, tasks: Sequence[StepDocument]) -> Sequence[Document] | None:
-    """Return the lists for workflow-artifacts.html, each with its task's name. None if the archive is away."""
+    """Return the lists for workflow-artifacts.html, each with its task's name. None if the archive is unavailable."""
     names = {task["taskId"]: task["name"] for task in tasks if task["startedAt"] and not task["skipped"]}
     try:
         found = StoreArtifacts.on(visit.context.service).artifacts_of(list(names)) if names else []

@@ -13,7 +13,7 @@ from stage5_ops.history.bundles.store import BundleIndex
 
 
 class BundleDownloads:
-    """Thread-safe; raises Unavailable while the archive is away."""
+    """Thread-safe; raises Unavailable while the archive is unavailable."""
 
     def __init__(self, store: TaskStore) -> None:
         self._store, self._archive, self._index = store, archive_of(store), BundleIndex(store)

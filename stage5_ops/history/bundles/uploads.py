@@ -87,7 +87,7 @@ class BundleUploads:
         try:
             return self._guard.call(lambda: is_intact(self._objects, stored))
         except Unavailable:
-            # Unchanged files can be used while the archive is away.
+            # Unchanged files can be used while the archive is unavailable.
             return stored.name not in self._index.lost()
 
     def _next_offset(self, upload: Upload) -> int:

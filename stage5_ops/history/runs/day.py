@@ -74,7 +74,7 @@ class Day(TypedDict):
     running: Running
     failures: list[Failure]
     failedRuns: int | None
-    """None if some are in the archive, and it is away."""
+    """None if some are in the archive, and it is unavailable."""
     rows: list[Row]
     totalRows: int
     archived: bool
@@ -110,7 +110,7 @@ class DayReader:
         schedules = self._schedules()
         owners = {owner for owner in (*schedules, *failed, *running) if owner.kind != "name"}
         ordered = sorted(owners, key=lambda owner: (owner not in failed, owner not in running, owner))
-        # A failed step stands for the failures of its child run.
+        # A failed step represents the failures of its child run.
         task_ids = {task.task_id for task in tasks}
         outermost = [task for task in tasks if task.parent not in task_ids]
         listed = by_owner(outermost)

@@ -34,7 +34,7 @@ BATCH = 200
 class RunReader:
     """Thread-safe; raises Unavailable. Writes nothing, so it works when the disk is full or replicas are away.
 
-    While the archive is away, a job shows the runs that Redis has, so that it can still be changed and run.
+    While the archive is unavailable, a job shows the runs that Redis has, so that it can still be changed and run.
     With `projects`, it is for one call, and a job's runs end before the newest one that belongs to another project.
     """
 
@@ -45,7 +45,7 @@ class RunReader:
     def page(self, job_id: str, limit: int, cursor: str = "") -> RunPage:
         """Return up to `limit` runs of a job after `cursor`. Raises InvalidTask if the cursor is invalid.
 
-        While the archive is away, a page ends where Redis alone can't be sure, and the next one is an error.
+        While the archive is unavailable, a page ends where Redis alone can't be sure, and the next one is an error.
         """
         time, _, member = cursor.partition(":")
         if cursor and not (time.isascii() and time.isdecimal() and member):
@@ -105,7 +105,7 @@ class RunReader:
             ref = self._source.ask(lambda database: database.numbered_run(job_id, number))
         if ref is None:
             return None
-        # A later run can have taken its id.
+        # A later run may have reused its id.
         found = store.get(ref.id) if ref.kind == "task" else store.workflows([ref.id])[0]
         if found and self._scope and not self._scope.has(found):
             return None
@@ -166,7 +166,7 @@ class RunReader:
     def jobs_of(self, ref: RunRef) -> list[str]:
         """Return the job of a workflow, or those of a task and of its workflow.
 
-        A damaged run has none, because an error would tell a runner that it exists.
+        A damaged run has none, because an error would reveal to a runner that it exists.
         """
         if self.foreign(ref.kind, [ref.id]):
             return []

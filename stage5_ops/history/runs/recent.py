@@ -116,7 +116,7 @@ def recent_tasks(
 
 
 def _with_own_ids(store: TaskStore, tasks: Sequence[Task], projects: Projects) -> Sequence[Task]:
-    """Leave out archived tasks whose ids another project has taken since, because their details are read by id."""
+    """Leave out archived tasks whose ids another project has reused since, because their details are read by id."""
     reader = RunReader(store, projects)
     taken = reader.foreign("task", {task.task_id for task in tasks})
     taken_runs = reader.foreign("workflow", {task.workflow for task in tasks if task.workflow})

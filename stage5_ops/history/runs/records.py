@@ -34,7 +34,7 @@ class RunPage:
     trouble: str = ""
     """Why the job's own schedule can't start runs."""
     moved: Mapping[str, Sequence[int]] = field(default_factory=dict)
-    """The place and the creation (ms) of each run that was created before the clock went back."""
+    """The position and the creation (ms) of each run that was created before the clock went back."""
     missed: str = ""
     """The last time of the job's own schedule, if it was missed."""
 

@@ -51,7 +51,7 @@ def read_running(store: TaskStore, tasks: Sequence[RecentTask]) -> Running:
     by_id = {task.task_id: task for task in tasks}
     runs: dict[RunRef, list[RecentTask]] = {}
     for task in reversed(tasks):
-        # A step stands for the tasks of its child run.
+        # A step represents the tasks of its child run.
         step = task
         while step.parent in by_id:
             step = by_id[step.parent]

@@ -52,7 +52,7 @@ class StepResultReader:
         chosen: list[StoredWorkflow] = []
         count = 0
         for run, stored in zip(runs, self._store.workflows([run.ref.id for run in runs]), strict=True):
-            # A later workflow, even of another project, can have taken its id.
+            # A later workflow, even of another project, may have reused its id.
             if stored is None or stored.created_at != run.created_at:
                 results[run.ref.id] = {}
             elif count < MOST_TASKS:

@@ -118,7 +118,7 @@ class Admission:
             return host
         ours = state.id
         if state.private_address and (earlier := self._servers.at(state.private_address)):
-            # A machine with a new disk takes the place of the old one.
+            # A machine with a new disk replaces the old one.
             self._directory.update(id=earlier[0])
             return earlier[1].name
         return host if self._store.claim_name(host, ours) else f"{host}-{ours[:6]}"

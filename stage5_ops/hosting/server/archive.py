@@ -133,7 +133,7 @@ def _admit_external(directory: DataDirectory, settings: Settings, keys: Keys, bo
             with opened_archive(settings.model_copy(update=directory.own_archive())) as own:
                 if own.tables.identify()[0] == bound:
                     _move(own, archive, TaskStore(redis, keys))
-        # Tasks must also run while the archive is away. The task-manager checks it when it is back.
+        # Tasks must also run while the archive is unavailable. The task-manager checks it when it is back.
         with suppress(Unavailable):
             check_whole(redis, keys, archive)
             check_binding(redis, keys, archive)

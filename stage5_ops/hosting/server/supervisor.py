@@ -192,7 +192,7 @@ class Supervisor:
 
     def _start(self, part: Part) -> None:
         parent, part.backoff.started = os.getpid(), time.monotonic()
-        # Until the fork has reset the handlers, its signals would be taken for those of the supervisor.
+        # Until the fork has reset the handlers, its signals would be mistaken for those of the supervisor.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         try:
             part.pid = os.fork()

@@ -8,7 +8,7 @@ from common.domain.errors import BadSetting, Unready
 from stage5_ops.hosting.systemd.scope import Scope
 
 WATCH_SECONDS = 5.0
-"""How long a service must keep running to count as started. Wrong settings and taken ports end it sooner."""
+"""How long a service must keep running to count as started. Wrong settings and ports in use end it sooner."""
 READY_SECONDS = 60.0
 """How much longer a service may take to log that it is ready, on a slow machine."""
 

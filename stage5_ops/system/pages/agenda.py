@@ -10,7 +10,7 @@ SOON = 3600
 
 @dataclass(frozen=True, slots=True)
 class Agenda:
-    """What starts at each time. The `frequent` schedules stand apart, because they would hide the others."""
+    """What starts at each time. The `frequent` schedules are listed separately, because they would hide the others."""
 
     times: list[tuple[int, list[PlannedRow]]]
     frequent: list[PlannedRow]

@@ -132,7 +132,7 @@ PAGES = [
 def add_to(app: Api, settings: Settings) -> Console:
     """Serve the console at `/` of the API."""
     service = CachingService(app.context.service, app.context.clock)
-    # Pages have their own places, so that they are served while requests of the API wait for a server that is away.
+    # Pages have their own slots, so that they are served while requests of the API wait for a server that is away.
     context = replace(app.context, service=service, working=BoundedSemaphore(settings.api_threads))
     alerts = None
     if settings.prometheus_url:
@@ -339,7 +339,7 @@ def error_page(console: Console, problem: Problem, text_id: str = "") -> Respons
     if visit is None:
         now = console.context.clock.time()
         visit = PageRequest(console, new_session(console.seal, now), request_catalogue(request), None, "")
-    # While servers are away, the page asks again, and then shows what was wanted.
+    # While servers are unavailable, the page asks again, and then shows what was wanted.
     again = request.method == "GET"
     live = "again" if again and problem.kind in (UNAVAILABLE, UNANSWERED) else ""
     if live:

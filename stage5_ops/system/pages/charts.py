@@ -50,7 +50,7 @@ def _line(points: Sequence[tuple[float, float]], now: float, length: float, step
     parts: list[list[tuple[float, float]]] = []
     last = float("-inf")
     for at, value in points:
-        # A line is interrupted where figures are missing.
+        # A line is interrupted where metrics are missing.
         if at - last > 2 * step:
             parts.append([])
         last = at

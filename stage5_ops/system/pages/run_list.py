@@ -1,4 +1,4 @@
-"""Lists runs: the tasks that match a query, with each workflow in the place of its steps. Internal.
+"""Lists runs: the tasks that match a query, with each workflow instead of its steps. Internal.
 
 So every filter, the archive and a runner's limits work as they do for tasks, and runs need no index of their own.
 If very many workflows overlap, a filter by status can repeat one (REMEMBERED) or miss one (WAITING).
@@ -89,7 +89,7 @@ class RunList:
             except Unavailable:
                 if not (turn and self._rows):
                     raise
-                # The archive is away. The next page says so.
+                # The archive is unavailable. The next page says so.
                 break
             position = found.next_cursor and self._past_steps(found.next_cursor, found.tasks)
             # The last few rows would take a round each.
@@ -136,7 +136,7 @@ class RunList:
 
     def _workflow_of(self, task: Task) -> Row | None:
         workflow = self._workflows.get(task.workflow)
-        # A later workflow can have taken the id.
+        # A later workflow may have reused the id.
         return workflow if workflow and workflow.run.created_at <= task.created_at else None
 
     def _past_steps(self, position: str, tasks: Sequence[Task]) -> str:

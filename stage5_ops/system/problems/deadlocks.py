@@ -1,6 +1,6 @@
 """Ends the wait of a parent whose children can't start, because waiting parents hold what they need. Internal.
 
-Only a request that waits makes a task a waiting parent. Any other task is expected to end, and to free its places.
+Only a request that waits makes a task a waiting parent. Any other task is expected to end, and to free its slots.
 """
 
 from collections.abc import Iterator
@@ -53,7 +53,7 @@ class StoreDeadlocks(Operations):
                 suspects, why = _Search(self._store, task.project).deadlock(task_id)
                 wait = Wait(wait.since, now, suspects, why if suspects == wait.suspects else "")
                 if wait.refusal:
-                    # Otherwise the next parent in the queue would take the freed place, and block the children again.
+                    # Otherwise the next parent in the queue would take the freed slot, and block the children again.
                     inherit_turn(self._store, suspects.split())
             write_wait(self._store, task, wait)
         return wait.refusal

@@ -17,7 +17,7 @@ MORE = "+more"
 def grouped(found: Sequence[Problem], before: Scan, most: int) -> Iterator[Problem]:
     """Yield the problems. Where a project has more than `most` of one kind, its new ones become one problem.
 
-    Known problems stay, because their end would be sent as a repair. Free places are not filled, because each scan
+    Known problems stay, because their end would be sent as a repair. Free entries are not filled, because each scan
     sees other tasks of a long queue, and so problems would begin and end all the time.
     """
     known = {entry.problem.id for entry in before.entries}

@@ -1,4 +1,4 @@
-"""How the approval of a job's task stands. Internal."""
+"""The state of the approval of a job's task. Internal."""
 
 import json
 from typing import Any

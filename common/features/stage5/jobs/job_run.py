@@ -32,7 +32,7 @@ class JobRun:
     request: str = field(default="", compare=False)
     """A digest of the request if it may be repeated. Stored, but not shown."""
     approval: Mapping[str, Any] | None = None
-    """If a task needs an approval: its rule and, once stored, how it stands (common.features.stage5.jobs.approval)."""
+    """If a task needs an approval: its rule and, once stored, its state (common.features.stage5.jobs.approval)."""
     definition: str = field(default="", compare=False)
     """The job as JSON, if the run is a step that gets some of its values later (common.features.stage5.flows.steps)."""
     cause: tuple[str, ...] = field(default=(), compare=False)

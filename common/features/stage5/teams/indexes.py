@@ -17,7 +17,7 @@ from common.store.scripts import STAGE5_SCRIPTS, Scripts
 REMOVED = "-"
 """The runs of removed projects are indexed and counted under this name."""
 Projects = Collection[str] | None
-"""The projects whose runs are asked for. None stands for the whole server."""
+"""The projects whose runs are asked for. None means the whole server."""
 
 
 @dataclass(frozen=True, slots=True)

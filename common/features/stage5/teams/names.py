@@ -1,4 +1,4 @@
-"""Names: whose the jobs, schedules, secrets and calendars are. Only stage 5 has projects. Internal."""
+"""Names: finds the project that owns a job, schedule, secret or calendar in stage 5. Internal."""
 
 from collections.abc import Iterable
 from functools import cached_property

@@ -17,7 +17,7 @@ PROJECT_FIELD = "Stage 5. Its project; needed only by callers who have several."
 
 @dataclass(frozen=True, slots=True)
 class OwnMachine:
-    """What a project's machine can run, also while it is away. The fields are those of a Candidate."""
+    """What a project's machine can run, also while it is disconnected. The fields are those of a Candidate."""
 
     agent: str
     labels: Mapping[str, str]
@@ -42,12 +42,12 @@ class Ownership:
         return project == self.owner or project in self.guests
 
     def is_seen_by(self, projects: frozenset[str] | None) -> bool:
-        """Return whether one of these projects owns the machine or has borrowed it. None stands for all projects."""
+        """Return whether one of these projects owns the machine or has borrowed it. None means all projects."""
         return projects is None or any(map(self.serves, projects))
 
 
 def guest_limit(slots: int) -> int:
-    """Return with how many tasks a machine is full for guests. The last of several slots is kept for its owner."""
+    """Return how many slots of a machine guests may fill. The last of several slots is kept for its owner."""
     return max(1, slots - 1)
 
 

@@ -155,7 +155,7 @@ class Provider:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _Credentials:
-    """What to add to one request. It never has the secret in both places (RFC 6749, section 2.3)."""
+    """What to add to one request. It never has the secret in both the header and the body (RFC 6749, section 2.3)."""
 
     headers: Mapping[str, str]
     form: Mapping[str, str]

@@ -71,7 +71,7 @@ class JoinedLeases:
         )
 
     def renew(self, who: Identity, request: protocol.RenewRequest) -> Pipelined[protocol.RenewAnswer]:
-        """Extend the lease by the length with which it was taken, or by more around a restart or an overload.
+        """Extend the lease by the length with which it was acquired, or by more around a restart or an overload.
 
         With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
         """

@@ -1,7 +1,7 @@
 """OutageGuard: lets tasks with `onAgentLost: wait` go on while their boot has no lease. Internal.
 
     connected ── the lease is over, and the boot has `wait` attempts ──► outage: other attempts are killed, none starts
-    outage ── the lease is taken again, and the store has said which attempts still count ──► connected
+    outage ── the lease is acquired again, and the store has reported which attempts still count ──► connected
 
 The guard also decides the deadline of the fence: the lease's while other attempts run, otherwise the earliest time by
 which a `wait` attempt must be dead (common.features.stage5.run_limit).
@@ -211,7 +211,7 @@ class OutageGuard(Service):
 
     def _tell_fence(self) -> None:
         if self._process.lost.is_set():
-            # The boot is ending, and tells the fence itself when its tasks are gone.
+            # The boot is ending, and notifies the fence itself when its tasks are gone.
             return
         deadline = self._deadline
         if not self._others and (self._limits or self._outage):

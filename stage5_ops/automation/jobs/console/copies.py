@@ -51,6 +51,6 @@ def _check_role(visit: PageRequest, original: Mapping[str, Any]) -> None:
 
 
 def _free_id(visit: PageRequest, original: str) -> str:
-    """Return an id in the original's project. If the first few are all taken, the form asks for another one."""
+    """Return an id in the original's project. If the first few are all in use, the form asks for another one."""
     ids = [original[: LONGEST_ID - len(suffix)] + suffix for suffix in _SUFFIXES]
     return next((job_id for job_id in ids if not jobs_of(visit).job_revisions(job_id)), ids[0])

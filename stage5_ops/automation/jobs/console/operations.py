@@ -97,7 +97,7 @@ class StoreJobYear(Operations):
     def usual_seconds(self, job_id: str, before: str) -> float | None:
         """Return how long the job's runs usually took before this time; None if that is unknown.
 
-        It is only a hint on the page of a run, which must also open while the archive is away.
+        It is only a hint on the page of a run, which must also open while the archive is unavailable.
         """
         with suppress(Unavailable):
             cursor = cursor_before(to_seconds(before))
@@ -113,7 +113,7 @@ class StoreJobYear(Operations):
 
     @reads(Role.VIEWER, project=From.NAME, fresh=5.0)
     def last_success(self, job_id: str, before: str) -> LastSuccess | None:
-        """Find the job's last successful run that was created before this time; None while the archive is away."""
+        """Find the job's last successful run that was created before this time; None while the archive is down."""
         with suppress(Unavailable):
             for limit in SEARCHED:
                 page = RunReader(self._store, scope()).page(job_id, limit, cursor_before(to_seconds(before)))

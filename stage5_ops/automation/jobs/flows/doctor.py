@@ -13,7 +13,7 @@ from stage5_ops.automation.jobs.references.step_types import inner_steps
 
 
 def changed_references(store: TaskStore, definition: Job | Schedule) -> Iterator[str]:
-    """Yield the places that the definitions alone reveal. Masked values and wrong types show only in a run."""
+    """Yield the mistakes that the definitions alone reveal. Masked values and wrong types show only in a run."""
     if definition.workflow:
         yield from _of_workflow(stored_jobs(store), definition.workflow)
     if isinstance(definition, Job):

@@ -36,7 +36,7 @@ BATCH, BATCH_SIZE = 100, 1_048_576
 LARGEST = 64 * 1_048_576
 """The most characters in all items of a step. Each has a copy of the command and the parameters."""
 AT_ONCE = 1000
-"""The default of `atOnce`. One script stops all items that have a place."""
+"""The default of `atOnce`. One script stops all items that hold a slot."""
 TITLE_LENGTH = 60
 _OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
 _INHERITED = (

@@ -60,7 +60,7 @@ class Source:
         if not (self.gaps and isinstance(self.gaps, dict) and isinstance(self.value, list | dict)):
             return Source(convert(self.value), self.gaps)
         if kind_of(self.value):
-            # Its parts move, so the places of its masks no longer apply.
+            # Its parts move, so the positions of its masks no longer apply.
             return Source(convert(self.value), MASKED)
         value: Any = self.value.copy()
         gaps = dict(self.gaps)

@@ -116,7 +116,7 @@ class StepStore:
         return [item for batch in batches(item_ids, AT_ONCE) for item in read_tasks(self._store, batch, *fields)]
 
     def due_before(self, time: float, limit: int) -> list[str]:
-        """Return the steps that have waited since this time (s since 1970), if no step at all was taken since then."""
+        """Return the steps that have waited since this time (s since 1970), if no step was claimed since then."""
         with redis_errors():
             if float(self._redis.get(self._taken) or 0) > time * 1000:
                 return []

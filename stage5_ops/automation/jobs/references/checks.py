@@ -76,7 +76,7 @@ def check_job_change(store: TaskStore, job_id: str, job: Job | None) -> None:
 def problems_after(
     store: TaskStore, jobs: Mapping[str, Job | None], schedules: Mapping[str, Schedule | None]
 ) -> list[BrokenReference]:
-    """Return what could not run after all these changes. None stands for a deletion."""
+    """Return what could not run after all these changes. None means a deletion."""
     before = stored_jobs(store)
 
     def after(job_id: str) -> Revision | None:

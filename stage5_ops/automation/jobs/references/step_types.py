@@ -19,7 +19,7 @@ SourceType = Callable[[Reference], ValueType]
 def why_values_misfit(
     lookup: Callable[[str], Revision | None], workflow: Workflow, outer: Parameters, *, storing: bool = False
 ) -> str:
-    """Return the first value that can never fit, after its place; or ''. `outer` are those of the workflow's job."""
+    """Return the first value that can never fit, after its path; or ''. `outer` are those of the workflow's job."""
     jobs = {name: found.job for name, step in workflow.tasks.items() if step.job and (found := lookup(step.job))}
 
     def source_type(reference: Reference) -> ValueType:

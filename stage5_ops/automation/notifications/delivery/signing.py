@@ -1,6 +1,6 @@
 """Signs messages, so that receivers can check who sent them, and when.
 
-Webhooks are signed as the Standard Webhooks specification says, and messages to robots as their chats want it.
+Webhooks are signed as the Standard Webhooks specification says, and messages to robots as their chat services require.
 """
 
 import hmac

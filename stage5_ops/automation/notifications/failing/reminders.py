@@ -78,7 +78,7 @@ class Subscription(NamedTuple):
     address: Address
 
     def has_news(self, now: float) -> bool:
-        """Return whether the receiver has had no message about it for a day, or none at all."""
+        """Return whether the receiver has had no message about it for a day, or never had one."""
         if not self.record.causes_sent_to(self.address):
             return True
         return abs(now - self.record.reports[self.address.exact].at) >= DAY

@@ -22,7 +22,7 @@ _FIELDS = (
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A task in either place."""
+    """A task in Redis or in the archive."""
 
     task_id: str
     stored: MarkedTask

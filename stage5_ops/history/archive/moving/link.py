@@ -23,7 +23,7 @@ class Link:
         self.store, self.archive, self._by = store, archive, by
         self.progress = ProgressStore(store.redis, store.keys)
         self.archive_id = ""
-        """Empty until the database has told it."""
+        """Empty until the database has reported it."""
 
     def call(self, script: str, *args: str | int) -> Any:
         """Run one of the archive's scripts. Returns None if the store has no archive, or another."""

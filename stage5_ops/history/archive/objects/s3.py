@@ -104,7 +104,7 @@ class S3Store:
             with self._errors(name):
                 return self._client.head(checked_name(name))["size"]
         except MissingObject:
-            # An answer to HEAD has no body, so only a GET tells whether the whole bucket is missing.
+            # An answer to HEAD has no body, so only a GET shows whether the whole bucket is missing.
             self.get(name, 0, 1)
             raise
 

@@ -19,14 +19,14 @@ TRIES = 3
 
 
 class TaskCounts:
-    """None of these methods fails while the archive is away."""
+    """None of these methods fails while the archive is unavailable."""
 
     def __init__(self, live: LiveStore, source: ArchiveSource, lists: TaskLists) -> None:
         self._live, self._source, self._lists = live, source, lists
         self._progress = ProgressStore(live.redis, live.keys)
 
     def count(self, query: Query) -> tuple[int, bool]:
-        """While the archive is away, the tasks in Redis are counted, and the answer says that there may be more."""
+        """While the archive is down, the tasks in Redis are counted, and the answer says that there may be more."""
         scope = scope_of(query)
         if replace(query, statuses=(), oldest_first=False) == with_scope(Query(), scope):
             return sum(

@@ -36,7 +36,7 @@ class _Part(NamedTuple):
 
 
 class TaskLists:
-    """While the archive is away, a page ends where Redis alone can't be sure, and the next one is an error."""
+    """While the archive is unavailable, a page ends where Redis alone can't be sure, and the next one is an error."""
 
     def __init__(self, live: LiveStore, source: ArchiveSource, tasks: TaskReads) -> None:
         self._live, self._source, self._tasks = live, source, tasks
@@ -59,7 +59,7 @@ class TaskLists:
         return Page(tasks, cursor)
 
     def _part(self, query: Query, limit: int, cursor: str, finder: TaskFinder) -> _Part:
-        """Return up to `limit` positions from both places."""
+        """Return up to `limit` positions from both Redis and the archive."""
         live, rising = finder.find(query, limit, cursor), query.oldest_first
         entries: dict[IndexEntry, ListEntry | None] = dict.fromkeys(live.entries)
         border = self._source.border()
@@ -75,7 +75,7 @@ class TaskLists:
             return _Part(dict.fromkeys(sure), str(sure[-1]))
         entries |= {IndexEntry(row.score, row.task_id): row for row in page.entries}
         found = sorted(entries, reverse=not rising)
-        # Each place has answered only up to its own cursor.
+        # Each source has answered only up to its own cursor.
         end = (min if rising else max)(map(entry_of, filter(None, (live.next_cursor, page.next_cursor))), default=None)
         found = [at for at in found if end is None or (at <= end if rising else at >= end)]
         end = found[limit - 1] if len(found) > limit else end

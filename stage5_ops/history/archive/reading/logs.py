@@ -15,7 +15,7 @@ _MARKS = (MarkedTask.created_at, MarkedTask.output_left, *map(text_field, STATE)
 
 
 class LogReads:
-    """Offsets are the same in both places, so a reader can go on while a log leaves Redis."""
+    """Offsets are the same in Redis and in the archive, so a reader can go on while a log leaves Redis."""
 
     def __init__(self, live: LiveStore, source: ArchiveSource) -> None:
         self._live, self._source = live, source

@@ -158,7 +158,7 @@ class ReadingStore(TaskStore):
     def audit_page(
         self, query: AuditQuery, limit: int = 50, cursor: str = "", project: str = ""
     ) -> tuple[list[AuditDocument], str]:
-        """While the archive is away, a page ends with the last entry in Redis, and the next one is an error."""
+        """While the archive is unavailable, a page ends with the last entry in Redis, and the next one is an error."""
         found, following = super().audit_page(query, limit, cursor, project)
         if following or not self._live.audit_may_have_left(to_ms_or_zero(query.since)):
             return found, following
@@ -176,7 +176,7 @@ class ReadingStore(TaskStore):
 
 
 class ArchivedStore(ReadingStore):
-    """The store of a process that has the archive. Thread-safe; raises Unavailable if it needs that and it is away."""
+    """The store of a process that has the archive. Thread-safe; raises Unavailable if it needs that and it is down."""
 
     def __init__(
         self,

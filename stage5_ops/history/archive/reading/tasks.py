@@ -18,13 +18,13 @@ from stage5_ops.history.archive.store.tasks import MarkedTask, read_marked
 from stage5_ops.history.archive.store.wanted import WantedStore
 
 UNREAD = "\n... this output is in the archive, which can't be read now ...\n"
-"""The `result` of a task in a list, while the archive is away."""
+"""The `result` of a task in a list, while the archive is unavailable."""
 _SHORTENED = ("content", "args", "kwargs", "env", "returned")
 _PROGRESS = (MarkedTask.status, MarkedTask.updated_at, MarkedTask.attempt)
 
 
 class TaskReads:
-    """Thread-safe; raises Unavailable, also if the archive is away."""
+    """Thread-safe; raises Unavailable, also if the archive is unavailable."""
 
     def __init__(self, live: LiveStore, source: ArchiveSource) -> None:
         self._live, self._source, self._wanted = live, source, WantedStore(live)
@@ -80,7 +80,7 @@ class TaskReads:
         return found | dict(self._source.newest([task_id for task_id, stub in left.items() if not stub.fields]))
 
     def with_results(self, hashes: Sequence[Hash], *, or_mark: bool) -> list[Hash]:
-        """Add the `result` where only the archive has it. With `or_mark`, a note takes its place if that is away."""
+        """Add the `result` where only the archive has it. With `or_mark`, a note replaces it if the archive is down."""
         found = list(hashes)
         tasks = {at: MarkedTask(fields) for at, fields in enumerate(hashes) if isinstance(fields, dict)}
         keys = {at: key_of(task.task_id, task) for at, task in tasks.items() if task.result_left}

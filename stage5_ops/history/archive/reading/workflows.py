@@ -67,7 +67,7 @@ class WorkflowReads:
         }
 
     def workflow_page(self, limit: int, cursor: str, scope: RunScope | None) -> tuple[list[StoredWorkflow], str]:
-        """Cursors have a time, because an id can recur. While the archive is away, a page may end early."""
+        """Cursors have a time, because an id can recur. While the archive is unavailable, a page may end early."""
         after = self._position(cursor, scope)
         live = self._live.workflow_positions(after, limit + 1, scope)
         border, found = self._source.border(), set(live)
@@ -84,7 +84,7 @@ class WorkflowReads:
         return self._workflows_at(page[:limit], scope), str(page[limit - 1]) if len(page) > limit else ""
 
     def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
-        """While the archive is away, runs without a stub have no status: schedules can still be read and changed."""
+        """While the archive is down, runs without a stub have no status: schedules can still be read and changed."""
         # Stubs have all fields for this.
         states = self._live.run_states(run_ids)
         left = [one for one, state in states.items() if one and state.status is None]

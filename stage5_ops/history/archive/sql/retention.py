@@ -58,7 +58,7 @@ class Retention:
     def __init__(self, database: ArchiveDatabase, seconds: float, batch: int = BATCH) -> None:
         self._database, self._seconds, self._batch = database, seconds, batch
         self._owners: list[str | None] = []
-        """The jobs that this pass has yet to look at, from the end. None stands for the tasks without a job."""
+        """The jobs that this pass has yet to look at, from the end. None means the tasks without a job."""
         self._after: tuple[int, str] | None = None
         self._folder = random.randrange(FOLDERS)
 

@@ -39,7 +39,7 @@ def bound_id(redis: Redis, keys: Keys) -> str:
 def check_binding(redis: Redis, keys: Keys, archive: "Archive | None") -> None:
     """Raise BadSetting if the store has another archive, or a new one would share its files.
 
-    Does nothing if a server is away.
+    Does nothing if a server is unavailable.
     """
     with suppress(Unavailable):
         if not (wanted := bound_id(redis, keys)):
@@ -129,7 +129,7 @@ def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
 
 
 def _refuse_foreign_files(archive: "Archive") -> None:
-    """An archive deletes the files that its database does not name, so a new database needs an unused place."""
+    """An archive deletes the files that its database does not name, so a new database needs an unused location."""
     database, place = archive.tables.connections.path, archive.objects.place
     # The files beside a lost SQLite database, as in a data directory, are this system's own.
     if database and database.parent == Path(place).parent:

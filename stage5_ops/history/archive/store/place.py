@@ -18,7 +18,7 @@ SAMPLE = 20
 
 
 def check_place(store: TaskStore, archive: Archive, settings: Settings, manager: str) -> None:
-    """Raise OtherArchive if the files are elsewhere; otherwise remember their place. Raises Unavailable."""
+    """Raise OtherArchive if the files are elsewhere; otherwise remember their location. Raises Unavailable."""
     shared, archive_id, place = SharedSettings(store), bound_id(store.redis, store.keys), archive.objects.place
     # Without the endpoint, because one S3 server can have several addresses.
     place = Bucket.of(settings).url if place.startswith("s3://") else place
@@ -31,7 +31,7 @@ def check_place(store: TaskStore, archive: Archive, settings: Settings, manager:
             f"DTS_ARCHIVE_FILES: this system's files are not in {place}. Set `DTS_ARCHIVE_FILES={earlier}`. "
             "To move them instead, stop all servers, copy all files, and change the setting on each server"
         )
-    # Older task-managers record no place, so an empty one may not be theirs.
+    # Older task-managers record no location, so an empty one may not be theirs.
     if alone or _sample(archive.objects):
         shared.remember("archive_files", [archive_id, place])
 

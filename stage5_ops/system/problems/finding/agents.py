@@ -192,7 +192,7 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
 
 
 def _lacks_its_server(survey: Survey, agent: Agent) -> bool:
-    """Return whether it is the local agent of a server that is away. Such an agent can't use another server."""
+    """Return whether it is the local agent of a server that is unavailable. Such an agent can't use another server."""
     managers = survey.cluster["managers"]
     if not (agent.joined and managers) or any(manager["host"] == agent.host for manager in managers):
         return False

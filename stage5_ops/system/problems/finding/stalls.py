@@ -25,7 +25,7 @@ SHORTEST_IDLE = 30.0
 class StallCheck:
     """Runs after `agents`. The tasks that fit the same agents form a line.
 
-    It times the line and not its tasks, because scheduled runs expire while they wait, and new ones take their place.
+    It times the line and not its tasks, because scheduled runs expire while they wait, and new ones replace them.
     """
 
     def __init__(self, agents: AgentCheck) -> None:

@@ -72,7 +72,7 @@ class Suspect(NamedTuple):
     created_at: str = ""
     job: str = ""
     waits_for: str = ""
-    """If no task of the run is with an agent: "approval", "limit:" and the key of a limit without a free place,
+    """If no task of the run is with an agent: "approval", "limit:" and the key of a limit without a free slot,
     "run:" and the name of the run that has the turn (`oneAtATime`), or the line of a rate."""
     at_limit: str = ""
     """With `overlap: allow`, whether it skips times because of its limit "now", or has done so "lately"."""
@@ -132,12 +132,12 @@ class SurveyStore:
         ]
 
     def places_taken(self, limit_key: str) -> int:
-        """Return how many tasks hold a place under a limit."""
+        """Return how many tasks hold a slot of a limit."""
         with redis_errors():
             return int(self._redis.scard(self._keys.limit(limit_key)))
 
     def limit_holder_ids(self, limit_key: str) -> list[str]:
-        """Return the tasks that hold a place under a limit."""
+        """Return the tasks that hold a slot of a limit."""
         with redis_errors():
             return list(map(str, self._redis.smembers(self._keys.limit(limit_key))))
 

@@ -8,7 +8,7 @@ from stage5_ops.automation.notifications.keys import NotificationKeys
 
 
 def check_writable(store: TaskStore) -> None:
-    """Raise Unavailable if the store is away, full or read-only. Changes nothing."""
+    """Raise Unavailable if the store is unavailable, full or read-only. Changes nothing."""
     with redis_errors():
         # The key never exists, so XX writes nothing. Redis refuses the command like any other write.
         store.redis.set(f"{store.keys.namespace}problems:probe", "", xx=True)

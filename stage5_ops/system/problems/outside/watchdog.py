@@ -122,7 +122,7 @@ class StoreWatchdog(Service):
         return self._clock.monotonic() - self._reached_at[receiver] < min(self._delay, SETTLED)
 
     def _drop_own_absence(self) -> None:
-        """Forget an outage that nobody was told of, if others have been using the store and missing a server."""
+        """Forget an outage that nobody was notified of, if others have been using the store and missing a server."""
         outage = self._outage
         if not outage or outage.kind is not ProblemKind.STORE_DOWN or outage.notified_at or outage.ended_at:
             return

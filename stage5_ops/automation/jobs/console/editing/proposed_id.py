@@ -16,7 +16,7 @@ _BOUNDS = [character.encode("gb2312") for character in "啊芭擦搭蛾发噶哈
 def proposed_id(title: str, prefix: str = "") -> str:
     """Return `nightly-db-backup` for "Nightly DB backup", and the pinyin initials `mrdz` for "每日对账".
 
-    It ignores which ids are taken, so that a form that is sent twice can't create two jobs.
+    It ignores which ids are in use, so that a form that is sent twice can't create two jobs.
     """
     if not title:
         return ""

@@ -102,7 +102,7 @@ class _Finder:
         return ListPage(found, f"{after[0]}:{after[1]}" if after else "")
 
     def _window(self, after: Place | None, size: int) -> tuple[list[ListEntry], Place | None]:
-        """Return the matches among the next tasks, and the place of the last of those tasks; None at the end."""
+        """Return the matches among the next tasks, and the position of the last of those tasks; None at the end."""
         share = max(1, size // len(self._ranges))
         ends = []
         for one in self._ranges:

@@ -22,7 +22,7 @@ _DAMAGED = (ValueError, KeyError, TypeError, AttributeError)
 
 
 class SecretUse(NamedTuple):
-    """A place that names a secret."""
+    """A field that names a secret."""
 
     secret: str
     labels: Mapping[str, object] | None = None
