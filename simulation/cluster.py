@@ -193,7 +193,7 @@ class Cluster:
 
     def commands(self) -> Iterator[SimulatedCommand]:
         """Return the running commands of tasks on all machines."""
-        return (one for member in self.members.values() for one in member.machine.commands if one.alive)
+        return (command for member in self.members.values() for command in member.machine.commands if command.alive)
 
     def trace(self, name: str, what: str, about: object = "") -> None:
         """Add an event of a member to the trace."""
@@ -259,8 +259,8 @@ class Cluster:
         heals += [member.power_off() for member in self.members.values() if member.role != "agent"]
 
         def heal() -> None:
-            for one in heals:
-                one()
+            for heal in heals:
+                heal()
 
         return heal
 

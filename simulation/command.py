@@ -154,7 +154,7 @@ def _run_seeds(order: "SimulationRequest", minutes: float | None, *, as_json: bo
     seconds = time.monotonic() - begun
     found.sort(key=lambda one: int(one["seed"]))
     if as_json:
-        print_json(_summary(found, seconds) | {"violations": [one for one in found if one["violations"]]})
+        print_json(_summary(found, seconds) | {"violations": [result for result in found if result["violations"]]})
     else:
         _show(found, seconds, order)
     return ExitCode.FAILED if bad else ExitCode.OK
@@ -164,15 +164,15 @@ def _summary(found: "Sequence[Outcome]", seconds: float) -> "dict[str, object]":
     return {
         "seeds": len(found),
         "seconds": round(seconds, 2),
-        **{name: sum(one[name] for one in found) for name in ("tasks", "attempts", "faults")},
-        "simulatedSeconds": round(sum(one["seconds"] for one in found)),
+        **{name: sum(result[name] for result in found) for name in ("tasks", "attempts", "faults")},
+        "simulatedSeconds": round(sum(result["seconds"] for result in found)),
     }
 
 
 def _show(found: "Sequence[Outcome]", seconds: float, order: "SimulationRequest") -> None:
-    bad = [one for one in found if one["violations"]]
-    for one in bad:
-        _show_violation(one, order)
+    bad = [result for result in found if result["violations"]]
+    for result in bad:
+        _show_violation(result, order)
     total = _summary(found, seconds)
     figures = f"{total['tasks']:,} tasks, {total['attempts']:,} attempts, {total['faults']:,} faults"
     print_line(

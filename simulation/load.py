@@ -247,10 +247,10 @@ class Load:
         cancel = [task_id for (_, wanted), task_id in zip(bodies, response, strict=True) if wanted]
         if cancel:
             now.loop.sleep(self._random.random())
-            self._request("cancel", cancel, lambda: [(one, task) for one, task in self._cancelled(cancel)])
+            self._request("cancel", cancel, lambda: [(answer, task) for answer, task in self._cancelled(cancel)])
 
     def _submitted(self, submissions: Sequence[Submission]) -> list[tuple[Answer, str]]:
-        return [(one.answer, one.task_id) for one in self._client.submit(submissions, "client")]
+        return [(result.answer, result.task_id) for result in self._client.submit(submissions, "client")]
 
     def _cancelled(self, task_ids: Sequence[str]) -> list[tuple[Answer, str]]:
         return list(zip(self._client.cancel(task_ids, "client"), task_ids, strict=True))

@@ -90,9 +90,9 @@ class Machine:
 
     def kill(self, but: str = "") -> int:
         """Kill all commands except those of the boot `but`. Returns how many."""
-        found = [one for one in self.commands if one.alive and one.task.boot != but]
-        for one in found:
-            one.kill()
+        found = [command for command in self.commands if command.alive and command.task.boot != but]
+        for command in found:
+            command.kill()
         return len(found)
 
     def power_off(self) -> None:
@@ -102,9 +102,9 @@ class Machine:
 
     def kill_marked(self, mark: Mapping[str, str], spare: int = 0) -> int:
         """Kill the commands with this mark. Replaces common.executors.containment.orphans.kill_marked."""
-        found = [one for one in self.commands if one.alive and _marked(one.task, mark)]
-        for one in found:
-            one.kill()
+        found = [command for command in self.commands if command.alive and _marked(command.task, mark)]
+        for command in found:
+            command.kill()
         return len(found)
 
 

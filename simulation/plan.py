@@ -155,7 +155,7 @@ class Plan:
 
     def without(self, fault: Fault) -> "Plan":
         """Return the same plan without this fault."""
-        return replace(self, faults=[one for one in self.faults if one is not fault])
+        return replace(self, faults=[other for other in self.faults if other is not fault])
 
     def joins(self, name: str) -> bool:
         """Return whether this member is a joined agent. In stage 5, all agents are, except the second."""

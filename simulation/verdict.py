@@ -98,7 +98,9 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
     if cluster.plan.stage == 5:
         found += [*cluster.overlaps, *_not_outlasted(cluster)]
         # I26 allows some time for a mark, and a run ends earlier: as soon as all checks are done.
-        late = (one for life in lives.of(ids) for one in check_lateness(life, now=math.inf, quiet=terms.quiet))
+        late = (
+            violation for life in lives.of(ids) for violation in check_lateness(life, now=math.inf, quiet=terms.quiet)
+        )
         found += sorted({*map(str, late)} - {*found})
     starts = sum(line.what == "start" for line in cluster.journal)
     return SimulationResult(
@@ -139,14 +141,14 @@ def _not_outlasted(cluster: Cluster) -> Iterator[str]:
                 history = cluster.servers["redis"].call("LRANGE", cluster.keys.history(task.task_id), 0, -1)
                 if any('"verb":"cancel"' in raw and f'"attempt":{task.attempt},' in raw for raw in history):
                     continue
-                later = any(one == task.task_id and attempt > task.attempt for one, attempt in starts)
+                later = any(task_id == task.task_id and attempt > task.attempt for task_id, attempt in starts)
                 if task.spec.on_agent_lost == "wait" and task.spec.retries == 0 and later and plan.healed < WAIT_BOUND:
                     yield f"outlast {task.task_id}: attempt {task.attempt} was killed on {name}, and the task ran again"
 
 
 def _leftover_commands(cluster: Cluster) -> Leftovers:
     """Return the commands that still run although all tasks have ended."""
-    return Leftovers([f"{one.task.task_id}, attempt {one.task.attempt}" for one in cluster.commands()])
+    return Leftovers([f"{command.task.task_id}, attempt {command.task.attempt}" for command in cluster.commands()])
 
 
 def _by_task(journal: Sequence[JournalLine]) -> Mapping[str, list[JournalLine]]:

@@ -115,7 +115,7 @@ def _hold(seen: Mapping[str, Any]) -> Iterator[Alarm]:
 
 
 def _servers(seen: Mapping[str, Any]) -> Iterator[Alarm]:
-    away = {one["kind"]: one["why"] for one in seen["health"] if not one["ok"]}
+    away = {check["kind"]: check["why"] for check in seen["health"] if not check["ok"]}
     for kind, why in away.items():
         yield Alarm("no-server", "noleader", {"kind": kind, "why": why}, "/system")
 
@@ -132,18 +132,18 @@ def _scheduling(seen: Mapping[str, Any]) -> Iterator[Alarm]:
 def _agents(seen: Mapping[str, Any], now: float) -> Iterator[Alarm]:
     agents = seen["agents"]
     # Task-managers of earlier releases don't report them.
-    awaited = {one["agent"]: one for one in seen.get("unreachable", ())[:MOST_UNREACHABLE]}
-    for name, one in awaited.items():
-        times = {"placement.unreachableSince": one["since"], "lost.until": one["until"]}
+    awaited = {agent["agent"]: agent for agent in seen.get("unreachable", ())[:MOST_UNREACHABLE]}
+    for name, agent in awaited.items():
+        times = {"placement.unreachableSince": agent["since"], "lost.until": agent["until"]}
         yield Alarm(
-            "unreachable", "agentunreachable", {"agent": name, "n": one["tasks"]}, f"/agents/{name}/lost", times
+            "unreachable", "agentunreachable", {"agent": name, "n": agent["tasks"]}, f"/agents/{name}/lost", times
         )
-    lost = [one["agent"] for one in agents if is_lost(one, now) and one["agent"] not in awaited]
-    if agents and all(one["state"] == "gone" for one in agents):
+    lost = [agent["agent"] for agent in agents if is_lost(agent, now) and agent["agent"] not in awaited]
+    if agents and all(agent["state"] == "gone" for agent in agents):
         yield Alarm("no-agents", "noagents", path="/agents")
     elif lost:
         yield Alarm("lost-agents", "agentsmissing", {"agents": _abbreviate(lost)}, "/agents")
-    if unready := [one["agent"] for one in agents if one["state"] == "unready" and not is_stopping(one)]:
+    if unready := [agent["agent"] for agent in agents if agent["state"] == "unready" and not is_stopping(agent)]:
         yield Alarm("unready-agents", "agentsmissing", {"agents": _abbreviate(unready)}, "/agents")
 
 
@@ -161,9 +161,9 @@ def _archive(seen: Mapping[str, Any]) -> Iterator[Alarm]:
 
 
 def _calendars(seen: Mapping[str, Any]) -> Iterator[Alarm]:
-    for one in seen.get("calendars", ())[:MOST_CALENDARS]:
-        name = "calendar-expired" if one["expired"] else "calendar-expires"
-        yield Alarm(name, "calendarexpires", {**one, "n": one["schedules"]}, f"/calendars/{one['name']}")
+    for calendar in seen.get("calendars", ())[:MOST_CALENDARS]:
+        name = "calendar-expired" if calendar["expired"] else "calendar-expires"
+        yield Alarm(name, "calendarexpires", {**calendar, "n": calendar["schedules"]}, f"/calendars/{calendar['name']}")
 
 
 def _abbreviate(names: Sequence[str]) -> str:

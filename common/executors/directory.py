@@ -99,10 +99,13 @@ class AttemptDirectories:
         """
         directory = Path(self._make("needs"))
         try:
-            for one in needed:
-                (directory / one.name).mkdir()
-                files = {"status": f"{one.status}\n", "exitCode": "" if one.exit_code is None else f"{one.exit_code}\n"}
-                self._fill(directory / one.name, {**files, "output": one.output})
+            for result in needed:
+                (directory / result.name).mkdir()
+                files = {
+                    "status": f"{result.status}\n",
+                    "exitCode": "" if result.exit_code is None else f"{result.exit_code}\n",
+                }
+                self._fill(directory / result.name, {**files, "output": result.output})
         except OSError:
             remove_directory(directory)
             raise

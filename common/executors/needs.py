@@ -55,7 +55,10 @@ def granted_results(task: Task) -> list[NeededResult]:
     def read(output: bytes, _offset: int) -> LogPage:
         return LogPage("", 0, len(output), output, complete=True)
 
-    return [NeededResult(one.name, one.status, one.exit_code, read=partial(read, one.output)) for one in task.needed]
+    return [
+        NeededResult(needed.name, needed.status, needed.exit_code, read=partial(read, needed.output))
+        for needed in task.needed
+    ]
 
 
 def with_warning(result: Result, warnings: Sequence[str]) -> Result:

@@ -123,8 +123,8 @@ class KafkaDeadLetters:
 
     def drop_all(self, letters: Sequence[DeadLetter]) -> int:
         return sum(
-            self._letters.settle(f"{queue}.dlq", [one.raw for one in letters if one.queue == queue])
-            for queue in {one.queue for one in letters}
+            self._letters.settle(f"{queue}.dlq", [letter.raw for letter in letters if letter.queue == queue])
+            for queue in {letter.queue for letter in letters}
         )
 
     def replay(self, letter: DeadLetter) -> bool:

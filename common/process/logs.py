@@ -90,7 +90,7 @@ def task_fields(attempts: Iterable[tuple[Any, ...]], **more: Any) -> dict[str, A
 
     Each is an Attempt, or another tuple that begins with task id and attempt. An attempt of 0 is left out.
     """
-    known = [(one[0], one[1]) for one in attempts]
+    known = [(attempt[0], attempt[1]) for attempt in attempts]
     if len(known) == 1:
         task_id, attempt = known[0]
         return {"task_id": task_id, **({"attempt": attempt} if attempt else {}), **more}

@@ -201,7 +201,7 @@ def append_token(path: Path, token: Token) -> None:
     """
     try:
         known = read_tokens(path)[0] if path.exists() else []
-        if any(one.name == token.name for one in known):
+        if any(existing.name == token.name for existing in known):
             raise BadSetting(f"{path} has a token named {token.name!r} already; remove it, or choose another name")
         _write(path, [*(_lines(path) if path.exists() else ()), token.line()])
     except OSError as error:

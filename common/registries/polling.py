@@ -73,11 +73,11 @@ class PollingRegistry(ABC):
     def close(self) -> None:
         workers = self._all()
         # End all at once, because each may have to wait. What can't be released now expires with the session.
-        for one in workers:
-            one.loop.abandon()
-            one.end() if isinstance(one, Campaign) else one.loop.end()
-        for one in workers:
-            one.close()
+        for worker in workers:
+            worker.loop.abandon()
+            worker.end() if isinstance(worker, Campaign) else worker.loop.end()
+        for worker in workers:
+            worker.close()
         self._disconnect()
 
     @abstractmethod
@@ -101,14 +101,14 @@ class PollingRegistry(ABC):
 
     def _wake_all(self) -> None:
         """Called when the server is back."""
-        for one in self._all():
-            one.loop.wake()
+        for worker in self._all():
+            worker.loop.wake()
 
     def _mark_all_uncertain(self) -> None:
         """Called when the server's last answers may be outdated."""
-        for one in self._all():
-            if isinstance(one, Campaign):
-                one.doubt()
+        for worker in self._all():
+            if isinstance(worker, Campaign):
+                worker.doubt()
 
     def _track(self, one: RenewedRegistration | PollingWatch | Campaign) -> None:
         with self._lock:

@@ -127,10 +127,12 @@ class ConnectionPool:
             first = self._turn % max(1, len(addresses))
             known = {address: self._known[address] for address in [*addresses[first:], *addresses[:first]]}
             # Forget providers that left the registry and have no running calls.
-            for address in [one for one, provider in self._known.items() if one not in known and not provider.busy]:
+            for address in [
+                address for address, provider in self._known.items() if address not in known and not provider.busy
+            ]:
                 for line in self._known.pop(address).idle:
                     line.close()
-        far = {one for one in known if not is_on_this_machine(one)} if near_first else ()
+        far = {address for address in known if not is_on_this_machine(address)} if near_first else ()
         return sorted(known, key=lambda one: (known[one].doubted_until > now, one in far, known[one].busy))
 
     def close(self) -> None:

@@ -121,9 +121,9 @@ class RpcServer(Service):
             # Each connection has its own thread, so errors in it affect no other.
             log.warning("a connection was closed: %r", error)
         finally:
-            for one in (accepted, sock):
-                self._server.clients.discard(one)
-                one.close()
+            for open_socket in (accepted, sock):
+                self._server.clients.discard(open_socket)
+                open_socket.close()
 
     def answer(self, method: str, body: bytes, *, exposed: bool = False) -> bytes:
         """Run one call and return its encoded answer or error. `exposed`: whether others can read the connection."""

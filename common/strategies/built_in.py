@@ -132,7 +132,9 @@ class ConsistentHash:
         return candidates[0]
 
     def _build(self, members: Sequence[Candidate]) -> None:
-        points = sorted((_hash(f"{one.agent}/{number}"), one.agent) for one in members for number in range(POINTS))
+        points = sorted(
+            (_hash(f"{member.agent}/{number}"), member.agent) for member in members for number in range(POINTS)
+        )
         self._members = members
         self._hashes = [point for point, _ in points]
         self._agents = [agent for _, agent in points]

@@ -104,20 +104,22 @@ class AgentPool:
         """Replace the set of live agents. Known boots keep their Candidate object."""
         former, members = self._members, {}
         relabelled = False
-        for one in sorted(live, key=_id):
-            known = former.get(one.agent)
-            members[one.agent] = known if known and known.boot == one.boot else one
-            if members[one.agent].labels != one.labels or members[one.agent].ownership != one.ownership:
-                members[one.agent].labels, members[one.agent].ownership = one.labels, one.ownership
+        for live_agent in sorted(live, key=_id):
+            known = former.get(live_agent.agent)
+            member = known if known and known.boot == live_agent.boot else live_agent
+            members[live_agent.agent] = member
+            if member.labels != live_agent.labels or member.ownership != live_agent.ownership:
+                member.labels = live_agent.labels
+                member.ownership = live_agent.ownership
                 self._views.clear()
                 relabelled = True
         if relabelled or list(members.values()) != list(former.values()):
             self._members = members
             self.version += 1
             self._by_label = {}
-            for one in members.values():
-                for label in one.labels.items():
-                    self._by_label.setdefault(label, {})[one.agent] = one
+            for candidate in members.values():
+                for label in candidate.labels.items():
+                    self._by_label.setdefault(label, {})[candidate.agent] = candidate
             for requirements, view in self._views.items():
                 view.update(self._with_rarest_label(requirements))
 
@@ -208,11 +210,11 @@ class CandidateView:
 
     def update(self, members: Mapping[str, Candidate]) -> None:
         """Replace all members. They must be sorted by id."""
-        self._fitting = tuple(one for one in members.values() if fits(one, self._requirements))
-        self._by_id = {one.agent: one for one in self._fitting}
-        self._open = [one for one in self._fitting if room_for(one, self._project) > 0]
+        self._fitting = tuple(candidate for candidate in members.values() if fits(candidate, self._requirements))
+        self._by_id = {candidate.agent: candidate for candidate in self._fitting}
+        self._open = [candidate for candidate in self._fitting if room_for(candidate, self._project) > 0]
         self._rules.clear()
-        own = {one.agent: one for one in self._fitting if one.ownership.owner == self._project}
+        own = {candidate.agent: candidate for candidate in self._fitting if candidate.ownership.owner == self._project}
         self.own: CandidateView | None = CandidateView(self._requirements, own) if own != self._by_id else None
         """Internal. This view without its borrowed machines, if it has any."""
 

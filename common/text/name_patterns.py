@@ -13,10 +13,10 @@ MAX_PATTERNS = 100
 
 def checked_patterns(patterns: Sequence[str]) -> tuple[str, ...]:
     """Return the patterns, each once. Raises ValueError with a message for users."""
-    for one in patterns:
-        if not PATTERN.fullmatch(one):
+    for pattern in patterns:
+        if not PATTERN.fullmatch(pattern):
             raise ValueError(
-                f"{one[:80]!r} is not a valid job pattern; write the id of a job, with * for any text: report*"
+                f"{pattern[:80]!r} is not a valid job pattern; write the id of a job, with * for any text: report*"
             )
     distinct = tuple(dict.fromkeys(patterns))
     if len(distinct) > MAX_PATTERNS:
@@ -26,4 +26,4 @@ def checked_patterns(patterns: Sequence[str]) -> tuple[str, ...]:
 
 def matches(patterns: Iterable[str], job_id: str) -> bool:
     """Return whether one of the patterns matches the id of a job. None matches '', which means no job."""
-    return bool(job_id) and any(fnmatchcase(job_id, one) for one in patterns)
+    return bool(job_id) and any(fnmatchcase(job_id, pattern) for pattern in patterns)

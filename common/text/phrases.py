@@ -28,7 +28,7 @@ class Phrase(str):  # noqa: SLOT000  a str can have no slots of its own
 
     def encoded(self) -> list[Any]:
         """Return `[text, id, *values]`, for JSON."""
-        return [self, self.id, *(one.encoded() if isinstance(one, Phrase) else one for one in self.values)]
+        return [self, self.id, *(value.encoded() if isinstance(value, Phrase) else value for value in self.values)]
 
 
 def phrase(phrase_id: str, english: str, *values: str | float) -> Phrase:
@@ -55,7 +55,7 @@ def find_phrase(text: str, *phrase_ids: str) -> Phrase | None:
     """Return the first phrase with one of these ids: the message itself, or one among its values at any depth."""
     if isinstance(text, Phrase) and text.id in phrase_ids:
         return text
-    return next(filter(None, (find_phrase(one, *phrase_ids) for one in values_of(text))), None)
+    return next(filter(None, (find_phrase(value, *phrase_ids) for value in values_of(text))), None)
 
 
 def phrases_in(document: Any) -> list[Phrase]:
@@ -63,9 +63,9 @@ def phrases_in(document: Any) -> list[Phrase]:
     found: list[Phrase] = []
     containers: list[Any] = [[document]]
     for container in containers:
-        for one in container.values() if isinstance(container, dict) else container:
-            if type(one) in _SEARCHED and one:
-                (found if isinstance(one, Phrase) else containers).append(one)
+        for item in container.values() if isinstance(container, dict) else container:
+            if type(item) in _SEARCHED and item:
+                (found if isinstance(item, Phrase) else containers).append(item)
     return list(dict.fromkeys(found))
 
 
@@ -74,28 +74,28 @@ _SEARCHED = frozenset({Phrase, dict, list})
 
 def with_phrases(document: Any, phrases: Iterable[Phrase]) -> Any:
     """Give the texts in nested dicts and lists their ids back. Phrases with another text are ignored."""
-    by_text = {one: one for one in phrases}
+    by_text = {message: message for message in phrases}
     return _replaced(document, by_text) if by_text else document
 
 
 def _replaced(value: Any, by_text: Mapping[Any, Phrase]) -> Any:
     if isinstance(value, dict):
-        return {name: _replaced(one, by_text) for name, one in value.items()}
+        return {name: _replaced(item, by_text) for name, item in value.items()}
     if isinstance(value, list):
-        return [_replaced(one, by_text) for one in value]
+        return [_replaced(item, by_text) for item in value]
     return by_text.get(value, value)
 
 
 def encode_phrases(phrases: Iterable[str]) -> str:
     """Return the phrases among these texts as JSON; '' if there are none."""
-    encoded = [one.encoded() for one in phrases if isinstance(one, Phrase)]
+    encoded = [message.encoded() for message in phrases if isinstance(message, Phrase)]
     return json.dumps(encoded, separators=(",", ":")) if encoded else ""
 
 
 def decode_phrases(text: str | None) -> list[Phrase]:
     """Read the result of `encode_phrases`. Invalid text has no phrases, so the messages stay English."""
     try:
-        return [decode_phrase(one) for one in json.loads(text)] if text else []
+        return [decode_phrase(entry) for entry in json.loads(text)] if text else []
     except (ValueError, TypeError):
         return []
 
@@ -103,4 +103,4 @@ def decode_phrases(text: str | None) -> list[Phrase]:
 def decode_phrase(encoded: list[Any]) -> Phrase:
     """Read the result of `Phrase.encoded`."""
     text, phrase_id, *values = encoded
-    return Phrase(text, phrase_id, *(decode_phrase(one) if isinstance(one, list) else one for one in values))
+    return Phrase(text, phrase_id, *(decode_phrase(value) if isinstance(value, list) else value for value in values))

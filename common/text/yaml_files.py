@@ -34,7 +34,7 @@ def read_file(file: IO[bytes]) -> tuple[str, str]:
 
 def parse_documents(text: str, name: str, refusal: type[Rejected]) -> list[Any]:
     """Return the documents of a file: one of JSON, any number of YAML. Raises the refusal, with file and line."""
-    return [to_plain(one) for one in parse_typed_documents(text, name, refusal)]
+    return [to_plain(document) for document in parse_typed_documents(text, name, refusal)]
 
 
 def parse_typed_documents(text: str, name: str, refusal: type[Rejected]) -> list[Any]:

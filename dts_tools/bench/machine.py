@@ -34,7 +34,10 @@ def description(profile: str) -> dict[str, str]:
 
 def file_system(folder: Path) -> str:
     """Return the type of the file system that has this folder, like "ext4"; '' if it is unknown."""
-    types, real = {Path(one.mountpoint): one.fstype for one in psutil.disk_partitions(all=True)}, folder.resolve()
+    types, real = (
+        {Path(partition.mountpoint): partition.fstype for partition in psutil.disk_partitions(all=True)},
+        folder.resolve(),
+    )
     return next((types[place] for place in (real, *real.parents) if place in types), "")
 
 

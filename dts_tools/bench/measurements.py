@@ -108,12 +108,12 @@ class BenchmarkReport:
     @property
     def in_memory(self) -> bool:
         """Whether a server was measured without a disk."""
-        return self.machine.get("fileSystem") == "tmpfs" and any(one.group == SERVER for one in self.figures)
+        return self.machine.get("fileSystem") == "tmpfs" and any(figure.group == SERVER for figure in self.figures)
 
     @property
     def groups(self) -> dict[str, list[Measurement]]:
         """The measurements under the heading of each group that has any."""
-        found = {title: [one for one in self.figures if one.group == group] for group, title in GROUPS.items()}
+        found = {title: [figure for figure in self.figures if figure.group == group] for group, title in GROUPS.items()}
         return {title: figures for title, figures in found.items() if figures}
 
     def record(self) -> dict[str, Any]:

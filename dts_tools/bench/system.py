@@ -56,7 +56,7 @@ class BenchSystem:
         """Submit tasks by the API if the stage has one. Returns their ids."""
         if self.api is None:
             return self.submit(submissions)
-        named = [one.model_copy(update={"task_id": self.ids.new()}) for one in submissions]
+        named = [submission.model_copy(update={"task_id": self.ids.new()}) for submission in submissions]
         return [made.task_id for made in self.api.submit_all(named, BY)]
 
     def submit(self, submissions: Sequence[Submission]) -> list[str]:

@@ -76,8 +76,8 @@ def _program_rate(system: BenchSystem, submission: Submission, count: int, befor
 def _run_later(system: BenchSystem, submissions: Sequence[Submission], progress: Progress) -> list[str]:
     """Submit tasks while the schedulers, or else the agent, are stopped. Then start one, and wait for the tasks."""
     members = system.world.members()
-    stopped = [one.name for one in members if one.role == "scheduler"] or [
-        one.name for one in members if one.role == "agent"
+    stopped = [member.name for member in members if member.role == "scheduler"] or [
+        member.name for member in members if member.role == "agent"
     ]
     for name in stopped:
         system.world.fault("stop", name)

@@ -18,7 +18,7 @@ AGENTS = tuple(f"agent-{number}" for number in (1, 2))
 """The agents that a check may start."""
 TRIES = 5
 """How often a request is repeated if Kafka does not answer in time."""
-TOPICS = (status_topic(""), Topic(HEARTBEATS, 1, HOUR), *(inbox_topic(f"{DISPATCH}.", one, HOUR) for one in AGENTS))
+TOPICS = (status_topic(""), Topic(HEARTBEATS, 1, HOUR), *(inbox_topic(f"{DISPATCH}.", agent, HOUR) for agent in AGENTS))
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ class CourseBus:
     def settled(self) -> bool:
         """Return whether a group has committed the offsets of all messages from `report`."""
         with self._link.admin() as admin:
-            groups = [one["group_id"] for one in admin.list_groups()]
+            groups = [group["group_id"] for group in admin.list_groups()]
             found = admin.list_group_offsets(groups) if groups else {}
         offsets = [sum(at.offset for at in places.values() if at.offset > 0) for places in found.values()]
         settled = any(offset >= self._sent for offset in offsets)
@@ -146,10 +146,10 @@ class CourseBus:
 
     def _read(self, topic: str) -> Sequence[ReceivedMessage]:
         for records in self._reader().poll(50).values():
-            for one in records:
-                message = ReceivedMessage(one.partition, one.value or b"")
-                self._received[one.topic].append(message)
-                self._summarize(one.topic, message)
+            for record in records:
+                message = ReceivedMessage(record.partition, record.value or b"")
+                self._received[record.topic].append(message)
+                self._summarize(record.topic, message)
         return self._received[topic]
 
     def _summarize(self, topic: str, message: ReceivedMessage) -> None:
@@ -163,7 +163,7 @@ class CourseBus:
         if self._consumer is None:
             self._consumer = self._link.consumer()
             self._consumer.assign(
-                [TopicPartition(one.name, number) for one in TOPICS for number in range(one.partitions)]
+                [TopicPartition(topic.name, number) for topic in TOPICS for number in range(topic.partitions)]
             )
             self._consumer.seek_to_beginning()
         return self._consumer
@@ -190,6 +190,6 @@ def _with_retries(request: Callable[[], object]) -> None:
 
 def _groups(admin: KafkaAdminClient) -> Mapping[str, Sequence[str]]:
     """Return the names of all groups, each with the ids of its members."""
-    names = [one["group_id"] for one in admin.list_groups()]
+    names = [group["group_id"] for group in admin.list_groups()]
     found = admin.describe_groups(names) if names else {}
     return {name: [member["member_id"] for member in group["members"]] for name, group in found.items()}

@@ -123,7 +123,7 @@ class CheckRun(StudentPrograms):
 
     def gave_up(self) -> list[Program]:
         """Return the programs that have ended by themselves."""
-        return [one for one in self.programs.values() if one.gave_up is not None and not one.may_end]
+        return [program for program in self.programs.values() if program.gave_up is not None and not program.may_end]
 
     # What is shown
 

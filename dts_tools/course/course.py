@@ -94,16 +94,16 @@ class Lesson:
 def lessons(stage: int = 0) -> Sequence[Lesson]:
     """Return all steps, or those of one stage."""
     return [
-        Lesson(one, number, step)
-        for one in STAGES
-        if stage in (0, one)
-        for number, step in enumerate(_package(one).STEPS, 1)
+        Lesson(stage_number, number, step)
+        for stage_number in STAGES
+        if stage in (0, stage_number)
+        for number, step in enumerate(_package(stage_number).STEPS, 1)
     ]
 
 
 def lesson(number: str) -> Lesson:
     """Return the step with this number. Raises NoSuchStep."""
-    found = next((one for one in lessons() if str(one) == number), None)
+    found = next((lesson for lesson in lessons() if str(lesson) == number), None)
     if found is None:
         known = lessons()
         raise NoSuchStep(f"there is no step {number!r}; steps go from {known[0]} to {known[-1]}")

@@ -27,7 +27,7 @@ def start_dts_processes(trial: CheckRun, *names: str) -> None:
 
     They use the servers of this check and end with it. Raises StartFailed, which is not the student's mistake.
     """
-    known = {one.name: one for one in stage("3").members(RoleCounts(agents=2))}
+    known = {member.name: member for member in stage("3").members(RoleCounts(agents=2))}
     _load(trial)
     for name in names:
         trial.did(shlex.join(["python", *known[name].argv[1:]]))

@@ -43,7 +43,7 @@ def sleeping(run: str, seconds: str, count: int) -> Expectation:
     """Expect `count` processes of this check with the command `sleep SECONDS`."""
 
     def look() -> tuple[bool, str]:
-        pids = [one.pid for one in processes_of(run) if command_of(one) == ["sleep", seconds]]
+        pids = [process.pid for process in processes_of(run) if command_of(process) == ["sleep", seconds]]
         return len(pids) == count, "\n".join(f"{pid} sleep {seconds}" for pid in pids)
 
     return Expectation("", look, f"pgrep -af 'sleep {seconds}'")

@@ -61,12 +61,12 @@ class StudentFolder:
     def passed(self) -> Sequence[str]:
         """Return the passed steps in their order."""
         done = self._read()
-        return [str(one) for one in lessons() if str(one) in done]
+        return [str(lesson) for lesson in lessons() if str(lesson) in done]
 
     def current(self) -> Lesson | None:
         """Return the first step that is not passed and can run on this system, or None."""
         done = self._read()
-        return next((one for one in lessons() if str(one) not in done and one.runs_here), None)
+        return next((lesson for lesson in lessons() if str(lesson) not in done and lesson.runs_here), None)
 
     def note(self, one: Lesson, *, passed: bool) -> None:
         """Store whether a step is passed. Raises BadFolder if the file can't be written."""

@@ -59,7 +59,9 @@ def check(  # noqa: PLR0913  released with all but `show`
         lesson.step.check(trial)
         return StepResult(lesson, seed, time.monotonic() - begun)
     except CheckFailed as wrong:
-        outputs = [ProgramOutput(one.name, one.printed(), one.gave_up) for one in trial.programs.values()]
+        outputs = [
+            ProgramOutput(program.name, program.printed(), program.gave_up) for program in trial.programs.values()
+        ]
         events = trial.trace.last(f"{wrong} {wrong.values} {wrong.sight.command if wrong.sight else ''}")
         verdict = StepResult(lesson, seed, time.monotonic() - begun, wrong, trial.done, outputs, events)
         if show:

@@ -154,9 +154,9 @@ class Program:
         if not talking and not self._talks(self._child.pid):
             talking = list(below)
         found = {self._child.pid}
-        for one in talking:
+        for talking_pid in talking:
             # Up to the one that was started.
-            pid = one
+            pid = talking_pid
             while pid not in found:
                 found.add(pid)
                 pid = below.get(pid, self._child.pid)
@@ -176,10 +176,10 @@ class Program:
         """Return the pids of all processes that it has started, each with that of its parent."""
         found = {}
         with contextlib.suppress(psutil.Error):
-            for one in psutil.Process(self._child.pid if self._child else 0).children(recursive=True):
+            for child in psutil.Process(self._child.pid if self._child else 0).children(recursive=True):
                 # Some of them may be ending right now.
                 with contextlib.suppress(psutil.Error):
-                    found[one.pid] = one.ppid()
+                    found[child.pid] = child.ppid()
         return found
 
     def _serves(self) -> bool:
@@ -193,8 +193,8 @@ class Program:
         ports = {line.port for line in self._lines} | ({self.direct} - {0})
         try:
             return any(
-                getattr(one.raddr, "port", 0) in ports or one.laddr.port == self.port
-                for one in psutil.Process(pid).net_connections("tcp")
+                getattr(connection.raddr, "port", 0) in ports or connection.laddr.port == self.port
+                for connection in psutil.Process(pid).net_connections("tcp")
             )
         except psutil.Error:
             return False

@@ -44,8 +44,8 @@ def _held_by_own_process(connection: socket.socket) -> bool:
     for pid in sorted(highest_first, key=lambda pid: pid not in descendants):
         with suppress(psutil.Error, OSError):
             process = psutil.Process(pid)
-            for one in process.net_connections("tcp") if process.uids().effective == os.geteuid() else ():
-                found = [(end[0].removeprefix("::ffff:"), end[1]) for end in filter(None, (one.laddr, one.raddr))]
+            for link in process.net_connections("tcp") if process.uids().effective == os.geteuid() else ():
+                found = [(end[0].removeprefix("::ffff:"), end[1]) for end in filter(None, (link.laddr, link.raddr))]
                 if found == ends:
                     return True
     return False

@@ -16,7 +16,7 @@ def changes(lesson: Lesson) -> Mapping[str, tuple[Lesson | None, str]]:
     found: dict[str, tuple[Lesson | None, str]] = {}
     earlier = lessons()[: lessons().index(lesson)]
     for role, path in lesson.solution().items():
-        before = next((one for one in reversed(earlier) if role in one.solution()), None)
+        before = next((previous for previous in reversed(earlier) if role in previous.solution()), None)
         text = path.read_text(encoding="utf-8")
         if before:
             old = before.solution()[role].read_text(encoding="utf-8").splitlines(keepends=True)

@@ -91,9 +91,9 @@ def parse_crontab(text: str, timezone: str, *, system: bool | None = None) -> li
     """
     found = list(_read(text, _Settings(timezone)))
     if system is None:
-        jobs = [one for one in found if isinstance(one, _Job) and not _more_times(one.rest)]
+        jobs = [parsed for parsed in found if isinstance(parsed, _Job) and not _more_times(parsed.rest)]
         system = system_by_content({job.line: job.rest for job in jobs})
-    return list(_with_ids([_entry(one, system=system) if isinstance(one, _Job) else one for one in found]))
+    return list(_with_ids([_entry(parsed, system=system) if isinstance(parsed, _Job) else parsed for parsed in found]))
 
 
 def _read(text: str, settings: _Settings) -> Iterator[_Job | CrontabEntry]:

@@ -48,7 +48,7 @@ class Passwords:
     def _note(self, variable: str, value: str, *, line: int) -> str:
         if (variable, value) not in self._found:
             name = f"{self.prefix}-{variable.lower().replace('_', '-')[:60]}"
-            earlier = sum(one.secret.partition(".")[0] == name for one in self._found.values())
+            earlier = sum(password.secret.partition(".")[0] == name for password in self._found.values())
             self._found[variable, value] = Password(variable, f"{name}.{earlier + 1}" if earlier else name)
         self._found[variable, value].lines.append(line)
         return ""
@@ -80,7 +80,9 @@ class Passwords:
 
 
 def _unused(name: str, taken: Collection[str]) -> str:
-    return next(one for one in (name, *(f"{name}_{n}" for n in range(2, len(taken) + 3))) if one not in taken)
+    return next(
+        candidate for candidate in (name, *(f"{name}_{n}" for n in range(2, len(taken) + 3))) if candidate not in taken
+    )
 
 
 def _reference(variable: str, before: str) -> str:

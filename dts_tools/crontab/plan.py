@@ -142,17 +142,17 @@ def plan_import(entries: Sequence[CrontabEntry], stored: Sequence[Document], opt
 class _Planner:
     def __init__(self, entries: Sequence[CrontabEntry], stored: Sequence[Document], options: ImportOptions) -> None:
         self._options = options
-        self._stored = {one["scheduleId"]: _Job(one["scheduleId"], one) for one in stored}
+        self._stored = {document["scheduleId"]: _Job(document["scheduleId"], document) for document in stored}
         self._lines: dict[_Job, tuple[CrontabEntry, Schedule]] = {}
         for entry in entries:
             if entry.schedule:
                 schedule = _marked(entry.schedule, options)
                 self._lines[_Job(options.prefix + entry.schedule_id, schedule.document())] = entry, schedule
-        self._free = [one for one in self._stored.values() if self._may_be_ours(one)]
+        self._free = [job for job in self._stored.values() if self._may_be_ours(job)]
         """The schedules that may come from this crontab, and have no line yet."""
         self._line_programs = Counter(line.program for line in self._lines)
-        self._stored_programs = Counter(one.program for one in self._free)
-        self._known_source = any(one.source for one in self._free)
+        self._stored_programs = Counter(job.program for job in self._free)
+        self._known_source = any(job.source for job in self._free)
         self._pairs: dict[_Job, _Job] = {}
         self._recognised = False
         """Whether an unchanged line shows that this crontab was imported before."""
@@ -161,7 +161,7 @@ class _Planner:
         self._pair_unchanged()
         while self._pair_edited():
             pass
-        taken = {one.schedule_id for one in (*self._pairs.values(), *self._free)}
+        taken = {job.schedule_id for job in (*self._pairs.values(), *self._free)}
         taken |= {line.schedule_id for line, (entry, _) in self._lines.items() if entry.named}
         steps = []
         for line, (entry, _) in self._lines.items():
@@ -172,9 +172,9 @@ class _Planner:
         if any(step.action == "differs" for step in steps):
             # Without --replace a change only adds the source. Once that is known, edits are harder to recognise.
             steps = [replace(step, action="keep") if step.action == "change" else step for step in steps]
-        leftovers = [one.schedule_id for one in self._free if one.source and not one.document.get("source")]
+        leftovers = [job.schedule_id for job in self._free if job.source and not job.document.get("source")]
         return ImportPlan(
-            steps, leftovers, [one.schedule_id for one in self._free if not one.source], self._options.prune
+            steps, leftovers, [job.schedule_id for job in self._free if not job.source], self._options.prune
         )
 
     def _new_id(self, line: _Job, taken: set[str]) -> str:
@@ -225,7 +225,7 @@ class _Planner:
             for stored in self._free:
                 if rank := self._rank(line, stored):
                     scores[line][stored] = scores[stored][line] = (rank, *_details(line, stored))
-        best = {one: _best(others) for one, others in scores.items()}
+        best = {key: _best(others) for key, others in scores.items()}
         pairs = [(line, match) for line in self._unpaired() if (match := best.get(line)) and best[match] is line]
         for line, stored in pairs:
             self._pair(line, stored)
@@ -300,7 +300,7 @@ class _Planner:
         return "differs", ""
 
     def _doubt(self, line: _Job) -> str:
-        ids = [one.schedule_id for one in self._free if self._may_be_edit(line, one)]
+        ids = [job.schedule_id for job in self._free if self._may_be_edit(line, job)]
         if not ids:
             return ""
         if self._lines[line][0].named:
@@ -356,10 +356,10 @@ class _Planner:
     def _others(self) -> list[_Job]:
         """The schedules that don't come from this crontab, although neither their ids nor their labels show that."""
         return [
-            one
-            for one in self._stored.values()
-            if one.schedule_id.startswith(self._options.prefix)
-            and not (self._may_be_ours(one) or self._other_machine(one))
+            job
+            for job in self._stored.values()
+            if job.schedule_id.startswith(self._options.prefix)
+            and not (self._may_be_ours(job) or self._other_machine(job))
         ]
 
 
@@ -406,7 +406,7 @@ def _details(line: _Job, stored: _Job) -> tuple[int, ...]:
 def _best(scores: Mapping[_Job, tuple[int, ...]]) -> _Job | None:
     """Return the job with the highest score, or None if several have it."""
     highest = max(scores.values())
-    first, *more = (one for one, score in scores.items() if score == highest)
+    first, *more = (candidate for candidate, score in scores.items() if score == highest)
     return None if more else first
 
 

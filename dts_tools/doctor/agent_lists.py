@@ -34,7 +34,7 @@ class AgentListCheck:
     def _strays(self, agent: str, task_ids: Sequence[str]) -> list[str]:
         """Return ids without a task, and tasks of other agents. The agent's own tasks are checked elsewhere."""
         facts = self._inspector.look(task_ids) if task_ids else []
-        return [one.task_id for one in facts if not one.there or (one.status and one.fields.agent != agent)]
+        return [task.task_id for task in facts if not task.there or (task.status and task.fields.agent != agent)]
 
     def _still_there(self, agent: str, task_ids: Sequence[str]) -> list[str]:
         if not task_ids:

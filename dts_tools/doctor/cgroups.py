@@ -15,12 +15,12 @@ _ADVICE = (
 def check_cgroups(proc: Path = Path("/proc"), kernel: str | None = None) -> CheckResult:
     """Check without changing anything. `proc` and `kernel` (its release) are those of this machine."""
     try:
-        usable = [one for one in hierarchies(proc) if one.writable]
+        usable = [hierarchy for hierarchy in hierarchies(proc) if hierarchy.writable]
     except (OSError, ValueError, IndexError) as error:
         return unknown(NAME, f"unknown: {error}", _ADVICE)
-    kill = any(one.kills(kernel) for one in usable)
-    limits = sorted(set().union(*(one.limits() for one in usable)))
-    where = [str(one.directory) for one in usable if not one.controllers or one.limits()]
+    kill = any(hierarchy.kills(kernel) for hierarchy in usable)
+    limits = sorted(set().union(*(hierarchy.limits() for hierarchy in usable)))
+    where = [str(hierarchy.directory) for hierarchy in usable if not hierarchy.controllers or hierarchy.limits()]
     seen = (
         f"{'cgroup.kill' if kill else 'no cgroup.kill'}; limits of {' and '.join(limits) or 'nothing'} "
         f"({', '.join(where) or 'none is writable'})"

@@ -110,7 +110,7 @@ def _processes(slots: int) -> CheckResult:
 def _own_threads() -> int:
     """Return the number of this user's threads, which count against the limit."""
     attributes = psutil.process_iter(["uids", "num_threads"])
-    mine = (one.info for one in attributes if one.info["uids"] and one.info["uids"].real == os.getuid())
+    mine = (process.info for process in attributes if process.info["uids"] and process.info["uids"].real == os.getuid())
     return sum(info["num_threads"] or 1 for info in mine)
 
 

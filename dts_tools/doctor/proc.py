@@ -38,5 +38,5 @@ def _options(mountinfo: str) -> dict[str, str]:
         mount, _, source = line.partition(" - ")
         kind, _, options = source.split(" ", 2)
         if kind == "proc" and mount.split(" ")[4] == "/proc":
-            found = {name: value for name, _, value in (one.partition("=") for one in options.split(","))}
+            found = {name: value for name, _, value in (option.partition("=") for option in options.split(","))}
     return found

@@ -58,12 +58,12 @@ class StalledWorkCheck:
         for status in sorted(IN_PROGRESS):
             for part in scan_members(self._redis, self._keys.index(status), BATCH):
                 # Read the tasks before the leases. Otherwise a lease that was just acquired would be missed.
-                facts = [one for one in self._looker.look(part) if one.status in IN_PROGRESS]
-                boots = self._boots({one.fields.agent for one in facts})
-                for one in facts:
-                    boot = boots[one.fields.agent]
-                    if not boot or boot != one.fields.boot:
-                        yield self._awaited(one) or _uncovered(one, boot)
+                facts = [task for task in self._looker.look(part) if task.status in IN_PROGRESS]
+                boots = self._boots({task.fields.agent for task in facts})
+                for task in facts:
+                    boot = boots[task.fields.agent]
+                    if not boot or boot != task.fields.boot:
+                        yield self._awaited(task) or _uncovered(task, boot)
 
     def _awaited(self, facts: TaskData) -> Finding | None:
         """Return a warning if the task has `onAgentLost: wait`, and may still run."""

@@ -42,7 +42,7 @@ class TaskCheck:
         if not task_ids:
             return
         facts, found = self._look(task_ids, self._in_sample)
-        self.looked += sum(one.there and not one.fields.stub for one in facts)
+        self.looked += sum(task.there and not task.fields.stub for task in facts)
         suspects = list(dict.fromkeys(finding.subject for finding in found))
         for part in batches(suspects, BATCH):
             _, found = self._look(part, _always)
@@ -56,7 +56,7 @@ class TaskCheck:
         doubtful = {finding.subject for finding in findings if finding.rule in (HASHES, HISTORIES)}
         suspects = {finding.subject for finding in findings} - doubtful
         done = (
-            self._apply_repairs([one for one in facts if one.task_id in suspects and not one.fields.stub])
+            self._apply_repairs([task for task in facts if task.task_id in suspects and not task.fields.stub])
             if self._repair
             else {}
         )
@@ -72,7 +72,7 @@ class TaskCheck:
     def _apply_repairs(self, tasks: Sequence[TaskData]) -> dict[str, str]:
         """Repair what is safe to repair. Returns what was done, by task."""
         done = self._inspector.mend(tasks) if tasks else []
-        return {one.task_id: words for one, words in zip(tasks, done, strict=True) if words}
+        return {task.task_id: words for task, words in zip(tasks, done, strict=True) if words}
 
     def _left(self, mended: Mapping[str, str]) -> set[tuple[str, str]]:
         """Return what is still wrong with these tasks."""
@@ -81,9 +81,11 @@ class TaskCheck:
     def _look(self, task_ids: Sequence[str], read: Callable[[TaskData], bool]) -> tuple[list[TaskData], list[Finding]]:
         """Check each task once. `read` chooses those to read with their histories."""
         facts = self._inspector.look(task_ids)
-        found = [finding for one in facts for finding in check_indexes(one, self._keys)]
+        found = [finding for task in facts for finding in check_indexes(task, self._keys)]
         found += self._belongings.requests_of(facts)
-        found += self._flaws([one.task_id for one in facts if one.type == "hash" and not one.fields.stub and read(one)])
+        found += self._flaws(
+            [task.task_id for task in facts if task.type == "hash" and not task.fields.stub and read(task)]
+        )
         return facts, found
 
     def _flaws(self, task_ids: Sequence[str]) -> Iterator[Finding]:

@@ -303,7 +303,7 @@ class Script:
         self.name = script_name(source)
 
     def __call__(self, keys: Sequence[str], args: Iterable[Any]) -> Any:
-        texts = [one if type(one) is str else _text(one) for one in args]
+        texts = [argument if type(argument) is str else _text(argument) for argument in args]
         return self._client.ask(self.name, lambda: self._server.script(self._source, keys, texts), texts)
 
 

@@ -112,7 +112,7 @@ class SimulatedRedisServer:
             return None if first is False else first
         if row[2] == len(row) - 3:
             found = list(row[3:])
-            return [None if one is False else one for one in found] if False in found else found
+            return [None if value is False else value for value in found] if False in found else found
         return _nested(row, 1)[0]
 
     def _signal(self, words: list[str]) -> None:

@@ -307,7 +307,9 @@ class DataDirectory:
 
     def _check_empty(self) -> None:
         ours = ("lost+found", self._lock.name, self._state.name)
-        others = sorted(one.name for one in self.path.iterdir() if one.name not in ours and one.suffix != PARTIAL)
+        others = sorted(
+            entry.name for entry in self.path.iterdir() if entry.name not in ours and entry.suffix != PARTIAL
+        )
         if others:
             raise BadSetting(
                 f"{self.path} has other files ({others[0]}) and no {self._state.name}, so it is not a data directory. "

@@ -30,7 +30,7 @@ def firing_alerts(prometheus: str) -> Sequence[Mapping[str, str]]:
     except (OSError, HTTPException, ValueError) as error:
         raise Unavailable(f"Prometheus does not answer: {error}") from error
     try:
-        shown = [_alert_row(one) for one in json.loads(answer)["data"]["alerts"] if one["state"] == "firing"]
+        shown = [_alert_row(alert) for alert in json.loads(answer)["data"]["alerts"] if alert["state"] == "firing"]
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise Unavailable("DTS_PROMETHEUS_URL is not the address of a Prometheus") from error
     return sorted(shown, key=lambda one: (_rank(one["severity"]), one["since"]))

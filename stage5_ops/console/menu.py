@@ -37,9 +37,9 @@ class Menu:
 
     def __init__(self, pages: Iterable[PageRoute]) -> None:
         added = [
-            MenuEntry(one.path, one.menu, one.menu_group, one.role or Role.VIEWER, one.server)
-            for one in pages
-            if one.menu
+            MenuEntry(page.path, page.menu, page.menu_group, page.role or Role.VIEWER, page.server)
+            for page in pages
+            if page.menu
         ]
         self._entries = [*_FIRST, *added, *_LAST]
 

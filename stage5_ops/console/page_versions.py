@@ -29,7 +29,7 @@ class PageVersions:
         wanted = [task_id for task_id in task_ids if task_id]
         marks: dict[str, Hashable] = {}
         if wanted:
-            marks |= {one: (it, system) for one, it in zip(wanted, self._service.progress(wanted), strict=True)}
+            marks |= {task_id: (it, system) for task_id, it in zip(wanted, self._service.progress(wanted), strict=True)}
         if len(wanted) < len(task_ids):
             marks[""] = (tuple(self._service.counts().values()), system, done)
         return [marks[task_id] for task_id in task_ids]
@@ -50,9 +50,11 @@ class PageVersions:
 
 
 def _parts(seen: FullOverview) -> Sequence[object]:
-    members = [[one["name"] for one in kind or ()] for kind in (seen["schedulers"], seen["managers"], seen["apis"])]
-    health = [(one["name"], one["ok"]) for one in seen["health"]]
-    agents = [(one["agent"], one["state"], one["holds"]) for one in seen["agents"]]
+    members = [
+        [member["name"] for member in kind or ()] for kind in (seen["schedulers"], seen["managers"], seen["apis"])
+    ]
+    health = [(check["name"], check["ok"]) for check in seen["health"]]
+    agents = [(agent["agent"], agent["state"], agent["holds"]) for agent in seen["agents"]]
     stuck = seen["unplaceable"] and seen["unplaceable"]["count"]
     troubles = [stuck, seen.get("unreachable"), seen.get("late"), len(seen["letters"] or ())]
     problems = seen["problems"] | {"checkedAt": None} if "problems" in seen else None

@@ -38,7 +38,7 @@ def _shown(name: str, value: Any, words: Catalogue) -> str:
         value = {key: tag for key, tag in value.items() if not (key == "workflow" and SCHEDULED_ID.match(tag))}
     if name in _PAIRS:
         sign = ":" if name == "tags" else "="
-        return _as_code(f"{key}{sign}{_value(one, words)}" for key, one in value.items())
+        return _as_code(f"{key}{sign}{_value(item, words)}" for key, item in value.items())
     if name == "notify":
         return _as_code(map(_receiver, value if isinstance(value, list) else [value]))
     if name in ("args", "kwargs"):
@@ -53,7 +53,7 @@ def _by_type(name: str, value: object, words: Catalogue) -> str:
     if name in TIMES:
         return format_date_time(str(value))
     if isinstance(value, list):
-        return _as_code(_value(one, words) for one in value) or "–"
+        return _as_code(_value(item, words) for item in value) or "–"
     return _value(value, words)
 
 
@@ -63,8 +63,8 @@ def _as_code(texts: Iterable[str]) -> Markup:
 
 def _receiver(receiver: Mapping[str, Any]) -> str:
     """Return its address and its options. Of headers, only the names are shown."""
-    options = {name: ", ".join(one) if isinstance(one, list | dict) else one for name, one in receiver.items()}
-    return "; ".join(one if name == "url" else f"{name}: {one}" for name, one in options.items())
+    options = {name: ", ".join(value) if isinstance(value, list | dict) else value for name, value in receiver.items()}
+    return "; ".join(value if name == "url" else f"{name}: {value}" for name, value in options.items())
 
 
 def _value(value: object, words: Catalogue) -> str:

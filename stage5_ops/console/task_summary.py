@@ -20,7 +20,7 @@ def headline(task: TaskDocument, attempts: Sequence[Mapping[str, Any]], now: flo
 
     def say(text_id: str, **values: object) -> Markup:
         text = Markup(words.get(text_id, text_id))  # noqa: S704  it is one of our texts; its values are escaped
-        return text.format_map({name: format_output(one) for name, one in values.items()})
+        return text.format_map({name: format_output(value) for name, value in values.items()})
 
     last = attempts[-1] if attempts else {}
     shown = "PENDING" if task["status"] == "PENDING" else shown_state(task)
@@ -70,7 +70,10 @@ def detail(task: TaskDocument, quoted: str = "") -> str:
     error: str = task["error"] or ""
     if (raised := task.get("exception")) and quoted.startswith(raised["type"]):
         return error.rpartition("; the output has the traceback")[2].removeprefix(". ")
-    repeated = [f"exit code {task['exitCode']}", *(f"warning: {one['message']}" for one in task.get("warnings", ()))]
+    repeated = [
+        f"exit code {task['exitCode']}",
+        *(f"warning: {warning['message']}" for warning in task.get("warnings", ())),
+    ]
     return "" if error in repeated else error
 
 

@@ -42,7 +42,7 @@ def in_language(text: str, language: str) -> str:
     messages = load_messages(language)
     if not isinstance(text, Phrase) or text.id not in messages:
         return text
-    version, values = messages[text.id], [in_language(one, language) for one in text.values]
+    version, values = messages[text.id], [in_language(value, language) for value in text.values]
     try:
         return version.join(values) if text.id == "list" else version.format(*values)
     except (IndexError, TypeError, ValueError):

@@ -145,8 +145,8 @@ def _ready(process: "subprocess.Popen[bytes]", port: int) -> bool:
 def find_program(name: str) -> Path:
     """Return the path of a program. Raises MissingServer, which says what to install."""
     package, names = PROGRAMS[name]
-    for one in names:
-        if found := shutil.which(one):
+    for program in names:
+        if found := shutil.which(program):
             return Path(found)
     raise MissingServer(
         f"{name} is not on PATH: apt-get install {package}, or download it from https://prometheus.io/download/"

@@ -73,9 +73,9 @@ def is_killed_together(proc: Path = Path("/proc")) -> bool:
     """Return whether the kernel kills all processes in the group of this one when it kills one for lack of memory."""
     try:
         return any(
-            (one.directory / "memory.oom.group").read_text().strip() == "1"
-            for one in hierarchies(proc)
-            if not one.controllers
+            (hierarchy.directory / "memory.oom.group").read_text().strip() == "1"
+            for hierarchy in hierarchies(proc)
+            if not hierarchy.controllers
         )
     except (OSError, ValueError, IndexError):
         return False

@@ -112,7 +112,7 @@ class ControlGroups:
         """
         try:
             found = list(hierarchies())
-            place = next(one.directory for one in found if one.writable and one.kills())
+            place = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.kills())
             former = former_base(place, self._own)
             self._root = former.parent if former else place
             self._base = self._root / f"{PREFIX}{self._boot}"
@@ -265,7 +265,7 @@ class ControlGroups:
 
     def _slot(self, wanted: list[LimitController]) -> CgroupSlot:
         """Return an empty slot with these limits. Call it with the lock held."""
-        free = self._free[tuple(one.controller for one in wanted)]
+        free = self._free[tuple(limiting.controller for limiting in wanted)]
         if free:
             free[-1].limit(wanted)
             return free.pop()

@@ -113,7 +113,11 @@ class LimitEnforcer:
     @property
     def bases(self) -> list[Path]:
         """The parent groups of version 1 that this boot uses, or may use later."""
-        return [one.directory / self._base.name for one in self._hierarchies if one.controllers and _may(one)]
+        return [
+            hierarchy.directory / self._base.name
+            for hierarchy in self._hierarchies
+            if hierarchy.controllers and _may(hierarchy)
+        ]
 
     def usual(self, limits: TaskLimits) -> list[LimitController]:
         """Return the limits for all attempts. Those that the machine can't enforce are logged and left out."""
@@ -127,7 +131,7 @@ class LimitEnforcer:
 
     def tightened(self, usual: Sequence[LimitController], own: TaskLimits) -> list[LimitController]:
         """Return the limits of an attempt: the lower one of the usual and its own. Raises LimitNotEnforceable."""
-        enforced = {one.controller: one for one in usual}
+        enforced = {limiting.controller: limiting for limiting in usual}
         for controller, limit in own.by_controller().items():
             one = enforced.get(controller) or self._limiting(controller, limit)
             enforced[controller] = replace(one, limit=min(limit, one.limit))
@@ -143,9 +147,9 @@ class LimitEnforcer:
         """Return the parent group of this controller in version 1; None for version 2. Raises LimitNotEnforceable."""
         if _enabled(controller, self._root) and _enabled(controller, self._base):
             return None
-        for one in self._hierarchies:
-            if controller in one.controllers and one.writable:
-                base = one.directory / self._base.name
+        for hierarchy in self._hierarchies:
+            if controller in hierarchy.controllers and hierarchy.writable:
+                base = hierarchy.directory / self._base.name
                 with contextlib.suppress(OSError):
                     base.mkdir(exist_ok=True)
                     return base

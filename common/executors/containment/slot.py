@@ -23,8 +23,10 @@ class CgroupSlot:
         """Whether it may have been killed. Then Linux 6.14 and later kill each process that is started inside it."""
         self.directory = directory
         directory.mkdir()
-        self._limits = [(one, one.base / directory.name if one.base else directory) for one in limitings]
-        self.kind = tuple(one.controller for one in limitings)
+        self._limits = [
+            (limiting, limiting.base / directory.name if limiting.base else directory) for limiting in limitings
+        ]
+        self.kind = tuple(limiting.controller for limiting in limitings)
         """The controllers of its limits. Slots with the same controllers can be reused with other values."""
         beside = [place for _, place in self._limits if place != directory]
         self._places = [directory, *beside]
@@ -40,8 +42,8 @@ class CgroupSlot:
             # The group of version 2 comes last. A child that is forked during `enter` then starts in the agent's
             # group, where ControlGroups finds and moves it. In the other order, it would be here without its limits.
             self._joined = [*(self._file(place / "cgroup.procs", os.O_WRONLY) for place in beside), self._procs]
-            for one, place in self._limits:
-                one.apply(place)
+            for limiting, place in self._limits:
+                limiting.apply(place)
         except OSError:
             self.close()
             raise
@@ -49,22 +51,22 @@ class CgroupSlot:
     @property
     def limitings(self) -> list[LimitController]:
         """The limits for its processes."""
-        return [one for one, _ in self._limits]
+        return [limiting for limiting, _ in self._limits]
 
     def limit(self, limitings: Sequence[LimitController]) -> None:
         """Change the values of the limits. The slot must be empty. Raises OSError."""
-        for number, (one, (former, place)) in enumerate(zip(limitings, self._limits, strict=True)):
-            if one != former:
-                one.apply(place)
-                self._limits[number] = (one, place)
+        for number, (limiting, (former, place)) in enumerate(zip(limitings, self._limits, strict=True)):
+            if limiting != former:
+                limiting.apply(place)
+                self._limits[number] = (limiting, place)
 
     def met(self) -> list[tuple[int, int]]:
         """Return how often each limit was reached, in two counts (see LimitController.met)."""
-        return [one.met(place) for one, place in self._limits]
+        return [limiting.met(place) for limiting, place in self._limits]
 
     def exceeded(self) -> list[bool]:
         """Return for each limit whether it is exceeded."""
-        return [one.exceeded(place) for one, place in self._limits]
+        return [limiting.exceeded(place) for limiting, place in self._limits]
 
     def enter(self, pid: int) -> None:
         """Move a process with all its threads into the slot. Does nothing if it has ended. Raises OSError."""

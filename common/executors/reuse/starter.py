@@ -104,7 +104,7 @@ class WorkerStarter:
     def __init__(self, context: ExecutorContext, recipe: InterpreterSpec, commands: CommandRunner) -> None:
         self._context, self._recipe, self._commands = context, recipe, commands
         path = recipe.env.get("PYTHONPATH", "")
-        self._path = [os.path.abspath(one) for one in path.split(":") if one]  # noqa: PTH100
+        self._path = [os.path.abspath(entry) for entry in path.split(":") if entry]  # noqa: PTH100
         self._python = os.path.abspath(recipe.python) if "/" in recipe.python else recipe.python  # noqa: PTH100
         self._inherited = inherited_environment(context)
 
@@ -167,5 +167,5 @@ class WorkerStarter:
             "grace": self._context.grace,
             # Sizes from the settings are of a subclass of int, which `marshal` refuses.
             "growth": int(limits.growth),
-            "memory": min((int(one) for one in (task.spec.memory, limits.task_memory) if one), default=None),
+            "memory": min((int(size) for size in (task.spec.memory, limits.task_memory) if size), default=None),
         }

@@ -135,9 +135,9 @@ def flush_records() -> bool:
     import contextlib
 
     owners: list[Any] = [
-        getattr(vars(one).get("_target"), "__self__", None) for one in sys.modules["threading"].enumerate()
+        getattr(vars(thread).get("_target"), "__self__", None) for thread in sys.modules["threading"].enumerate()
     ]
-    listeners = [one for one in owners if isinstance(one, handlers.QueueListener)]
+    listeners = [owner for owner in owners if isinstance(owner, handlers.QueueListener)]
     for listener in listeners:
         # The only way to wait for its last record with every kind of queue.
         with contextlib.suppress(Exception):

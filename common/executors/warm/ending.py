@@ -71,7 +71,7 @@ def _close_files() -> None:
 
     # Only those that the script has opened, because all older objects are frozen. The list keeps them open: otherwise a
     # file's buffer might be closed before the text on top of it is written.
-    files = [one for one in gc.get_objects() if issubclass(type(one), io.IOBase)]
+    files = [candidate for candidate in gc.get_objects() if issubclass(type(candidate), io.IOBase)]
     if "threading" not in sys.modules or sys.modules["threading"].active_count() == 1:
         # No thread needs the script's variables any more.
         sys.modules.pop("__main__", None)

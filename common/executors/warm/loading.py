@@ -205,8 +205,8 @@ def _has_generator() -> bool:
         renewed += [usual] if usual._seed_seq is not None else []
     stateless = getattr(random, "SystemRandom", ())
     # Not isinstance: it would make lazy objects, like Django's settings, load themselves.
-    found = [one for one in gc.get_objects() if issubclass(type(one), tuple(kinds))] if kinds else []
-    return any(not isinstance(one, stateless) and one not in renewed for one in found)
+    found = [candidate for candidate in gc.get_objects() if issubclass(type(candidate), tuple(kinds))] if kinds else []
+    return any(not isinstance(generator, stateless) and generator not in renewed for generator in found)
 
 
 def _file_of(module: str) -> str:
@@ -223,7 +223,7 @@ def is_installed(file: str) -> bool:
 
 
 def _is_standard(file: str) -> bool:
-    return file.startswith(_LIBRARY) and not any(one in file for one in _INSTALLED)
+    return file.startswith(_LIBRARY) and not any(folder in file for folder in _INSTALLED)
 
 
 def _is_compiled(module: str) -> bool:

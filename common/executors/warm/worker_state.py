@@ -113,7 +113,7 @@ class Descriptors:
         self._address, self._room = find_room()
         self._memory = os.open("/proc/self/mem" if self._room else os.devnull, os.O_RDWR)
         self._own = (control, self._output, self._nowhere, self._memory)
-        self._inodes = [os.fstat(one).st_ino for one in self._own]
+        self._inodes = [os.fstat(descriptor).st_ino for descriptor in self._own]
         self._flush_c = _c_flusher()
 
     def begin(self, mark: bytes) -> None:
@@ -134,7 +134,7 @@ class Descriptors:
     def intact(self) -> bool:
         """Return whether the function has closed none of them."""
         try:
-            return [os.fstat(one).st_ino for one in self._own] == self._inodes
+            return [os.fstat(descriptor).st_ino for descriptor in self._own] == self._inodes
         except OSError:
             return False
 

@@ -17,10 +17,10 @@ class NotifyFields(BaseFields):
 
 def check_not_hidden(notify: NotifyValue | None) -> NotifyValue | None:
     """Return the field, unless a header or URL was copied from an answer that hides it. Raises ValueError."""
-    for one in list_receivers(notify):
-        if is_hidden(one["url"]):
+    for receiver in list_receivers(notify):
+        if is_hidden(receiver["url"]):
             raise ValueError(HIDDEN_URL)
-        for name in hidden_headers(one):
+        for name in hidden_headers(receiver):
             raise ValueError(missing_value(name))
     return notify
 

@@ -73,7 +73,10 @@ def check_urls_given(document: Mapping[str, Any]) -> None:
 def _changed(document: Mapping[str, Any], change: Change, place: str = "", having: str = "headers") -> Document:
     found = dict(document)
     if notify := document.get("notify"):
-        each = [change(place, cast(_Receiver, one)) if having in one else one for one in list_receivers(notify)]
+        each = [
+            change(place, cast(_Receiver, receiver)) if having in receiver else receiver
+            for receiver in list_receivers(notify)
+        ]
         found["notify"] = each if isinstance(notify, list) else each[0]
     for part in ("task", "workflow", "schedule"):
         if isinstance(document.get(part), Mapping):

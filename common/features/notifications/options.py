@@ -33,8 +33,12 @@ def notify_from_options(
     each = [url for text in urls for url in _BETWEEN_URLS.split(text)]
     receivers = list_receivers(check_notify({"url": each, **shared}))
     if headers:
-        by_http = [one for one in receivers if urlsplit(one["url"]).scheme not in (MAIL, SECRET)]
-        targets = by_http if len(by_http) == 1 else [one for one in by_http if not detect_format(one["url"])[0]]
+        by_http = [receiver for receiver in receivers if urlsplit(receiver["url"]).scheme not in (MAIL, SECRET)]
+        targets = (
+            by_http
+            if len(by_http) == 1
+            else [receiver for receiver in by_http if not detect_format(receiver["url"])[0]]
+        )
         if len(targets) != 1:
             raise ValueError("headers: they need exactly one webhook among the URLs, so that no other gets the secret")
         targets[0]["headers"] = list(headers)

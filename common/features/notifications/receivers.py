@@ -165,7 +165,7 @@ def check_notify(given: Any) -> NotifyValue:
     found = []
     for number, item in enumerate(items[: MOST_RECEIVERS + 1], 1):
         try:
-            found += [_receiver(one) for one in _with_one_url(item)]
+            found += [_receiver(single) for single in _with_one_url(item)]
         except ValueError as error:
             raise ValueError(f"receiver {number}: {error}" if several else str(error)) from None
     if not 1 <= len(found) <= MOST_RECEIVERS:
@@ -187,8 +187,12 @@ def _with_one_url(item: Any) -> Iterator[Mapping[str, Any]]:
     urls = fields.get("url")
     for url in urls[: MOST_RECEIVERS + 1] if isinstance(urls, list | tuple) and urls else [urls]:
         scheme, _, addresses = url.partition(":") if isinstance(url, str) else ("", "", "")
-        each = [f"{scheme}:{one}" for one in addresses.split(",", MOST_RECEIVERS)] if scheme.lower() == MAIL else [url]
-        yield from ({**fields, "url": one} for one in each)
+        each = (
+            [f"{scheme}:{address}" for address in addresses.split(",", MOST_RECEIVERS)]
+            if scheme.lower() == MAIL
+            else [url]
+        )
+        yield from ({**fields, "url": single_url} for single_url in each)
 
 
 def _receiver(fields: Mapping[str, Any]) -> dict[str, Any]:
@@ -199,7 +203,7 @@ def _receiver(fields: Mapping[str, Any]) -> dict[str, Any]:
     try:
         return Notify.model_validate(given).model_dump(exclude_defaults=True)
     except ValidationError as error:
-        parts = ((".".join(map(str, one["loc"])), error_message(one)) for one in error.errors()[:3])
+        parts = ((".".join(map(str, detail["loc"])), error_message(detail)) for detail in error.errors()[:3])
         raise ValueError("; ".join(f"{where}: {what}" if where else what for where, what in parts)) from None
 
 
@@ -217,7 +221,7 @@ def list_receivers(notify: NotifyValue | None) -> list[dict[str, Any]]:
 
 def secrets_of_receivers(notify: NotifyValue | None) -> list[str]:
     """Return the names of the secrets in a checked field."""
-    return [name for one in list_receivers(notify) if (name := secret_of(one["url"]))]
+    return [name for receiver in list_receivers(notify) if (name := secret_of(receiver["url"]))]
 
 
 def needs_0_3(notify: NotifyValue | None) -> bool:
@@ -234,7 +238,7 @@ def needs_0_3(notify: NotifyValue | None) -> bool:
 
 def needs_0_5(notify: NotifyValue | None) -> bool:
     """Return whether this checked field names an event that processes of dts 0.4.0 would refuse."""
-    return any(event in _SINCE_0_5 for one in list_receivers(notify) for event in one.get("on", ()))
+    return any(event in _SINCE_0_5 for receiver in list_receivers(notify) for event in receiver.get("on", ()))
 
 
 def needs_0_6(notify: NotifyValue | None) -> bool:

@@ -56,7 +56,7 @@ def _field(name: str, value: Any, exempt: Collection[str]) -> Any:
 
 def _receivers(value: Any) -> Any:
     if isinstance(value, list | tuple):
-        return [_receivers(one) for one in value]
+        return [_receivers(item) for item in value]
     if isinstance(value, Mapping) and "url" in value:
         return {**value, "url": _receivers(value["url"])}
     return hide_url(value) if isinstance(value, str) else hide_urls(value)

@@ -200,8 +200,8 @@ def agent_documents(store: "TaskReader", projects: frozenset[str] | None = None)
             "seenAt": seen.get(name, {}).get("at"),
             "seenOn": seen.get(name, {}).get("host"),
             "stopped": seen.get(name, {}).get("stopped"),
-            "types": [one for one in leases[name].get("types", "").split(",") if one],
-            "users": [one for one in leases[name].get("users", "").split(",") if one],
+            "types": [type_ for type_ in leases[name].get("types", "").split(",") if type_],
+            "users": [user for user in leases[name].get("users", "").split(",") if user],
             "joined": "joined" in leases[name],
             "untrusted": leases[name].get("untrusted", RUN) if leases[name] else None,
             # Without a scheduler, labels have no effect.
@@ -266,7 +266,9 @@ class PlacementCheck:
             if self._clock.monotonic() - self._asked_at >= FRESH:
                 self._agents, self._asked_at = self._read_agents(), self._clock.monotonic()
             agents = [
-                one for one in self._agents if project in ("", one.get("project", project), *one.get("guests", ()))
+                agent
+                for agent in self._agents
+                if project in ("", agent.get("project", project), *agent.get("guests", ()))
             ]
             listed = self._agents
         warning = no_machine(project) if of_team and not agents else placement_warning(task, agents)
@@ -289,16 +291,16 @@ def with_warnings(document: Mapping[str, Any], warnings: Sequence[str]) -> dict[
 
 def placement_warning(task: TaskSpec, agents: Agents) -> str:
     """Return why no live agent can run the task; '' if one can, or if that is unknown."""
-    live = [one for one in agents if one["state"] != "gone" and one.get("types")]
-    of_type = [one for one in live if task.type in one["types"]]
+    live = [agent for agent in agents if agent["state"] != "gone" and agent.get("types")]
+    of_type = [agent for agent in live if task.type in agent["types"]]
     if live and not of_type:
-        known = ", ".join(sorted({str(type_) for one in live for type_ in one["types"]}))
+        known = ", ".join(sorted({str(type_) for agent in live for type_ in agent["types"]}))
         return phrase("warning.type", "can't be placed: no agent runs tasks of type {}; there are {}", task.type, known)
-    labelled = [one for one in of_type if _has_labels(task, one)]
+    labelled = [agent for agent in of_type if _has_labels(task, agent)]
     if of_type and not labelled:
         labels = ", ".join(f"{name}={value}" for name, value in sorted(task.labels.items()))
         return phrase("warning.labels", "can't be placed: no agent has the labels {}", labels)
-    willing = [one for one in labelled if one.get("untrusted") != REFUSE or _is_trusted(task)]
+    willing = [agent for agent in labelled if agent.get("untrusted") != REFUSE or _is_trusted(task)]
     if labelled and not willing:
         english = "can't be placed: the agents refuse untrusted tasks; an admin can submit this one, or store its job"
         return phrase("warning.untrusted", english)
@@ -310,7 +312,7 @@ def _is_trusted(task: TaskSpec) -> bool:
 
 
 def _lacking_warning(task: TaskSpec, labelled: Agents) -> str:
-    lacking = [fields_used(task).intersection(one.get("lacks", ())) - STORED_BY_AGENT for one in labelled]
+    lacking = [fields_used(task).intersection(agent.get("lacks", ())) - STORED_BY_AGENT for agent in labelled]
     if lacking and all(lacking):
         fields = " and ".join(sorted(lacking[0]))
         if lacks_only_uv(lacking[0]):
@@ -320,7 +322,7 @@ def _lacking_warning(task: TaskSpec, labelled: Agents) -> str:
             english = "can't be placed: no agent has a sandbox; install bubblewrap and the newest dts on one"
             return phrase("warning.sandbox", english)
         return phrase("warning.old", "can't be placed: the agents are too old for {}; upgrade one", fields)
-    if task.user and labelled and not any(task.user in one.get("users", ()) for one in labelled):
+    if task.user and labelled and not any(task.user in agent.get("users", ()) for agent in labelled):
         english = "can't be placed: no agent allows the user {}; add it to DTS_USERS on an agent that is root"
         return phrase("warning.user", english, task.user)
     return ""

@@ -29,7 +29,7 @@ class MetricsHistory(TaskWriter, ClockOperations):
         with redis_errors():
             seconds, _ = self._redis.time()
             minute = seconds // MINUTE * MINUTE
-            known = {int(one) for one in self._redis.hkeys(self.keys.figures)}
+            known = {int(recorded) for recorded in self._redis.hkeys(self.keys.figures)}
             if minute in known:
                 return
             with self._redis.pipeline(transaction=True) as pipe:
@@ -42,7 +42,9 @@ class MetricsHistory(TaskWriter, ClockOperations):
             parts = self._record_projects(minute)
             self._redis.hsetnx(self.keys.figures, str(minute), json.dumps(counts))
             # Delete minutes that are too old, and minutes in the future, which a wrong clock has written.
-            old = [str(one) for one in known if one <= minute - RETENTION or one > minute + 10 * MINUTE]
+            old = [
+                str(recorded) for recorded in known if recorded <= minute - RETENTION or recorded > minute + 10 * MINUTE
+            ]
             if old and (len(old) == 1 or self.retention_time()):
                 for key in (*parts, self.keys.figures):
                     self._redis.hdel(key, *old)

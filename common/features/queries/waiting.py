@@ -142,7 +142,7 @@ class WaitingReader(AgentReader):
 
     def _unplaceable_among(self, ids: Sequence[str]) -> list[Task]:
         found = decode_valid_tasks(self._hashes(list(dict.fromkeys(ids)))) if ids else []
-        return sorted((one for one in found if one.waiting.startswith(UNPLACEABLE)), key=lambda one: one.created_at)
+        return sorted((task for task in found if task.waiting.startswith(UNPLACEABLE)), key=lambda one: one.created_at)
 
     def _unplaceable_in(self, project: str, size: int) -> list[str]:
         pending = [self.keys.index(Status.PENDING)]

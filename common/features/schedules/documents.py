@@ -109,7 +109,7 @@ def _explained(timing: Timing, after: int | None, following: Sequence[dict[str, 
     """Return the `warnings` of a calendar, and the `skippedDays` from `after` to the last of the `following` times."""
     if timing.calendar is None or isinstance(timing.calendar, str):
         return {}
-    times = [parse_time(one["utc"]) for one in following]
+    times = [parse_time(time["utc"]) for time in following]
     skipped = [] if after is None else timing.calendar.skipped_days(timing, after, max(times, default=None))
     return {"skippedDays": skipped, "warnings": timing.calendar.warnings(timing, now, times)}
 
@@ -180,7 +180,7 @@ class _Definition:
         if after not in valid:
             times = _next_times(self.timing, after)
             self._next = range(after, parse_time(times[0]["utc"]) if times else after), times
-        return [dict(one) for one in times]
+        return [dict(time) for time in times]
 
 
 # Validating definitions and computing their times takes most of the time of a list, and both rarely change.

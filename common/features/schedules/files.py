@@ -31,12 +31,14 @@ def parse_schedules(
     `prepare` converts the fields of each before they are validated.
     """
     found = [
-        _named(one, name, number, prepare)
-        for number, one in enumerate(_each(parse_typed_documents(text, name, InvalidSchedule), name), 1)
+        _named(document, name, number, prepare)
+        for number, document in enumerate(_each(parse_typed_documents(text, name, InvalidSchedule), name), 1)
     ]
     if not found:
         raise InvalidSchedule(f"{name} contains no schedule")
-    twice = [schedule_id for schedule_id, count in Counter(one for one, _ in found).items() if count > 1]
+    twice = [
+        schedule_id for schedule_id, count in Counter(schedule_id for schedule_id, _ in found).items() if count > 1
+    ]
     if twice:
         raise InvalidSchedule(
             f"{name} contains {', '.join(sorted(twice))} more than once; give each schedule its own id"
@@ -126,7 +128,7 @@ def _named(document: Mapping[str, Any], name: str, number: int, prepare: Callabl
 def _id_of(document: Mapping[str, Any], where: str) -> str | None:
     """Return the id as it was typed, or None if there is none."""
     given = (document[key] for key in _IDS if to_plain(document.get(key)) is not None)
-    ids = {trimmed(str(one).lower() if isinstance(one, bool) else str(one)) for one in given}
+    ids = {trimmed(str(value).lower() if isinstance(value, bool) else str(value)) for value in given}
     if len(ids) > 1:
         raise InvalidSchedule(f"{where}: `scheduleId` and `id` are the same field, and differ; remove `id`")
     return next(iter(ids), None)

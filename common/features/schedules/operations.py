@@ -56,12 +56,12 @@ TRIES = 5
 _OF_A_FAILURE = ("taskId", "name", "reason", "exitCode", "updatedAt")
 _PUT_MANY = Audited(
     "schedule.put",
-    lambda _, result: [one["scheduleId"] for one in result["schedules"] if one["answer"] != "unchanged"],
+    lambda _, result: [schedule["scheduleId"] for schedule in result["schedules"] if schedule["answer"] != "unchanged"],
     lambda schedules: [schedule_id for schedule_id, _ in schedules],
 )
 _DELETE_MANY = Audited(
     "schedule.delete",
-    lambda ids, answers: [one for one, answer in zip(ids, answers, strict=True) if is_new(answer)],
+    lambda ids, answers: [schedule_id for schedule_id, answer in zip(ids, answers, strict=True) if is_new(answer)],
     list,
 )
 
@@ -181,7 +181,7 @@ class StoreSchedules(Operations):
         Returns up to `limit` of them after `cursor`, and the next cursor ('' after the last one). The `lastResult` of
         each is its newest run that has ended, or a later time that was missed, or None.
         """
-        ids = [one for one in visible_schedules(self._store) if one > cursor]
+        ids = [schedule_id for schedule_id in visible_schedules(self._store) if schedule_id > cursor]
         found = listed_schedules(self._store, [record for record in self._store.schedules(ids[:limit]) if record])
         return found, ids[limit - 1] if len(ids) > limit else ""
 
@@ -374,7 +374,7 @@ def _documents(
     calendars, names = stage5.stored_calendars(store.redis, store.keys), Names(store)
     documents = [
         schedule_document(record, now, calendars, explained=explained)
-        | {"running": [one for one in record.runs if not states[one].ended], **names.field(record.schedule_id)}
+        | {"running": [run_id for run_id in record.runs if not states[run_id].ended], **names.field(record.schedule_id)}
         for record in stored
     ]
     return cast(list[ScheduleDocument], documents)

@@ -78,9 +78,10 @@ class ResultReader(WorkflowOperations):
             states = self.run_states(run_id_of(entry) for some in entries.values() for entry in some)
             for at in left:
                 results = (
-                    LastResult(one, last_known_state(states[run_id_of(one)], one, schedules[at])) for one in entries[at]
+                    LastResult(entry, last_known_state(states[run_id_of(entry)], entry, schedules[at]))
+                    for entry in entries[at]
                 )
-                found[at] = next((one for one in results if one.state.ended), None)
+                found[at] = next((result for result in results if result.state.ended), None)
             left = [at for at in left if found[at] is None and len(tails[at]) == depth]
         return found
 
@@ -88,8 +89,8 @@ class ResultReader(WorkflowOperations):
         """Return the state of each task or workflow by its id."""
         ids = list(set(run_ids))
         tasks = self._hash_parts(map(self.keys.task, ids), *_OF_A_TASK)
-        states = {one: decode_run_state(fields) for one, fields in zip(ids, tasks, strict=True)}
-        return states | self._workflow_states([one for one in ids if one and states[one].status is None])
+        states = {run_id: decode_run_state(fields) for run_id, fields in zip(ids, tasks, strict=True)}
+        return states | self._workflow_states([run_id for run_id in ids if run_id and states[run_id].status is None])
 
     def failures(self, since: float, projects: Projects = None) -> tuple[list[FailureGroup], int]:
         """Return the tasks that failed after `since` in groups, and the total number of these tasks.
@@ -107,18 +108,20 @@ class ResultReader(WorkflowOperations):
 
     def _workflow_states(self, ids: Sequence[str]) -> dict[str, RunState]:
         listed = dict(zip(ids, self._hash_parts(map(self.keys.workflow, ids), "tasks", "warnings"), strict=True))
-        members = [(one, name) for one in ids for name in listed[one].get("tasks", "").split()]
+        members = [(run_id, name) for run_id in ids for name in listed[run_id].get("tasks", "").split()]
         keys = (self.keys.task(task_id_of(*member)) for member in members)
         tasks: dict[str, list[Mapping[str, str]]] = {}
         hashes = self._hash_parts(keys, *_OF_A_MEMBER, "warnings", "approval")
-        for (one, _), fields in zip(members, hashes, strict=True):
-            tasks.setdefault(one, []).append(fields)
-        return {one: workflow_run_state(own, listed[one]) for one, own in tasks.items()}
+        for (run_id, _), fields in zip(members, hashes, strict=True):
+            tasks.setdefault(run_id, []).append(fields)
+        return {run_id: workflow_run_state(own, listed[run_id]) for run_id, own in tasks.items()}
 
     def _hash_parts(self, keys: Iterable[str], *names: str) -> list[Mapping[str, str]]:
         """Like `_fields_of`, but return the fields of each hash by name. Missing fields are left out."""
         answers = self._fields_of(keys, *names)
-        return [{name: value for name, value in zip(names, one, strict=True) if value is not None} for one in answers]
+        return [
+            {name: value for name, value in zip(names, reply, strict=True) if value is not None} for reply in answers
+        ]
 
     def _fields_of(self, keys: Iterable[str], *names: str) -> list[list[Any]]:
         """Read fields of many hashes in one round trip. A key of another type counts as missing."""

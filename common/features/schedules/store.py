@@ -164,9 +164,9 @@ class ScheduleOperations(ResultReader):
         The script stops at the first schedule that is not stored. That schedule's answer is the last in the list.
         """
         keys, args = list[str](), list[str]()
-        for one in writes:
-            keys += self.schedule_keys(one.schedule_id)
-            args += self.schedule_args(one.schedule_id, one.schedule, one.decision, one.revision, one.source)
+        for write in writes:
+            keys += self.schedule_keys(write.schedule_id)
+            args += self.schedule_args(write.schedule_id, write.schedule, write.decision, write.revision, write.source)
         return [Answer(answer) for answer in self._scripts.call("schedule_many", by, keys, args)] if writes else []
 
     def schedule_keys(self, schedule_id: str) -> list[str]:
@@ -193,9 +193,9 @@ class ScheduleOperations(ResultReader):
         job owns it.
         """
         keys = [self.keys.schedules]
-        for one in schedule_ids:
-            keys += [self.keys.schedule(one), self.keys.schedule_history(one)]
-        args = [value for one in schedule_ids for value in (one, revision)]
+        for schedule_id in schedule_ids:
+            keys += [self.keys.schedule(schedule_id), self.keys.schedule_history(schedule_id)]
+        args = [value for schedule_id in schedule_ids for value in (schedule_id, revision)]
         return [Answer(answer) for answer in self._scripts.call("unschedule", by, keys, args)]
 
     def schedule_ids(self) -> list[str]:
@@ -206,8 +206,8 @@ class ScheduleOperations(ResultReader):
     def schedules(self, schedule_ids: Sequence[str]) -> list[StoredSchedule | None]:
         """Return schedules in the given order, in one round trip; None for those that don't exist."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for one in schedule_ids:
-                pipe.hgetall(self.keys.schedule(one))
+            for schedule_id in schedule_ids:
+                pipe.hgetall(self.keys.schedule(schedule_id))
             return [StoredSchedule(fields) if fields else None for fields in pipe.execute()]
 
     def schedule_history(self, schedule_id: str, limit: int = 1000) -> list[dict[str, Any]]:
@@ -220,7 +220,7 @@ class ScheduleOperations(ResultReader):
         """Return the ids of the given schedules whose last time is later than `now`. Internal."""
         found = self._fields_of(map(self.keys.schedule, schedule_ids), "last")
         present = format_time(int(now))
-        return [one for one, (last,) in zip(schedule_ids, found, strict=True) if (last or "") > present]
+        return [schedule_id for schedule_id, (last,) in zip(schedule_ids, found, strict=True) if (last or "") > present]
 
     def rewind_schedule(self, due: DueSchedule, decision: Decision, ran: Sequence[int], by: str, epoch: int) -> Answer:
         """Give a schedule the times in `decision`.
@@ -254,7 +254,7 @@ class ScheduleOperations(ResultReader):
         keys = [self.keys.schedules, self.keys.schedule_prefix, self.keys.task_prefix, self.keys.workflow_prefix]
         now, first, *found = self._scripts.call("due", by, keys, [limit])
         again = None if first in ("", "inf") else float(first) / 1000
-        return float(now) / 1000, again, [decode_due(*one) for one in found]
+        return float(now) / 1000, again, [decode_due(*row) for row in found]
 
     def act_on_schedules(self, acts: Sequence[ScheduleChange], by: str, epoch: int = 0) -> list[ScheduleChangeResult]:
         """Store the outcomes of scheduled times, and start the due runs. A leading scheduler passes its epoch."""

@@ -20,7 +20,8 @@ def command_of(schedule: Mapping[str, Any]) -> str:
     task = schedule.get("task") or schedule
     if task.get("job"):
         values = {
-            name: one if isinstance(one, str) else json.dumps(one) for name, one in task.get("params", {}).items()
+            name: value if isinstance(value, str) else json.dumps(value)
+            for name, value in task.get("params", {}).items()
         }
         return " ".join(["job", task["job"], *(f"{name}={shlex.quote(text)}" for name, text in values.items())])
     content = task.get("content") or ""

@@ -116,7 +116,11 @@ def workflow_status(tasks: Sequence[WorkflowTaskState]) -> Status:
 
 def workflow_warnings(own: str | None, tasks: Iterable[tuple[str, Sequence[RunWarning]]]) -> Warnings:
     """Return the warnings of a workflow: those in its `own` field, and those of its tasks after their names."""
-    named = (replace(one, message=phrase("in-field", "{}: {}", name, one.message)) for name, of in tasks for one in of)
+    named = (
+        replace(warning, message=phrase("in-field", "{}: {}", name, warning.message))
+        for name, of in tasks
+        for warning in of
+    )
     by_kind: dict[str, list[RunWarning]] = {}
     for warning in (*decode_warnings(own), *named):
         by_kind.setdefault(warning.kind, []).append(warning)

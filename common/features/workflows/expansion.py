@@ -138,8 +138,8 @@ def expand_tasks(
         task = tasks[name]
         if task.job and not task.content:
             raise InvalidWorkflow(f"{name}: a task that names a job can only be submitted by the API or by `dts`")
-        values = {one: getattr(task, one) for one in task.model_fields_set - STEP_FIELDS}
-        values["needs"] = [task_id_of(workflow_id, one) for need in task.needs for one in names[need]]
+        values = {field_name: getattr(task, field_name) for field_name in task.model_fields_set - STEP_FIELDS}
+        values["needs"] = [task_id_of(workflow_id, needed_name) for need in task.needs for needed_name in names[need]]
         values.setdefault("name", name)
         if task.params and _has_own_params(task, workflow):
             values |= fields_with(task, task.constants)

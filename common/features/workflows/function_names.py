@@ -22,5 +22,5 @@ def workflow_name(workflow_id: str, spec_json: str) -> str:
 def tasks_by_path(task: TaskSpec | None, workflow: Workflow | None) -> dict[tuple[str, ...], TaskSpec]:
     """Return the tasks of a job or schedule by their paths in its document."""
     if workflow:
-        return {("workflow", "tasks", name): one for name, one in workflow.tasks.items()}
+        return {("workflow", "tasks", name): step for name, step in workflow.tasks.items()}
     return {("task",): task} if task else {}

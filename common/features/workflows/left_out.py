@@ -31,7 +31,12 @@ def left_out_warnings(
     redis: Redis, keys: Keys, workflow_id: str, workflow: Workflow, each: Mapping[str, AgentSelection]
 ) -> str:
     """Return the field `warnings` of a new workflow. Raises Unavailable."""
-    away = {name: why for one in each.values() for name, why in one.left_out.items() if why in ("gone", "quarantined")}
+    away = {
+        name: why
+        for fan_out in each.values()
+        for name, why in fan_out.left_out.items()
+        if why in ("gone", "quarantined")
+    }
     # Ignore tasks with `when: failure`, because a run that succeeds skips them on all machines.
     tasks = {name: task for name, task in workflow.tasks.items() if task.on_each is True and task.when != "failure"}
     trust, records = workflow.trust or callers_trust(), []
@@ -87,7 +92,7 @@ def joined_agents(redis: Redis, keys: Keys) -> list[Agent]:
 
 def agent_of(name: str, lease: Mapping[str, str], shut: str = "") -> Agent:
     """Return the agent with this lease."""
-    types = [one for one in lease.get("types", "").split(",") if one]
+    types = [type_ for type_ in lease.get("types", "").split(",") if type_]
     shut = "revoked" if "revoked" in lease else shut
     return Agent(name, json.loads(lease.get("labels") or "{}"), types, shut, kinds_refused(lease))
 
@@ -103,7 +108,7 @@ def expected_agents(redis: Redis, keys: Keys, names: Sequence[str], *, drained_t
         pipe.hmget(keys.seen_agents, names)
         pipe.hmget(keys.joined_agents, names)
         (now, _), drained, seen, credentials = pipe.execute()
-        identities = redis.hmget(keys.agent_credentials, [one or "" for one in credentials])
+        identities = redis.hmget(keys.agent_credentials, [credential or "" for credential in credentials])
     for name, *texts in zip(names, seen, identities, strict=True):
         last, identity = (json.loads(text or "{}") for text in texts)
         recent = now - (to_seconds_or_none(last.get("at")) or 0) < EXPECTED_FOR

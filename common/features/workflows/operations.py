@@ -53,7 +53,7 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 
 def _admit(store: "TaskStore", workflow_id: str, workflow: Workflow, _by: str) -> None:
     admit_run(store, with_project(store, workflow).model_copy(update={"workflow_id": workflow_id}))
-    if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
+    if any(is_hidden(receiver["url"]) for notify in notify_fields(workflow) for receiver in list_receivers(notify)):
         raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
 
 

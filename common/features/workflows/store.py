@@ -257,9 +257,9 @@ class WorkflowOperations(TaskWriter):
     def workflows(self, workflow_ids: Sequence[str]) -> list[StoredWorkflow | None]:
         """Return workflows in the given order; None for those that don't exist."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for one in workflow_ids:
-                pipe.hgetall(self.keys.workflow(one))
-            return [StoredWorkflow(one) if one and "stub" not in one else None for one in pipe.execute()]
+            for workflow_id in workflow_ids:
+                pipe.hgetall(self.keys.workflow(workflow_id))
+            return [StoredWorkflow(fields) if fields and "stub" not in fields else None for fields in pipe.execute()]
 
     def workflow_ids(self, limit: int, before: str = "") -> list[str]:
         """Return up to `limit` ids of workflows, newest first. With the id `before`, begin after that workflow."""
@@ -268,7 +268,10 @@ class WorkflowOperations(TaskWriter):
             if before:
                 rank: Any = self._redis.zrevrank(self.keys.workflows, before)
                 first = 0 if rank is None else rank + 1
-            return [str(one) for one in self._redis.zrange(self.keys.workflows, first, first + limit - 1, desc=True)]
+            return [
+                str(workflow_id)
+                for workflow_id in self._redis.zrange(self.keys.workflows, first, first + limit - 1, desc=True)
+            ]
 
     def workflow_page(
         self, limit: int, cursor: str = "", scope: RunScope | None = None
@@ -292,7 +295,7 @@ class WorkflowOperations(TaskWriter):
             for task_id in kept.task_ids:
                 pipe.hmget(self.keys.task(task_id), *MEMBER_FIELDS)
             answers = pipe.execute(raise_on_error=False)
-        hashes = [dict(zip(MEMBER_FIELDS, one, strict=True)) if isinstance(one, list) else {} for one in answers]
+        hashes = [dict(zip(MEMBER_FIELDS, reply, strict=True)) if isinstance(reply, list) else {} for reply in answers]
         return decode_members(kept, hashes)
 
     def outlines(self, stored: StoredWorkflow, names: Sequence[str]) -> list[TaskOutline] | None:
@@ -307,7 +310,7 @@ class WorkflowOperations(TaskWriter):
 
     def members_of_each(self, workflows: Sequence[StoredWorkflow]) -> list[list[WorkflowTaskState]]:
         """Like `members`, for a page of workflows."""
-        return [self.members(one) for one in workflows]
+        return [self.members(workflow) for workflow in workflows]
 
     def workflow_status(self, workflow_id: str) -> Status | None:
         """Return the status of a workflow, or None if it does not exist."""
@@ -381,7 +384,7 @@ class WorkflowOperations(TaskWriter):
 
 def encode_each(workflow: Workflow, each: Mapping[str, AgentSelection]) -> str:
     """Return the field that `StoredWorkflow.each` reads. Internal."""
-    placement = {name: {"agents": one.agents, "leftOut": one.left_out} for name, one in each.items()}
+    placement = {name: {"agents": fan_out.agents, "leftOut": fan_out.left_out} for name, fan_out in each.items()}
     placement |= {name: placement[name] | {"reached": to} for name in each if (to := workflow.tasks[name].reached)}
     return json.dumps(placement) if placement else ""
 

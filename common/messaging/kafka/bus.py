@@ -60,7 +60,7 @@ class KafkaBus:
 
     def status(self, manager: str = "") -> Queue[StatusUpdate]:
         def headers(update: StatusUpdate) -> Headers:
-            return headers_of(update.agent, [(one.task.task_id, one.task.attempt) for one in update.updates])
+            return headers_of(update.agent, [(report.task.task_id, report.task.attempt) for report in update.updates])
 
         def key(update: StatusUpdate) -> str:
             return update.agent.removeprefix(MARKER)
@@ -103,8 +103,10 @@ class KafkaBus:
         group = f"{self._prefix}{MANAGERS}"
         seen = traffic(self._link, topics, {self._status.name: group, self._logs.name: self.logs_group})
         with self._looking:
-            left = self._letters.unsettled([one.name for one in seen if one.name.endswith(DEAD) and one.waiting])
-        return [replace(one, waiting=left.get(one.name, one.waiting)) for one in seen]
+            left = self._letters.unsettled(
+                [topic.name for topic in seen if topic.name.endswith(DEAD) and topic.waiting]
+            )
+        return [replace(topic, waiting=left.get(topic.name, topic.waiting)) for topic in seen]
 
     def managers(self) -> list[str]:
         """Return the ids of the task-managers that read these topics. Raises Unavailable. Internal."""
@@ -196,7 +198,7 @@ class KafkaHeartbeats:
         if beat.parts == 1:
             return beat
         before = self._parts.get(beat.agent, [])
-        same = [one for one in before if (one.boot, one.number, one.parts) == (beat.boot, beat.number, beat.parts)]
+        same = [part for part in before if (part.boot, part.number, part.parts) == (beat.boot, beat.number, beat.parts)]
         self._parts[beat.agent] = [*same, beat]
         return join_heartbeat(self._parts[beat.agent])
 

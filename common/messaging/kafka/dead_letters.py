@@ -181,7 +181,9 @@ def settled_beyond(metadata: str | None) -> set[int]:
     """Read the settled offsets after a group's committed one from its metadata: numbers, or [first, last]."""
     try:
         found = json.loads(metadata or "[]")
-        return {n for one in found for n in (range(one[0], one[1] + 1) if isinstance(one, list) else (int(one),))}
+        return {
+            n for entry in found for n in (range(entry[0], entry[1] + 1) if isinstance(entry, list) else (int(entry),))
+        }
     except (ValueError, TypeError, LookupError):
         return set()
 

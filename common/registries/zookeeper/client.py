@@ -111,7 +111,7 @@ class ZooKeeperClient:
     def nodes(self, paths: Sequence[str], watch: Watch = None) -> list[Node | None]:
         """Read several nodes at once. Missing ones are None."""
         pending = [self.zk.get_async(path, watch=watch) for path in paths]
-        return [self._node(one) for one in pending]
+        return [self._node(request) for request in pending]
 
     def children(self, path: str, watch: Watch = None) -> list[str]:
         """Return the names of the children, as known by the ensemble's leader.
@@ -162,8 +162,8 @@ class ZooKeeperClient:
         act = self.zk.transaction()
         act.delete(path)
         act.create(path, text, ephemeral=True)
-        failed = [one for one in self._answer(act.commit_async()) if isinstance(one, Exception)]
-        if any(isinstance(one, NotEmptyError) for one in failed):
+        failed = [result for result in self._answer(act.commit_async()) if isinstance(result, Exception)]
+        if any(isinstance(error, NotEmptyError) for error in failed):
             for child in self.children(path):
                 self.delete(f"{path}/{child}")
             return self.replace(path, text)

@@ -70,9 +70,9 @@ class LocatedMapping(dict[str, Any]):
 def to_plain(value: Any) -> Any:
     """Return a copy that has only the usual types of JSON."""
     if isinstance(value, dict):
-        return {key: to_plain(one) for key, one in value.items()}
+        return {key: to_plain(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [to_plain(one) for one in value]
+        return [to_plain(item) for item in value]
     if isinstance(value, TypedFloat):
         return float(value)
     return value.value if isinstance(value, UnquotedScalar) else value

@@ -83,7 +83,7 @@ class _Builder:
                     )
         if self._deferred_error:
             raise self._deferred_error
-        return [one for one in found if not (isinstance(one, UnquotedScalar) and one.value is None)]
+        return [document for document in found if not (isinstance(document, UnquotedScalar) and document.value is None)]
 
     def _value(self, event: Any, path: Path) -> Any:
         line = event.start_mark.line + 1

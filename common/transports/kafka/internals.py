@@ -54,12 +54,12 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         pending, resetting = [*fetcher._fetch_futures], fetcher._reset_task  # noqa: SLF001
         if fetcher._completed_fetches or (resetting is not None and not resetting.is_done):  # noqa: SLF001
             return False
-        if not pending or any(one.is_done for one in pending):
+        if not pending or any(request.is_done for request in pending):
             return False
         if pending != self._pending:
             self._pending, self._answered = pending, threading.Event()
-            for one in pending:
-                one.add_both(_sets(self._answered))
+            for request in pending:
+                request.add_both(_sets(self._answered))
         return True
 
     def _poll(self, timeout_ms: int, **options: Any) -> Any:

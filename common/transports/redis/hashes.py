@@ -18,7 +18,9 @@ def read_hashes(redis: Redis, keys: Sequence[str]) -> list[Any]:
         if isinstance(redis, ReplicatedClient):
             found = redis.execute_all([(b"HGETALL", as_bytes(key)) for key in keys])
             # A client of the caller may use the older protocol, in which a hash is a list.
-            return [dict(zip(one[::2], one[1::2], strict=True)) if type(one) is list else one for one in found]
+            return [
+                dict(zip(reply[::2], reply[1::2], strict=True)) if type(reply) is list else reply for reply in found
+            ]
         with redis.pipeline(transaction=False) as pipe:
             for key in keys:
                 pipe.hgetall(key)

@@ -172,7 +172,7 @@ def run_confirmed(client: ReplicatedClient, key: str, commands: Sequence[Sequenc
         *answers, marked, copies = pipe.execute(raise_on_error=False)
     if _all_refused(answers):
         return answers
-    refused = next((one for one in (copies, marked) if isinstance(one, ResponseError)), None)
+    refused = next((reply for reply in (copies, marked) if isinstance(reply, ResponseError)), None)
     if refused or copies < needed:
         _leave(client)
         raise Unanswered(
@@ -197,7 +197,7 @@ def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any
         epoch = getattr(connection, "epoch", 0)
         pipe.eval(_COUNT_CHANGE, 0, epoch).config_get("min-replicas-to-write")
         *answers, marked, setting = pipe.execute(raise_on_error=False)
-        refused = next((one for one in (marked, setting) if isinstance(one, Exception)), None)
+        refused = next((reply for reply in (marked, setting) if isinstance(reply, Exception)), None)
         if refused or _all_refused(answers):
             return answers, refused, 0, 1
         if not (needed := int(setting["min-replicas-to-write"])):

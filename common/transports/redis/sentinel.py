@@ -147,13 +147,13 @@ class MasterLocator:
     def _by_all(self) -> Address:
         """Return the answer with the newest failover, because an isolated one still names the old master."""
         now = time.monotonic()
-        healthy = [one for one in self._sentinels if one.doubted_until <= now]
-        reported = [one.ask(self._service) for one in healthy]
+        healthy = [sentinel for sentinel in self._sentinels if sentinel.doubted_until <= now]
+        reported = [sentinel.ask(self._service) for sentinel in healthy]
         if not any(reported):
-            reported = [one.ask(self._service) for one in self._sentinels if one not in healthy]
-        best = max((one for one in reported if one), key=lambda one: one.epoch, default=None)
+            reported = [sentinel.ask(self._service) for sentinel in self._sentinels if sentinel not in healthy]
+        best = max((answer for answer in reported if answer), key=lambda one: one.epoch, default=None)
         if best is None:
-            why = "; ".join(f"{one.where}: {one.trouble}" for one in self._sentinels)
+            why = "; ".join(f"{sentinel.where}: {sentinel.trouble}" for sentinel in self._sentinels)
             raise exceptions.ConnectionError(f"connecting to the master {self._service!r}: {why}")
         self.epoch = best.epoch
         return best.address

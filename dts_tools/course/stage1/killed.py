@@ -138,8 +138,8 @@ def _another_id(trial: CheckRun) -> None:
 def _expect_numbers(task: JournaledTask) -> None:
     """Raise CheckFailed if two starts of a command have the same number. Missing numbers are allowed."""
     numbers = [note.attempt for note in task.seen()]
-    if not all(one.isdigit() for one in numbers) or len(set(numbers)) < len(numbers):
-        raise CheckFailed("numbers", seen="  ".join(f"TASK_ATTEMPT={one}" for one in numbers))
+    if not all(number.isdigit() for number in numbers) or len(set(numbers)) < len(numbers):
+        raise CheckFailed("numbers", seen="  ".join(f"TASK_ATTEMPT={number}" for number in numbers))
 
 
 def _ended(trial: CheckRun, task: JournaledTask) -> bool:

@@ -88,13 +88,13 @@ def _beats(trial: CheckRun, task: JournaledTask) -> Expectation:
 
     def look() -> tuple[bool, str]:
         numbers, last = set(), ""
-        for one in bus_of(trial).heartbeats():
+        for heartbeat in bus_of(trial).heartbeats():
             try:
-                beat = Heartbeat.decode(one.body)
+                beat = Heartbeat.decode(heartbeat.body)
             except BadMessage as error:
-                return False, f"{one.body.decode(errors='replace')}\n{error}"
+                return False, f"{heartbeat.body.decode(errors='replace')}\n{error}"
             if beat.agent == "agent-1":
-                last = one.body.decode()
+                last = heartbeat.body.decode()
                 if (task.id, 1) in beat.held:
                     numbers.add(beat.number)
         return len(numbers) > 1, last
@@ -110,7 +110,9 @@ def _current(trial: CheckRun, task: JournaledTask) -> Expectation:
     def shown(told: int, held: Iterable[tuple[str, int]]) -> str:
         return f"told={told}  held={','.join(sorted(task_id for task_id, _ in held))}"
 
-    last = max((StatusUpdate.decode(one.body).number for one in bus.reports() if not one.mistake), default=0)
+    last = max(
+        (StatusUpdate.decode(message.body).number for message in bus.reports() if not message.mistake), default=0
+    )
     expected = shown(last, [(task.id, 1)])
 
     def look() -> tuple[bool, str]:

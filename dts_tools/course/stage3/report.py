@@ -65,8 +65,13 @@ def reported(trial: CheckRun, task: JournaledTask, *wanted: str) -> Expectation:
 
     def look() -> tuple[bool, str]:
         received = bus_of(trial).reports()
-        bad = next((f"{one.body.decode(errors='replace')}\n{one.mistake}" for one in received if one.mistake), "")
-        found = [_describe(update) for one in received for update in one.updates if update.task.task_id == task.id]
+        bad = next(
+            (f"{message.body.decode(errors='replace')}\n{message.mistake}" for message in received if message.mistake),
+            "",
+        )
+        found = [
+            _describe(update) for message in received for update in message.updates if update.task.task_id == task.id
+        ]
         return sorted(found) == sorted(wanted) and not bad, bad or "\n".join(found)
 
     command = f"{TOPIC} | grep {task.id}"
@@ -92,12 +97,18 @@ def _all(expectations: Sequence[Expectation]) -> Expectation:
 
 
 def _updates(trial: CheckRun, task_id: str) -> list[Update]:
-    return [update for one in bus_of(trial).reports() for update in one.updates if update.task.task_id == task_id]
+    return [
+        update for message in bus_of(trial).reports() for update in message.updates if update.task.task_id == task_id
+    ]
 
 
 def _reason(trial: CheckRun, task: JournaledTask) -> Expectation:
     def look() -> tuple[bool, str]:
-        found = [str(one.result.reason or "") for one in _updates(trial, task.id) if isinstance(one, FinishedAttempt)]
+        found = [
+            str(update.result.reason or "")
+            for update in _updates(trial, task.id)
+            if isinstance(update, FinishedAttempt)
+        ]
         return found == ["EXIT_CODE"], "  ".join(found)
 
     return Expectation("EXIT_CODE", look, f"{TOPIC} | grep {task.id}")
@@ -118,7 +129,7 @@ def _sender(trial: CheckRun, attempt: Attempt) -> Expectation:
         return format_fields({"attempt": str(one.attempt), "agent": one.agent, "boot": one.boot})
 
     def look() -> tuple[bool, str]:
-        found = {shown(one.task) for one in _updates(trial, attempt.task_id) if isinstance(one.task, Attempt)}
+        found = {shown(update.task) for update in _updates(trial, attempt.task_id) if isinstance(update.task, Attempt)}
         return found == {shown(attempt)}, "\n".join(sorted(found))
 
     return Expectation(shown(attempt), look, f"{TOPIC} | grep {attempt.task_id}")
@@ -128,7 +139,7 @@ def _in_one_partition(trial: CheckRun) -> Expectation:
     """Expect all messages of the agent in one partition. Kafka keeps the order only there."""
 
     def look() -> tuple[bool, str]:
-        places = sorted({one.partition for one in bus_of(trial).reports()})
+        places = sorted({message.partition for message in bus_of(trial).reports()})
         return len(places) == 1, "  ".join(f"partition {place}" for place in places)
 
     return Expectation("1 partition", look, f"{TOPIC} --formatter-property print.partition=true")
@@ -136,7 +147,9 @@ def _in_one_partition(trial: CheckRun) -> Expectation:
 
 def _numbered(trial: CheckRun) -> Expectation:
     def look() -> tuple[bool, str]:
-        numbers = [StatusUpdate.decode(one.body).number for one in bus_of(trial).reports() if not one.mistake]
+        numbers = [
+            StatusUpdate.decode(message.body).number for message in bus_of(trial).reports() if not message.mistake
+        ]
         return numbers == list(range(1, len(numbers) + 1)), " ".join(map(str, numbers))
 
     return Expectation("1 2 3 …", look, TOPIC)

@@ -48,7 +48,7 @@ def _fresh(trial: CheckRun) -> None:
     reply = post_until_accepted(trial, {"content": content})
 
     def arrived() -> bool:
-        return any(content in str(one) for one in trial.redis.lrange("queue:tasks", 0, -1))
+        return any(content in str(message) for message in trial.redis.lrange("queue:tasks", 0, -1))
 
     poll_until(arrived, WITHIN)
     trial.expect("fresh", queued(trial, reply.task_id, content=content), within=0, answer=reply)

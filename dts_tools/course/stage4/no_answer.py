@@ -59,7 +59,7 @@ def _kill_after(trial: CheckRun, body: dict[str, str], moment: int) -> tuple[str
     with lock:
         trial.cables[name].cuts = None
     if struck:
-        trial.did(f"kill -9 {' '.join(f'$({one})' for one in trial.programs)}     # {struck[0]}")
+        trial.did(f"kill -9 {' '.join(f'$({program_name})' for program_name in trial.programs)}     # {struck[0]}")
     return "".join(struck), reply
 
 

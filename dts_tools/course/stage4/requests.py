@@ -88,9 +88,9 @@ def queued(trial: CheckRun, task_id: str, count: int = 1, **fields: object) -> E
     """Expect `count` messages of a task in queue:tasks, with these fields."""
 
     def look() -> tuple[bool, str]:
-        there = [str(one) for one in trial.redis.lrange("queue:tasks", 0, -1)]
-        found = [one for one in there if task_id and str(_object(one).get("taskId")) == task_id]
-        complete = all(_object(one).items() >= fields.items() for one in found)
+        there = [str(message) for message in trial.redis.lrange("queue:tasks", 0, -1)]
+        found = [message for message in there if task_id and str(_object(message).get("taskId")) == task_id]
+        complete = all(_object(message).items() >= fields.items() for message in found)
         return len(found) == count and complete, "\n".join(found)
 
     wanted = json.dumps({"taskId": task_id, **fields}).removesuffix("}")

@@ -93,9 +93,9 @@ def _with_proxy(spec: StageSpec) -> StageSpec:
     def members(sizes: RoleCounts) -> Sequence[MemberSpec]:
         found = spec.members(sizes)
         return [
-            *(one for one in found if not one.argv),
+            *(member for member in found if not member.argv),
             CABLE,
-            *(replace(one, through=CABLE.name) if one.name == FAR else one for one in found if one.argv),
+            *(replace(member, through=CABLE.name) if member.name == FAR else member for member in found if member.argv),
         ]
 
     return replace(spec, members=members)

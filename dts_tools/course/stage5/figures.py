@@ -111,7 +111,7 @@ def _all_reports(trial: CheckRun) -> "Sequence[ReceivedMessage]":
 
     def found() -> "Sequence[ReceivedMessage]":
         reports = bus_of(trial).reports()
-        ends = [one for report in reports for one in report.updates if isinstance(one, FinishedAttempt)]
+        ends = [update for report in reports for update in report.updates if isinstance(update, FinishedAttempt)]
         return tuple(reports) if len(ends) >= TASKS else ()
 
     reports = poll_until(found, within=10)

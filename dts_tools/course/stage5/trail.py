@@ -96,7 +96,7 @@ def _renewed(trial: CheckRun) -> Expectation:
 def _reported(trial: CheckRun, task: JournaledTask) -> bool:
     """Return whether Kafka has the report of the task's end."""
     reports = [report for report in bus_of(trial).reports() if task.id.encode() in report.body]
-    return any(isinstance(one, FinishedAttempt) for report in reports for one in report.updates)
+    return any(isinstance(update, FinishedAttempt) for report in reports for update in report.updates)
 
 
 def _expect_no_flood(trial: CheckRun) -> None:

@@ -48,10 +48,10 @@ class CourseSession:
 
     def check_stage(self, stage: int) -> ExitCode:
         """Check all steps of a stage, up to the first mistake."""
-        for one in lessons(stage):
-            if not one.runs_here:
-                self.console.print(Text(one.texts(self.language)("step.needs_linux", number=one), style="yellow"))
-        groups = groupby((one for one in lessons(stage) if one.runs_here), self._servers)
+        for lesson in lessons(stage):
+            if not lesson.runs_here:
+                self.console.print(Text(lesson.texts(self.language)("step.needs_linux", number=lesson), style="yellow"))
+        groups = groupby((lesson for lesson in lessons(stage) if lesson.runs_here), self._servers)
         if any(self._check(steps, again=False) for _, steps in groups):
             return ExitCode.FAILED
         self.go_on(stage)
@@ -74,7 +74,7 @@ class CourseSession:
         lesson = lesson or self.folder.current()
         if lesson is None:
             texts, passed = lessons()[0].texts(self.language), self.folder.passed()
-            left = [texts("step.needs_linux", number=one) for one in lessons() if str(one) not in passed]
+            left = [texts("step.needs_linux", number=other) for other in lessons() if str(other) not in passed]
             self.console.print("\n".join(left) or texts("course.finished"))
             self.go_on(lessons()[-1].stage)
             return
@@ -188,21 +188,21 @@ class CourseSession:
     def _still_pass(self, lesson: Lesson, servers: Servers) -> bool:
         """Check the passed steps before this one again, because a change for one step may break another."""
         there, passed = self.folder.commands().keys(), self.folder.passed()
-        earlier = [one for one in lessons(lesson.stage) if one.number < lesson.number and str(one) in passed]
-        earlier = [one for one in earlier if one.runs_here and one.step.roles and one.step.roles <= there]
+        earlier = [other for other in lessons(lesson.stage) if other.number < lesson.number and str(other) in passed]
+        earlier = [other for other in earlier if other.runs_here and other.step.roles and other.step.roles <= there]
         if not earlier:
             return True
         self.console.print()
         self.console.print(Text(lesson.texts(self.language)("step.again"), style="dim"))
-        for one in earlier:
-            verdict = self._verdict(one, servers)
+        for other in earlier:
+            verdict = self._verdict(other, servers)
             if verdict.wrong:
-                self.folder.note(one, passed=False)
-                page = StepPage(self.console, one, self.language)
+                self.folder.note(other, passed=False)
+                page = StepPage(self.console, other, self.language)
                 page.title()
                 page.wrong(verdict)
                 return False
-            self.console.print(Text.assemble(("✓ ", "green"), f"{one}"), end="  ")
+            self.console.print(Text.assemble(("✓ ", "green"), f"{other}"), end="  ")
         self.console.print()
         return True
 

@@ -57,7 +57,7 @@ def run(wanted: LearnOptions) -> ExitCode:
         return _start(more, texts, wanted)
     if word == "report":
         return _report([Path(folder) for folder in more or ["."]], wanted)
-    if more and (one := next((one for one in lessons() if str(one) == word), None)) and one.step.answer:
+    if more and (one := next((lesson for lesson in lessons() if str(lesson) == word), None)) and one.step.answer:
         return answer(one, more, wanted.language)
     if more:
         raise click.UsageError(texts("usage.more", more=" ".join(more), word=word))

@@ -129,7 +129,7 @@ class StepPage:
     def passed(self, done: Sequence[str]) -> None:
         """Print the progress, and where dts does the same."""
         stage = lessons(self._lesson.stage)
-        count = sum(str(one) in done for one in stage)
+        count = sum(str(lesson) in done for lesson in stage)
         bar = "■" * count + "□" * (len(stage) - count)
         progress = self._texts("step.progress", done=count, all=len(stage), stage=self._lesson.stage)
         self._console.print()

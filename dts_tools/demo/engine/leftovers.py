@@ -46,9 +46,15 @@ def find_leftovers(redis: Redis, store: TaskStore, world: World | None, clock: C
     home = world.home
     traffic, _ = world.tap.look() if world.tap else ((), {})
     return Leftovers(
-        [f"pid {one.pid}: {one.task_id}, attempt {one.attempt}" for one in task_processes(home)] if home else [],
+        [f"pid {process.pid}: {process.task_id}, attempt {process.attempt}" for process in task_processes(home)]
+        if home
+        else [],
         places,
-        {one.name: one.waiting for one in traffic if not one.name.endswith(DEAD_LETTERS)},
+        {
+            destination.name: destination.waiting
+            for destination in traffic
+            if not destination.name.endswith(DEAD_LETTERS)
+        },
         list(agents_without_lease(world.registry, store)) if world.registry else [],
         spooled_bytes(home) if home else 0,
     )

@@ -36,13 +36,13 @@ class LogLine:
     def attempt_of(self, task_id: str) -> int:
         """Return which attempt of this task it is about; 0 if unknown."""
         attempt = self.fields.get("attempt", 0) if self.fields.get("task_id") == task_id else 0
-        named = [one.rpartition("/") for one in self._tasks()]
+        named = [path.rpartition("/") for path in self._tasks()]
         attempt = next((number for name, _, number in named if name == task_id), attempt)
         return int(attempt) if str(attempt).isdecimal() else 0
 
     def _tasks(self) -> list[str]:
         tasks = self.fields.get("tasks", [])
-        return [str(one) for one in tasks] if isinstance(tasks, list) else []
+        return [str(task_id) for task_id in tasks] if isinstance(tasks, list) else []
 
 
 def events(lines: Iterable[str]) -> Iterator[LogLine]:

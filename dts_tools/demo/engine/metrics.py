@@ -44,4 +44,4 @@ def _scrape_one(address: str, name: str) -> list[MetricSample]:
         # To parse all lines takes much longer than to get them.
         text = "\n".join(line for line in text.split("\n") if line.startswith(name))
     families = text_string_to_metric_families(text)
-    return [MetricSample(one.name, one.labels, one.value) for family in families for one in family.samples]
+    return [MetricSample(sample.name, sample.labels, sample.value) for family in families for sample in family.samples]

@@ -95,4 +95,4 @@ def _in_redis(world: World, tap: BusTap, keys: Keys, agents: Sequence[str]) -> l
 
 def _find(traffic: Sequence[Traffic], name: str) -> Traffic:
     """Return a topic's counts; zeros if it was not created yet. Its full name may begin with a namespace."""
-    return next((one for one in traffic if one.name.endswith(name)), Traffic(name, 0))
+    return next((destination for destination in traffic if destination.name.endswith(name)), Traffic(name, 0))

@@ -126,8 +126,8 @@ def _children(node: ast.AST, place: str) -> Iterator[tuple[ast.AST, str]]:
 
 def _assigned(target: ast.expr, value: ast.expr | None) -> Iterator[tuple[ast.AST, str]]:
     if isinstance(target, ast.Tuple) and isinstance(value, ast.Tuple) and len(target.elts) == len(value.elts):
-        for one, its_value in zip(target.elts, value.elts, strict=True):
-            yield from _assigned(one, its_value)
+        for element, its_value in zip(target.elts, value.elts, strict=True):
+            yield from _assigned(element, its_value)
     elif value is not None:
         yield value, target.id if isinstance(target, ast.Name) else ""
 

@@ -110,7 +110,10 @@ class ClusterWorld:
             return []
         # A member's state is read from /proc each time.
         states = [(member, member.state) for member in found]
-        return [MemberSnapshot(one.name, one.role, one.pid if alive(state) else 0, state) for one, state in states]
+        return [
+            MemberSnapshot(member.name, member.role, member.pid if alive(state) else 0, state)
+            for member, state in states
+        ]
 
     def said(self, member: str) -> Sequence[str]:
         try:

@@ -26,7 +26,7 @@ def answered(name: str, *statuses: int | str, times: int = 1) -> Probe:
     """The requests with this name got so many answers, each with one of these statuses."""
 
     def see(picture: SystemSnapshot) -> dict[str, int]:
-        found = Counter(one.status for one in picture.names.answers.to(name))
+        found = Counter(answer.status for answer in picture.names.answers.to(name))
         well = sum(found.pop(status, 0) for status in statuses)
         return {wanted: well, **{str(other): count for other, count in found.items()}}
 
@@ -40,7 +40,7 @@ def response_has(name: str, **expected: Any) -> Probe:
     def see(picture: SystemSnapshot) -> dict[str, Any]:
         answers = picture.names.answers.to(name)
         body = answers[-1].body if answers else {}
-        return {one: body[one] for one in expected if one in body}
+        return {field_name: body[field_name] for field_name in expected if field_name in body}
 
     return Probe(see, at_least_one(expected), lambda names: names.answers.asked(name), local=True)
 
@@ -49,7 +49,7 @@ def one_task(name: str) -> Probe:
     """All answers have the same task id."""
 
     def see(picture: SystemSnapshot) -> int | str:
-        ids = {one.body.get("taskId") for one in picture.names.answers.to(name)}
+        ids = {answer.body.get("taskId") for answer in picture.names.answers.to(name)}
         return len(ids) if all(ids) else "an answer without a taskId"
 
     return Probe(see, 1, lambda names: names.answers.asked(name), local=True)
@@ -71,7 +71,7 @@ def lists_targets(name: str, count: int) -> Probe:
     def see(picture: SystemSnapshot) -> int | str:
         answers = picture.names.answers.to(name)
         groups = answers[-1].body.get("items") if answers else None
-        return len({one for group in groups for one in group["targets"]}) if groups else "no list of targets"
+        return len({target for group in groups for target in group["targets"]}) if groups else "no list of targets"
 
     return Probe(
         see,

@@ -70,7 +70,9 @@ def waits_for_managers(count: int) -> Probe:
 
     def see(picture: SystemSnapshot) -> int | str:
         queue = picture.names.keys.status_queue
-        if not any(one.name == queue or one.name.endswith(STATUS_TOPIC) for one in picture.traffic):
+        if not any(
+            destination.name == queue or destination.name.endswith(STATUS_TOPIC) for destination in picture.traffic
+        ):
             return "the bus can't be read"
         waiting = _waiting(picture, queue, STATUS_TOPIC)
         return min(waiting, count) if count else waiting
@@ -98,7 +100,11 @@ def refused(*answers: str, times: int = 1) -> Probe:
 
 
 def _waiting(picture: SystemSnapshot, queue: str, topic: str) -> int:
-    return sum(one.waiting for one in picture.traffic if one.name == queue or one.name.endswith(topic))
+    return sum(
+        destination.waiting
+        for destination in picture.traffic
+        if destination.name == queue or destination.name.endswith(topic)
+    )
 
 
 def _dead_key(keys: Keys) -> str:

@@ -16,7 +16,7 @@ def metrics_exporters(count: int) -> Probe:
     """So many processes are registered as exporters of metrics, and answer."""
 
     def see(picture: SystemSnapshot) -> int | str:
-        return sum(one.name == INFO for one in picture.figures(INFO)) if picture.registry else NO_REGISTRY
+        return sum(sample.name == INFO for sample in picture.figures(INFO)) if picture.registry else NO_REGISTRY
 
     return Probe(
         see,
@@ -32,9 +32,9 @@ def metric(name: str, value: float, *, over: Over = sum, at_least: bool = False,
 
     def see(picture: SystemSnapshot) -> float | str:
         found = [
-            one.value
-            for one in picture.figures(name)
-            if one.name == name and labels.items() <= dict(one.labels).items()
+            sample.value
+            for sample in picture.figures(name)
+            if sample.name == name and labels.items() <= dict(sample.labels).items()
         ]
         if not found:
             return "no such metric"

@@ -43,7 +43,10 @@ def verbs(task: str, *expected: str) -> Probe:
 def has_authors(task: str) -> Probe:
     """The task has a history, and each entry of it has a time and an author."""
     return Probe(
-        _of(task, lambda found: bool(found.history) and all(one.get("at") and one.get("by") for one in found.history)),
+        _of(
+            task,
+            lambda found: bool(found.history) and all(entry.get("at") and entry.get("by") for entry in found.history),
+        ),
         True,
         lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1),
     )
@@ -87,7 +90,9 @@ def explained(task: str, *others: str) -> Probe:
 
     def see(picture: SystemSnapshot) -> bool:
         histories = (picture.task(name).history for name in (task, *others))
-        return all(any(entry.get("verb") == "assign" and entry.get("why") for entry in one) for one in histories)
+        return all(
+            any(entry.get("verb") == "assign" and entry.get("why") for entry in history) for history in histories
+        )
 
     return Probe(see, True, lambda names: f"dts get {names.id(task)} --explain")
 

@@ -37,7 +37,7 @@ class Fitting:
         while True:
             kept, shown = self._lines(lines), panels[: max(1, len(panels) - self.panels)]
             frame = Group(
-                *kept, Text(), draw([one.brief(self.rows) for one in shown]), *self._note(panels[len(shown) :])
+                *kept, Text(), draw([panel.brief(self.rows) for panel in shown]), *self._note(panels[len(shown) :])
             )
             if len(self.console.render_lines(frame)) <= self.room or not self._shorten(lines, panels):
                 return frame
@@ -47,7 +47,7 @@ class Fitting:
         if not self.folded:
             self.folded = True
         elif self.rows > FEW_ROWS:
-            self.rows = max(FEW_ROWS, min(self.rows, max((len(one.rows) for one in panels), default=0)) - 1)
+            self.rows = max(FEW_ROWS, min(self.rows, max((len(panel.rows) for panel in panels), default=0)) - 1)
         elif self.asides < sum(line.style == ASIDE for line in lines):
             self.asides += 1
         elif self.rows > FEW_ROWS - 1:

@@ -87,7 +87,7 @@ class Narrator:
     def opened(self, beat: Beat) -> None:
         questions = sum(isinstance(step, Disrupt) for step in beat.steps) if self._pace.asks else 0
         self._scene = scene = _Scene(beat, Fitting(self._console, self._phrases, ENDLESS), questions)
-        number, last = (1 + self._scenario.beats.index(one) for one in (beat, self._last))
+        number, last = (1 + self._scenario.beats.index(step) for step in (beat, self._last))
         title = f"{number}/{last}  {self._texts(f'{beat.id}.title')}"
         say = [] if questions else [self._explanation(beat), Text()]
         if self._console.is_terminal and self._pace.hint:
@@ -130,7 +130,7 @@ class Narrator:
         scene.awaited = line
         if not self._live:
             self._console.print(line, soft_wrap=True)
-        self._pace.rest(" ".join(one.plain for one in scene.done[-READ:]))
+        self._pace.rest(" ".join(done_line.plain for done_line in scene.done[-READ:]))
         scene.awaited = None
 
     def awaiting(self, beat: Beat, step: Claim | Gap) -> None:

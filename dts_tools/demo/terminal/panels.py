@@ -233,10 +233,17 @@ def _bus(picture: SystemSnapshot, words: Texts) -> Panel:
 def _traffic(picture: SystemSnapshot, words: Texts) -> Panel:
     names = picture.names
     rows = []
-    for one in picture.traffic:
-        style = "bold" if one.waiting else "dim"
-        sent = "" if one.sent is None else str(one.sent)
-        rows.append(Row(one.name, (one.name, Cell(str(one.waiting), style)), moving=sent, notable=bool(one.waiting)))
+    for destination in picture.traffic:
+        style = "bold" if destination.waiting else "dim"
+        sent = "" if destination.sent is None else str(destination.sent)
+        rows.append(
+            Row(
+                destination.name,
+                (destination.name, Cell(str(destination.waiting), style)),
+                moving=sent,
+                notable=bool(destination.waiting),
+            )
+        )
     if refused := _refused(picture):
         rows.append(Row("refused", (Cell(words("cell.refused"), "dim"), Cell(refused, "dim")), notable=True))
     return Panel(BUS, (names.waiting_for_managers(), names.heartbeats()), ("destination", "waiting", "sent"), rows)
@@ -280,7 +287,7 @@ def _topic_rows(topic: TopicSnapshot, words: Texts) -> Iterator[Row]:
 def _partition_cells(partition: PartitionSnapshot, words: Texts) -> Sequence[Content]:
     """Return the end, the committed offset, the lag, and the first uncommitted message or otherwise the last one."""
     offset = partition.end - (partition.lag or 1)
-    message = next((f"{offset}: {one.summary}" for one in partition.messages if one.offset == offset), "")
+    message = next((f"{offset}: {message.summary}" for message in partition.messages if message.offset == offset), "")
     if partition.lag is None:
         return str(partition.end), Cell(words("cell.no_group"), "dim"), "-", Cell(message, "dim")
     committed = "-" if partition.committed is None else str(partition.committed)

@@ -48,7 +48,7 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
             wrong = [*_wrong_person(entry, people, starter, retried)]
             wrong += _wrong_time(entry, life.stored.approval, asked, life.stored, since_retry)
             wrong += _wrong_role(entry, asked)
-            evidence = tuple(one.raw for one in (retried, asked, entry) if one)
+            evidence = tuple(change.raw for change in (retried, asked, entry) if change)
             yield from (Violation(I25, life.task_id, seen, evidence) for seen in wrong)
             asked = None
         elif (
@@ -57,7 +57,7 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
             and entry.attempt > (life.stored.approval.after or 0)
         ):
             seen = f"attempt {entry.attempt} was assigned without {'a new' if retried else 'an'} approval"
-            yield Violation(I25, life.task_id, seen, tuple(one.raw for one in (retried, entry) if one))
+            yield Violation(I25, life.task_id, seen, tuple(change.raw for change in (retried, entry) if change))
 
 
 @dataclass(slots=True)

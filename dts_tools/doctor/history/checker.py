@@ -143,7 +143,7 @@ class HistoryChecker:
         self._handlers = HandlerCheck(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
-        self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
+        self._outcomes = {invariant.name: self._outcome(invariant) for invariant in INVARIANTS}
         self._seen: dict[str, float] = {}
         """When each task of `look` was created."""
 
@@ -207,7 +207,7 @@ class HistoryChecker:
         """
         confirmed = self._client_log.stored if self._client_log else ()
         journaled = self._journal if self._journal and self._terms.archived else ()
-        return [one for one in dict.fromkeys([*confirmed, *journaled]) if one not in self._seen]
+        return [task_id for task_id in dict.fromkeys([*confirmed, *journaled]) if task_id not in self._seen]
 
     def finish(self, left: Leftovers | None = None) -> Sequence[InvariantResult]:
         """Return the result for each invariant. `left` is what a system at rest still has; None if not at rest."""
@@ -299,5 +299,5 @@ class HistoryChecker:
             self._outcomes[violation.invariant.name].note(violation)
 
     def _outcome(self, invariant: Invariant) -> InvariantResult:
-        lacking = next((one for one in (invariant.needs, invariant.more) if one not in self._have), "")
+        lacking = next((source for source in (invariant.needs, invariant.more) if source not in self._have), "")
         return InvariantResult(invariant, str(lacking), checked=invariant.needs in self._have)

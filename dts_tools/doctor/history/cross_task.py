@@ -111,7 +111,9 @@ class Requests:
             if not request_id:
                 continue
             own, known = _Lifetime.of(life, self._remembered), self._tasks.setdefault(request_id, [])
-            if other := next((one.task_id for one in known if one.task_id != own.task_id and one.meets(own)), ""):
+            if other := next(
+                (period.task_id for period in known if period.task_id != own.task_id and period.meets(own)), ""
+            ):
                 yield Violation(
                     I11, life.task_id, f"requestId {request_id!r} belongs to this task, and to {other}", (evidence,)
                 )
@@ -133,7 +135,7 @@ class TaskIds:
         """Record a task, and yield a violation if another one had its id at the same time."""
         if life.entries:
             own, known = _Lifetime.of(life, 0.0), self._tasks.setdefault(life.task_id, [])
-            if any(one.meets(own) for one in known):
+            if any(period.meets(own) for period in known):
                 yield Violation(I24, life.task_id, "it is stored twice", (life.entries[0].raw,))
             known.append(own)
 
@@ -158,4 +160,4 @@ class _Lifetime:
 
 
 def _lasting(known: Mapping[str, list[_Lifetime]], until: float) -> dict[str, list[_Lifetime]]:
-    return {key: kept for key, lives in known.items() if (kept := [one for one in lives if one.last >= until])}
+    return {key: kept for key, lives in known.items() if (kept := [period for period in lives if period.last >= until])}

@@ -76,14 +76,14 @@ def _runs_on(day: date, calendar: Mapping[str, Any], workday: int | None) -> boo
     if not workday:
         return _is_working_day(day, calendar)
     month = (day.replace(day=number) for number in range(1, monthrange(day.year, day.month)[1] + 1))
-    working = [one for one in month if _is_working_day(one, calendar)]
+    working = [month_day for month_day in month if _is_working_day(month_day, calendar)]
     return day in working and workday in (working.index(day) + 1, working.index(day) - len(working))
 
 
 def _is_working_day(day: date, calendar: Mapping[str, Any]) -> bool:
     def listed(name: str) -> bool:
         # Each is a date or a range, and ISO dates compare as text.
-        return any(one[:10] <= day.isoformat() <= one[-10:] for one in calendar.get(name, ()))
+        return any(span[:10] <= day.isoformat() <= span[-10:] for span in calendar.get(name, ()))
 
     weekend = _WEEKDAYS[day.weekday()] in calendar.get("weekend", ("SAT", "SUN"))
     return listed("workdays") or not (weekend or listed("holidays"))

@@ -78,13 +78,13 @@ class DependencyCheck:
         self._ends = {
             task_id: kept
             for task_id, lives in self._ends.items()
-            if (kept := [one for one in lives if task_id in needed or one[0][-1] >= before or not one[1][-1].final])
+            if (kept := [life for life in lives if task_id in needed or life[0][-1] >= before or not life[1][-1].final])
         }
 
 
 def _meant(lives: list[_Changes], created: float) -> _Changes:
     """Return the task that had an id when another one was created that needs it."""
-    earlier = [one for one in lives if one[0][0] <= created]
+    earlier = [life for life in lives if life[0][0] <= created]
     return max(earlier, key=lambda one: one[0][0]) if earlier else min(lives, key=lambda one: one[0][0])
 
 

@@ -34,7 +34,9 @@ class FamilyCheck:
         for path, life in self._by_path.items():
             if life.stored and life.stored.submitted_by:
                 above = list(accumulate(_PART.findall(path)))[:-1]
-                yield from _compare(life, life.stored, [self._by_path[one] for one in above if one in self._by_path])
+                yield from _compare(
+                    life, life.stored, [self._by_path[ancestor] for ancestor in above if ancestor in self._by_path]
+                )
         for head, count in Counter(path.partition(",")[0] for path in self._by_path).items():
             name = head.partition("@")[0]
             path, limit = self._lookup(name, "ancestry", "taskLimit")

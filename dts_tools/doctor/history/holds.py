@@ -37,8 +37,8 @@ def read_holds(redis: Redis, keys: Keys) -> list[HoldPeriod]:
     current = read_hold(redis, keys)
     with redis_errors():
         ended = [json.loads(text) for text in redis.lrange(keys.past_holds, 0, -1)]
-    holds = [HoldPeriod(*(_seconds(one[name]) for name in ("backupAt", "since", "resumedAt"))) for one in ended]
-    if current and all(one["since"] != current.since for one in ended):
+    holds = [HoldPeriod(*(_seconds(hold[name]) for name in ("backupAt", "since", "resumedAt"))) for hold in ended]
+    if current and all(hold["since"] != current.since for hold in ended):
         holds.append(HoldPeriod(_seconds(current.backup_at), _seconds(current.since)))
     return holds
 

@@ -93,7 +93,7 @@ def _revision(redis: Redis, keys: Keys, job_id: str, number: int) -> dict[str, A
         pipe.hget(job, "revision")
         pipe.hmget(f"{job}:revisions", str(number), f"{number}:about", f"{number + 1}:about")
         newest, (spec, about, following) = pipe.execute()
-    since, until = (json.loads(one)["updatedAt"] if one else "" for one in (about, following))
+    since, until = (json.loads(entry)["updatedAt"] if entry else "" for entry in (about, following))
     return {"newest": int(newest or number), "spec": spec and json.loads(spec), "since": since, "until": until}
 
 

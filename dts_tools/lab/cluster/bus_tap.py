@@ -115,7 +115,7 @@ class BusTap:
         if self._settings.kafka:
             link, status = self._kafka()
             link.make([status])
-            link.send([(status.name, None, one, []) for one in raw])
+            link.send([(status.name, None, message, []) for message in raw])
             link.close()
             return
         redis = self._client()

@@ -50,15 +50,15 @@ class FaultProxy:
 
     def drop(self) -> None:
         """Close all connections. New ones are accepted at once."""
-        self._hang_up(*(one for one in list(self._sockets) if one is not self._listener))
+        self._hang_up(*(sock for sock in list(self._sockets) if sock is not self._listener))
 
     def close(self) -> None:
         """Close all connections and stop listening."""
-        for one in list(self._sockets):
+        for sock in list(self._sockets):
             # Closing a socket does not wake the thread that reads from it; a shutdown does.
             with contextlib.suppress(OSError):
-                one.shutdown(socket.SHUT_RDWR)
-            one.close()
+                sock.shutdown(socket.SHUT_RDWR)
+            sock.close()
         self.mend()
 
     def _run(self, target: Callable[..., None], *args: object) -> threading.Thread:
@@ -86,9 +86,9 @@ class FaultProxy:
         self._answers(server, client)
         # Close the sockets only when no thread uses them: the kernel may give their numbers to new ones.
         there.join()
-        for one in (client, server):
-            self._sockets.remove(one)
-            one.close()
+        for sock in (client, server):
+            self._sockets.remove(sock)
+            sock.close()
 
     def _server_for(self, client: socket.socket) -> socket.socket:
         """Open the connection to the server, as soon as the cable is whole. Raises OSError."""

@@ -196,7 +196,7 @@ def _runs(state: LocalClusterState, role: str) -> bool:
 
 
 def _cut_off(state: LocalClusterState, member: ClusterMember) -> bool:
-    return any(one.name == member.through and one.state != "running" for one in state.members)
+    return any(other.name == member.through and other.state != "running" for other in state.members)
 
 
 def _listens(_: LocalClusterState, member: ClusterMember) -> bool:
@@ -241,7 +241,7 @@ def _answers_calls(state: LocalClusterState, member: ClusterMember) -> bool:
     """Return whether a manager is registered and, in a stage with an API, also as a provider of RPC."""
     if not _is_present(state, member):
         return False
-    if not any(one.role in DOORS for one in state.members):
+    if not any(other.role in DOORS for other in state.members):
         return True
     from common.rpc.providers import TASK_MANAGER, provider_group
 
@@ -256,7 +256,7 @@ def _answers_calls(state: LocalClusterState, member: ClusterMember) -> bool:
 
 def _serves(state: LocalClusterState, member: ClusterMember) -> bool:
     """Return whether an API answers. Without running managers, it need not be ready to serve requests."""
-    managed = any(one.role == "manager" and one.state == "running" for one in state.members)
+    managed = any(other.role == "manager" and other.state == "running" for other in state.members)
     try:
         with closing(HTTPConnection(f"{user_settings.api_host_for_clients(state)}:{member.port}", timeout=1)) as there:
             there.request("GET", "/readyz" if managed else "/healthz")

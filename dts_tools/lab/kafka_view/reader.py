@@ -72,7 +72,9 @@ class TopicReader:
         groups = {"status": self._groups[STATUS], "logs": self._groups[LOGS]}
         with self._link.admin() as admin:
             found = admin.describe_groups(list(groups.values()))
-        return {kind: sorted({one["client_id"] for one in found[name]["members"]}) for kind, name in groups.items()}
+        return {
+            kind: sorted({member["client_id"] for member in found[name]["members"]}) for kind, name in groups.items()
+        }
 
     def partitions(self) -> Sequence[Partition]:
         """Return the partitions of all topics that exist, in order."""
@@ -144,7 +146,9 @@ class TopicReader:
             consumer.resume(place)
         while any(left.values()) and time.monotonic() < deadline:
             for place, records in consumer.poll(100).items():
-                found += [(place, one.offset, one.value or b"") for one in records if one.offset in left[place]]
+                found += [
+                    (place, record.offset, record.value or b"") for record in records if record.offset in left[place]
+                ]
                 left[place] = [offset for offset in left[place] if offset > records[-1].offset]
                 if left[place]:
                     consumer.seek(place, left[place][0])

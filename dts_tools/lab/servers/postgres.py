@@ -90,7 +90,7 @@ def postgres_programs() -> Path:
     """Return the folder of PostgreSQL's programs, which Debian keeps off the PATH. Raises MissingServer."""
     if found := shutil.which("initdb"):
         return Path(found).resolve().parent
-    if installed := [one.parent for one in Path("/usr/lib/postgresql").glob("*/bin/initdb")]:
+    if installed := [initdb.parent for initdb in Path("/usr/lib/postgresql").glob("*/bin/initdb")]:
         return max(installed, key=lambda folder: float(folder.parent.name))
     install = "apt-get install postgresql, or" if is_linux() else "brew install postgresql@17, and"
     raise MissingServer(f"PostgreSQL is not installed: {install} put its initdb on PATH")

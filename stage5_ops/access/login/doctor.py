@@ -63,7 +63,7 @@ def _offers(provider: "Provider") -> CheckResult:
     provider.endpoint("authorization_endpoint")
     seen = f"{provider.config.issuer} answers; keys for signatures: {len(provider.keys().keys)}"
     algorithms = offered.get("id_token_signing_alg_values_supported")
-    if isinstance(algorithms, list) and not any(one in algorithms for one in ALGORITHMS):
+    if isinstance(algorithms, list) and not any(algorithm in algorithms for algorithm in ALGORITHMS):
         return bad(name, f"{seen}; it has none of {', '.join(ALGORITHMS)}", "let it sign ID tokens with RS256")
     if "device_authorization_endpoint" not in offered:
         return warn(name, f"{seen}; it has no device flow", "the console works, but `dts login` needs a token")

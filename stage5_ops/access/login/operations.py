@@ -61,7 +61,7 @@ class StoreSessions(Operations):
         """Return the newest sessions. `person` is a name, its readable part, or ''."""
         found = SessionStore(self._store).newest(person_id(person))
         if person and not person_id(person):
-            found = [one for one in found if readable_part(one["person"]).casefold() == person.casefold()]
+            found = [session for session in found if readable_part(session["person"]).casefold() == person.casefold()]
         return {"sessions": [_public(record) for record in found[:MAX_LISTED]], "more": len(found) > MAX_LISTED}
 
     @changes(_ENDED, Role.VIEWER, project=From.SERVER)

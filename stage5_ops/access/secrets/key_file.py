@@ -85,7 +85,7 @@ def read_keys(path: Path) -> list[Key]:
 
 def new_key(others: Sequence[Key]) -> Key:
     """Return a random key that is newer than the others, even if the clock was set back."""
-    made = max([datetime.now(UTC).replace(microsecond=0), *(one.made + timedelta(seconds=1) for one in others)])
+    made = max([datetime.now(UTC).replace(microsecond=0), *(key.made + timedelta(seconds=1) for key in others)])
     return Key(made, os.urandom(32))
 
 

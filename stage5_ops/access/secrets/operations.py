@@ -65,12 +65,12 @@ class StoreSecrets(Operations):
         managers = keyring_of(self._store).managers() if self._store.secret_gate else secrets.managers()
         listed: list[ListedSecret] = [
             {
-                **secret_document(one.name, one.record),
-                **names.field(one.name),
-                "lastUsedAt": used.get(one.name),
-                "keyMissingOn": sorted(name for name, held in managers.items() if one.record.key not in held),
+                **secret_document(secret.name, secret.record),
+                **names.field(secret.name),
+                "lastUsedAt": used.get(secret.name),
+                "keyMissingOn": sorted(name for name, held in managers.items() if secret.record.key not in held),
             }
-            for one in found
+            for secret in found
         ]
         return {"secrets": listed}
 

@@ -26,7 +26,7 @@ _SHOWN = ("name", "jobs", "labels", "anyTask", "editing", "trim")
 def show_secrets(visit: PageRequest) -> Response:
     """Show the secrets, and a form for a new one or for the one in `edit`."""
     secrets, form = _secrets(visit), dict.fromkeys(_SHOWN, "")
-    if edited := next((one for one in secrets if one["name"] == request.args.get("edit")), None):
+    if edited := next((secret for secret in secrets if secret["name"] == request.args.get("edit")), None):
         labels = ", ".join(f"{name}={value}" for name, value in edited["labels"].items())
         form |= {"name": edited["name"], "jobs": ", ".join(edited["jobs"]), "labels": labels, "editing": "1"}
         form["anyTask"] = "1" if edited["anyTask"] else ""
@@ -39,7 +39,7 @@ def put_secret(visit: PageRequest) -> Response:
     name = form["name"]
     try:
         check_name(name)
-        if not form["editing"] and any(one["name"] == name for one in secrets):
+        if not form["editing"] and any(secret["name"] == name for secret in secrets):
             raise SecretError(phrase("secret.taken", "the secret {} exists already; choose Edit to change it", name))
         stored = StoreSecrets.on(visit.context.service).put_secret(name, _change(form), visit.by)
         if stored is None:
@@ -80,7 +80,7 @@ def _change(form: Mapping[str, str]) -> SecretChange:
         lines += "\n"
     if (line or lines) and not is_confidential(request.environ):
         raise SecretError(phrase("secret.no-tls", "the value was not stored, because the connection has no TLS"))
-    pairs = [one.strip().partition("=") for one in form["labels"].split(",") if one.strip()]
+    pairs = [label.strip().partition("=") for label in form["labels"].split(",") if label.strip()]
     if not all(equals for _, equals, _ in pairs) or len({name.strip() for name, _, _ in pairs}) < len(pairs):
         raise SecretError(phrase("secret.bad-labels", "write labels like role=db, zone=a, and each name only once"))
     access = {"jobs": re.findall(r"[^\s,，]+", form["jobs"]), "labels": {name: value for name, _, value in pairs}}

@@ -119,7 +119,7 @@ class SecretStore:
 
     def key_ids(self) -> KeyIds:
         with redis_errors():
-            return KeyIds(*(str(one or "") for one in self._redis.hmget(self._keys.key, ["current", "next"])))
+            return KeyIds(*(str(key_id or "") for key_id in self._redis.hmget(self._keys.key, ["current", "next"])))
 
     def swap_key_ids(self, before: KeyIds, after: KeyIds) -> bool:
         """Change them, unless another process has. Returns whether they were changed."""

@@ -13,7 +13,7 @@ def is_confidential(environ: Mapping[str, Any]) -> bool:
     --behind-proxy is not enough, because a proxy on another machine forwards the request over the network as text.
     """
     # If a proxy says that its own client used plain HTTP, the last hop does not matter.
-    if any(one.strip().lower() != "https" for one in environ.get("HTTP_X_FORWARDED_PROTO", "https").split(",")):
+    if any(scheme.strip().lower() != "https" for scheme in environ.get("HTTP_X_FORWARDED_PROTO", "https").split(",")):
         return False
     if sock := environ.get("gunicorn.socket"):
         return isinstance(sock, TlsConnection) or is_private(sock)

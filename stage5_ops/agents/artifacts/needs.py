@@ -53,7 +53,7 @@ class _Download:
         self._pause, self._answering_since = FIRST_PAUSE, clock.monotonic()
 
     def into(self, directory: Path, command: str) -> list[str]:
-        warnings, there = [], {one.name for one in directory.iterdir()}
+        warnings, there = [], {entry.name for entry in directory.iterdir()}
         for need in self._ask(protocol.NEEDS, self._own).needs:
             if need.name in there and (missing := self._fetch(need, directory / need.name / FOLDER)):
                 (directory / need.name / MISSING).write_text("".join(f"{line}\n" for line in missing), "utf-8")
@@ -76,7 +76,7 @@ class _Download:
                 missing.append(f"{file.path} did not reach dts: {gone}")
             elif not _write(file, stream, folder):
                 missing.append(f"{file.path} is damaged or missing in the archive")
-        missing += [f"{one.path} was not kept: {REASONS[one.reason]}" for one in listed.skipped]
+        missing += [f"{skipped.path} was not kept: {REASONS[skipped.reason]}" for skipped in listed.skipped]
         return missing + ([f"{listed.more_skipped:,} more were not kept"] if listed.more_skipped else [])
 
     def _wait_for(self, request: protocol.NeededListRequest) -> NeededListAnswer:

@@ -83,7 +83,7 @@ class ArtifactSpool:
     def adopt(self) -> None:
         """Take over what earlier boots have left."""
         with suppress(FileNotFoundError):
-            for folder in [one for one in self._parent.iterdir() if one != self._own]:
+            for folder in [directory for directory in self._parent.iterdir() if directory != self._own]:
                 with suppress(BlockingIOError, FileNotFoundError, NotADirectoryError):
                     self._adopt(folder)
 

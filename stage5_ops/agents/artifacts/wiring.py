@@ -28,7 +28,8 @@ def support_artifacts(process: AgentProcess, users: AgentUsers, transfers: Serve
     directories = DirectoryPool(process.workplace.path, "artifacts")
     owner = partial(owner_of, users)
     process.executors = {
-        type_: ArtifactsExecutor(one, owner, directories, spool, limits) for type_, one in process.executors.items()
+        type_: ArtifactsExecutor(executor, owner, directories, spool, limits)
+        for type_, executor in process.executors.items()
     }
     process.needed_files = NeededArtifacts(transfers, limits, clock)
     return Uploader(spool, transfers, clock, settings.drain, process.signals.hurry)

@@ -40,7 +40,9 @@ def _remove_unused(lock: Path, retention: float) -> list[Path]:
             # First, so that no task gets the rest of an environment if the agent dies now.
             link.unlink(missing_ok=True)
         current = link.readlink().name if link.is_symlink() else ""
-        unused = [one for one in link.parent.glob(f"{link.name}.*") if one.is_dir() and one.name != current]
+        unused = [
+            version for version in link.parent.glob(f"{link.name}.*") if version.is_dir() and version.name != current
+        ]
     for directory in unused:
         remove_directory(directory)
     if expired:

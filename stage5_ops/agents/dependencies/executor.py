@@ -74,7 +74,7 @@ class DependenciesExecutor:
         for message in unused:
             result = result.warn(OTHER_PACKAGES, message)
         if result.reason is Reason.TIMEOUT:
-            rest, whole = (stopped_result(Reason.TIMEOUT, None, one).error for one in (time_left, spec.timeout))
+            rest, whole = (stopped_result(Reason.TIMEOUT, None, seconds).error for seconds in (time_left, spec.timeout))
             return replace(result, error=result.error.replace(rest, whole))
         return result
 

@@ -120,16 +120,16 @@ class Enrollment(Operations):
         machines = self._store.ownerships()
         return [
             {
-                "agent": one.agent,
-                "labels": dict(one.labels),
-                "joinedAt": one.joined_at,
-                "revokedAt": one.revoked_at or None,
-                "local": not one.token,
-                "sharesUser": one.shares_user,
-                "project": machines[one.agent].owner,
+                "agent": identity.agent,
+                "labels": dict(identity.labels),
+                "joinedAt": identity.joined_at,
+                "revokedAt": identity.revoked_at or None,
+                "local": not identity.token,
+                "sharesUser": identity.shares_user,
+                "project": machines[identity.agent].owner,
             }
-            for one in self._identities().all()
-            if machines[one.agent].is_seen_by(scope())
+            for identity in self._identities().all()
+            if machines[identity.agent].is_seen_by(scope())
         ]
 
     @changes("agent.revoke", Role.ADMIN, "POST /api/v1/agents/{agent}/revoke", project=From.AGENT, result=ANSWER)

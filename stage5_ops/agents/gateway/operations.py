@@ -124,7 +124,7 @@ class Gateway(Operations):
             protocol.NEEDS: needs.results,
             protocol.NEEDED_OUTPUT: needs.output,
         }
-        handlers |= {call: partial(_by_name, one) for call, one in artifact_handlers(self._store).items()}
+        handlers |= {call: partial(_by_name, handler) for call, handler in artifact_handlers(self._store).items()}
         return {call.name: handler for call, handler in handlers.items()}
 
 

@@ -68,7 +68,7 @@ class ServerAddress:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         with contextlib.closing(connect([self._route(context, environ)], timeout)[1]) as http:
             line: Any = http.sock
-            chain = [one.public_bytes() for one in line._sslobj.get_unverified_chain() or ()]  # noqa: SLF001  public only from Python 3.13 on
+            chain = [certificate.public_bytes() for certificate in line._sslobj.get_unverified_chain() or ()]  # noqa: SLF001  public only from Python 3.13 on
         for pem in chain:
             if f"sha256:{hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest()}" == fingerprint:
                 return str(pem)

@@ -37,7 +37,7 @@ class GatewayBackend:
 
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
         """Ask whether attempts that run already still count."""
-        return [Answer(one.answer) for one in self._grants(attempts, boot, confirm=True)]
+        return [Answer(grant.answer) for grant in self._grants(attempts, boot, confirm=True)]
 
     def _grants(self, attempts: Sequence[Attempt], boot: str, *, confirm: bool) -> list[protocol.Grant]:
         grants: list[protocol.Grant] = []
@@ -62,11 +62,11 @@ class GatewayBackend:
         while first is not None:
             request = protocol.NeedsRequest(task_id=task.task_id, attempt=task.attempt, boot=self._boot, first=first)
             answer = self._ask(protocol.NEEDS, request)
-            for one in answer.needs:
-                read = partial(self._output, task, one.task_id) if one.has_output else None
+            for need in answer.needs:
+                read = partial(self._output, task, need.task_id) if need.has_output else None
                 results.append(
                     NeededResult(
-                        one.name, one.status, one.exit_code, one.returned_json, read, one.large_value, one.masked
+                        need.name, need.status, need.exit_code, need.returned_json, read, need.large_value, need.masked
                     )
                 )
             first = answer.next

@@ -132,8 +132,8 @@ def _heartbeat(
         disk_path=meter.disk_path,
         idle=round(assigned.idle(), 3),
         draining=orders.draining,
-        waiting=frozenset(one[:2] for one in waiting),
-        held=frozenset(one[:2] for one in held),
+        waiting=frozenset(attempt[:2] for attempt in waiting),
+        held=frozenset(attempt[:2] for attempt in held),
     )
 
 

@@ -142,7 +142,7 @@ def lease_request(
     lists = {name: info[name].split(",") for name in ("types", "fields", "users") if info.get(name)}
     plain = {name: info[name] for name in ("slots", "host", "pid", "version", "untrusted") if name in info}
     grace = float(info["grace"]) if "grace" in info else None
-    ended = {one: EndedBoot(boot=one, how=how) for one, how in json.loads(info.get("ended", "{}")).items()}
+    ended = {boot_id: EndedBoot(boot=boot_id, how=how) for boot_id, how in json.loads(info.get("ended", "{}")).items()}
     if before := info.get("before"):
         proof = Proof.model_validate_json(info["proof"])
         if proof.certain or before not in ended:

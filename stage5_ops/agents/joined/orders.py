@@ -60,11 +60,11 @@ class Orders(Service):
             log.info("drained: gets no new tasks" if state.drain else "resumed: gets tasks again")
         self.draining, self._cancel = state.drain, pairs(state.cancel)
         wanted = pairs(state.assigned)
-        self._assigned.remove({one[:2] for one in self._assigned.waiting()}.difference(wanted))
+        self._assigned.remove({attempt[:2] for attempt in self._assigned.waiting()}.difference(wanted))
         if wanted:
             failpoint("work-received")
         cancelled = set(self._cancel)
-        returned = self._assigned.add(one for one in wanted if one not in cancelled)
+        returned = self._assigned.add(attempt for attempt in wanted if attempt not in cancelled)
         self.step()
         if self._cancel or self.draining:
             self.wakeup.set()

@@ -46,7 +46,7 @@ class GatewayReport:
         """Do nothing: the server has recorded the start when it gave permission."""
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
-        ids = attempt_ids((one.task_id, one.attempt) for one in attempts)
+        ids = attempt_ids((attempt.task_id, attempt.attempt) for attempt in attempts)
         with contextlib.suppress(Revoked):
             for batch in batches(ids, MAX_BATCH):
                 request = protocol.ReportRequest(boot=self._boot, returned=batch)

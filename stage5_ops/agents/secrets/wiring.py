@@ -16,7 +16,9 @@ def support_secrets(process: AgentProcess, users: AgentUsers) -> None:
     """Let this boot run tasks with secrets. Call it before `process.lease` and `process.task_runner`."""
     remove_abandoned_files()
     owner, work_dir = partial(owner_of, users), process.workplace.path
-    process.executors = {type_: SecretsExecutor(one, owner, work_dir) for type_, one in process.executors.items()}
+    process.executors = {
+        type_: SecretsExecutor(executor, owner, work_dir) for type_, executor in process.executors.items()
+    }
     process.fields += [SECRETS, SECRET_FILES]
     process.progress.has_secret = _has_secret
 

@@ -66,7 +66,7 @@ class UserExecutors:
     def open(self) -> None:
         """Load the modules of DTS_PRELOAD as this user, in the background."""
         if self.context.preload:
-            for type_ in [type_ for type_, one in self._loaded.items() if type(one) is CallExecutor]:
+            for type_ in [type_ for type_, executor in self._loaded.items() if type(executor) is CallExecutor]:
                 self._executor(type_)
 
     def close(self) -> None:
@@ -199,6 +199,8 @@ def _environment(account: Account, agent: Mapping[str, str]) -> dict[str, str]:
     """Return the agent's environment as this user inherits it. Without a home, HOME is the task's directory."""
     environ = {name: value for name, value in agent.items() if name not in _OF_THE_AGENT}
     # A closed directory in PATH would turn each "not found" into "Permission denied".
-    path = [one for one in agent.get("PATH", "").split(":") if one.startswith("/") and account.modes_allow(one)]
+    path = [
+        folder for folder in agent.get("PATH", "").split(":") if folder.startswith("/") and account.modes_allow(folder)
+    ]
     home = {"HOME": account.home} if Path(account.home).is_dir() else {}
     return {**environ, **home, "PATH": ":".join(path) or DEFAULT_PATH, "USER": account.name, "LOGNAME": account.name}

@@ -25,7 +25,9 @@ class Policy:
     @property
     def others(self) -> list[pwd.struct_passwd]:
         """The users that are not root, and not the agent's own."""
-        return list(dict.fromkeys(one for one in (self.default, *self.listed.values()) if one and one.pw_uid))
+        return list(
+            dict.fromkeys(account for account in (self.default, *self.listed.values()) if account and account.pw_uid)
+        )
 
 
 def read_policy(settings: Settings, *, always: bool) -> Policy:

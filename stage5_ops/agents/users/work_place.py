@@ -62,7 +62,7 @@ def _candidates(settings: Settings) -> Sequence[Path]:
         return [settings.work_dir.resolve()]
     home = settings.home.resolve()
     name = f"dts-work-{blake2b(os.fsencode(home), digest_size=4).hexdigest()}"
-    return [home / "work", *(one.resolve() / name for one in SHARED if one.is_dir())]
+    return [home / "work", *(folder.resolve() / name for folder in SHARED if folder.is_dir())]
 
 
 def _prepared(directory: Path, *, ours: bool) -> str:

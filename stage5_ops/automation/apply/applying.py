@@ -92,8 +92,8 @@ class Applying:
         doubtful = {
             word for text in texts for word in re.findall(r"(?:[Ii]d\W+|^\s+(?=\S+:\s*$))([\w.-]+)", text, re.MULTILINE)
         }
-        doubtful |= {one.id for one in wanted.values()}
-        doubtful -= {one.id for one in wanted.values() if one.model}
+        doubtful |= {definition.id for definition in wanted.values()}
+        doubtful -= {definition.id for definition in wanted.values() if definition.model}
         stored = self._stored(wanted) if wanted else {}
         plan = make_plan(self._request, wanted, stored, doubtful)
         check_calendar_uses(plan, wanted, stored, doubtful, self._context.clock.time())
@@ -151,7 +151,7 @@ class Applying:
             cursor: str | None = ""
             while cursor is not None:
                 page = self._service.apply_inventory(kind, cursor)
-                found |= {(kind, one["id"]): one for one in page["objects"]}
+                found |= {(kind, stored_object["id"]): stored_object for stored_object in page["objects"]}
                 self._service.renew_apply(self._id)
                 cursor = page["cursor"] or None
         return found
@@ -207,8 +207,8 @@ class Applying:
 
 def _invalid(errors: list[FileError], **more: Any) -> Problem:
     found = sorted(set(errors), key=lambda one: (one.file or "", one.line or 0, one.message))
-    places = (":".join(map(str, filter(None, (one.file, one.line)))) for one in found)
-    lines = (f"{place}: {one.message}".removeprefix(": ") for place, one in zip(places, found, strict=True))
+    places = (":".join(map(str, filter(None, (error.file, error.line)))) for error in found)
+    lines = (f"{place}: {error.message}".removeprefix(": ") for place, error in zip(places, found, strict=True))
     return Problem(INVALID_FILES, "\n".join(["nothing was changed:", *lines]), errors=list(map(asdict, found)), **more)
 
 
@@ -219,7 +219,7 @@ def _source_of(lock: Mapping[str, str]) -> Source:
 
 def _placed(problem: BrokenReference, advice: str, wanted: Mapping[Key, Definition]) -> FileError:
     """Return the error at the object that could not run or, if the files don't have that, at a job that it names."""
-    for kind, name in ((problem.kind, problem.id), *(("job", one) for one in problem.jobs)):
+    for kind, name in ((problem.kind, problem.id), *(("job", job_id) for job_id in problem.jobs)):
         if definition := wanted.get((kind, name)):
             return definition.error(problem.message.removeprefix(f"{kind} {name!r}: ") + advice)
     return FileError(None, None, problem.message + advice)

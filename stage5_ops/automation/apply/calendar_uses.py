@@ -20,7 +20,7 @@ def check_calendar_uses(
     plan: Plan, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored], doubtful: Collection[str], now: float
 ) -> None:
     """Add errors and warnings to the plan. `doubtful` are the ids that a file with errors may define."""
-    after: dict[Key, Document | None] = {key: one["definition"] for key, one in stored.items()}
+    after: dict[Key, Document | None] = {key: stored_object["definition"] for key, stored_object in stored.items()}
     after |= {(step["kind"], step["id"]): step["definition"] for step in plan.steps}
     users = _users(after)
     for name, keys in users.items():
@@ -32,7 +32,7 @@ def check_calendar_uses(
                     before = {key: stored[key]["definition"] or {} for key in keys if key in stored}
                     plan.warnings += _moved(Calendar.of(old["definition"] or {}), Calendar.of(definition), before, now)
         elif name not in doubtful:
-            plan.errors += [one.error(_field_of(one) + no_calendar(name)) for one in in_files]
+            plan.errors += [definition.error(_field_of(definition) + no_calendar(name)) for definition in in_files]
             others = [object_id for kind, object_id in keys if (kind, object_id) not in wanted]
             if others and ("calendar", name) in after:
                 plan.errors.append(FileError(None, None, f"calendar {name} can't be deleted: {still_used(others)}"))
@@ -55,10 +55,10 @@ def _users(definitions: Mapping[Key, Document | None]) -> dict[str, list[Key]]:
 
 
 def _left_out(days: WorkingDays, definitions: list[Definition], now: float) -> Iterator[str]:
-    for one in definitions:
-        timetable: Timetable | None = getattr(one.model, "schedule", one.model)
+    for definition in definitions:
+        timetable: Timetable | None = getattr(definition.model, "schedule", definition.model)
         if timetable and (warning := days.left_out(timetable.timing, now)):
-            yield f"{one.kind.name} {one.id}: {warning}"
+            yield f"{definition.kind.name} {definition.id}: {warning}"
 
 
 def _moved(old: Calendar, new: Calendar, users: Mapping[Key, Document], now: float) -> Iterator[str]:

@@ -192,12 +192,12 @@ class Jobs(Kind):
         pauses = jobs.pauses(found)
         return [
             {
-                **self._stored(one.job_id, one.revision, one.source, _readable(one, "job")),
-                "trusted": one.trusted,
-                "typed": one.is_typed,
-                "paused": pauses.get(one.job_id, False),
+                **self._stored(job.job_id, job.revision, job.source, _readable(job, "job")),
+                "trusted": job.trusted,
+                "typed": job.is_typed,
+                "paused": pauses.get(job.job_id, False),
             }
-            for one in found
+            for job in found
         ]
 
     def check(self, caller: Caller, step: Step) -> None:
@@ -243,13 +243,15 @@ class Schedules(Kind):
         return store.schedule_ids()
 
     def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
-        found = [one for one in store.schedules(ids) if one and not one.owned_by_job]
+        found = [schedule for schedule in store.schedules(ids) if schedule and not schedule.owned_by_job]
         return [
             {
-                **self._stored(one.due.schedule_id, one.due.revision, one.source, _readable(one, "schedule")),
-                "trusted": one.trusted,
+                **self._stored(
+                    schedule.due.schedule_id, schedule.due.revision, schedule.source, _readable(schedule, "schedule")
+                ),
+                "trusted": schedule.trusted,
             }
-            for one in found
+            for schedule in found
         ]
 
     def check(self, caller: Caller, step: Step) -> None:
@@ -285,9 +287,9 @@ class Calendars(Kind):
     def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
         calendars = CalendarStore(store)
         return [
-            self._stored(one.name, one.revision, one.source, _readable(one, "calendar"))
-            | {"shared": calendars.is_shared(one.name)}
-            for one in calendars.read(ids)
+            self._stored(calendar.name, calendar.revision, calendar.source, _readable(calendar, "calendar"))
+            | {"shared": calendars.is_shared(calendar.name)}
+            for calendar in calendars.read(ids)
         ]
 
     def check(self, caller: Caller, step: Step) -> None:

@@ -71,7 +71,11 @@ class StoreApply(Operations):
     def apply_inventory(self, kind: str, cursor: str) -> Inventory:
         """Return the caller's stored objects of a kind, with nothing hidden."""
         rights = ApplyRights(self._store)
-        ids = sorted(one for one in KINDS[kind].ids(self._store) if one > cursor and rights.may_read(kind, one))
+        ids = sorted(
+            object_id
+            for object_id in KINDS[kind].ids(self._store)
+            if object_id > cursor and rights.may_read(kind, object_id)
+        )
         objects = [*map(rights.described, KINDS[kind].read(self._store, ids[:PAGE]))]
         return {"objects": objects, "cursor": ids[PAGE - 1] if ids[PAGE:] else ""}
 

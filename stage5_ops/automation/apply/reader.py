@@ -88,12 +88,12 @@ def read_files(files: Sequence[AppliedFile]) -> tuple[dict[Key, Definition], lis
     found: dict[Key, Definition] = {}
     errors: list[FileError] = []
     for file in files:
-        for one in _read(file):
-            if isinstance(one, FileError):
-                errors.append(replace(one, message=f"{one.message} {_IF_DATA}") if file.bundled else one)
-            elif (first := found.setdefault((one.kind.name, one.id), one)) is not one:
+        for item in _read(file):
+            if isinstance(item, FileError):
+                errors.append(replace(item, message=f"{item.message} {_IF_DATA}") if file.bundled else item)
+            elif (first := found.setdefault((item.kind.name, item.id), item)) is not item:
                 place = f"{first.file.name}:{first.line}" if first.line else first.file.name
-                errors.append(one.error(f"it is also defined in {place}; rename or remove one", one.line))
+                errors.append(item.error(f"it is also defined in {place}; rename or remove one", item.line))
     if not found and not errors:
         errors.append(FileError(None, None, _NOTHING))
     return found, errors
@@ -128,7 +128,7 @@ def _each(file: AppliedFile, documents: list[Any], kind: Kind | None) -> Iterato
             yield from _each(file, document, kind)
         elif not isinstance(document, dict):
             yield FileError(file.name, None, f"it has a value that is not a definition; write fields like {_IDS}")
-        elif kind is None and any(one.plural in document for one in KINDS.values()):
+        elif kind is None and any(candidate.plural in document for candidate in KINDS.values()):
             yield from _listed(file, document)
         elif not all(key.startswith(EXTENSION) or key == "$schema" for key in document):
             yield from _definition(file, document, kind)
@@ -159,10 +159,10 @@ def _definition(
     """`key` is its id and line in a mapping of definitions."""
     line = key[1] if key else line_of(values, (next(iter(values)),)) or None
     # Files for `dts schedule apply` may call it `id`.
-    kind = kind or next((one for one in KINDS.values() if _ids(one) & values.keys() - {"id"}), None)
+    kind = kind or next((candidate for candidate in KINDS.values() if _ids(candidate) & values.keys() - {"id"}), None)
     kind = kind or (KINDS["schedule"] if "id" in values and values.keys() & {"cron", "every"} else None)
     given = [values[name] for name in _ids(kind) if to_plain(values.get(name)) is not None] if kind else []
-    ids = {trimmed(str(one)) for one in [*given, *(key[:1] if key else ())]}
+    ids = {trimmed(str(given_id)) for given_id in [*given, *(key[:1] if key else ())]}
     if kind is None or len(ids) != 1:
         missing = f"this definition has no {f'`{kind.id_field}`' if kind else _IDS}; add one"
         other = "" if kind else ". If the file is not for dts, move it out of the folder"
@@ -210,10 +210,10 @@ def _located(documents: list[Any], text: str) -> list[Any]:
 
 def _with_lines(value: Any, twin: Any) -> Any:
     if isinstance(value, list) and isinstance(twin, list):
-        return [_with_lines(one, other) for one, other in zip(value, twin, strict=True)]
+        return [_with_lines(item, other) for item, other in zip(value, twin, strict=True)]
     if type(value) is not dict or not isinstance(twin, LocatedMapping):
         return value
     found = LocatedMapping()
-    found.update((key, _with_lines(one, twin.get(key))) for key, one in value.items())
+    found.update((key, _with_lines(item, twin.get(key))) for key, item in value.items())
     found.lines = twin.lines
     return found

@@ -34,7 +34,7 @@ class Source:
         if self.paths is None:
             return mark == self.name
         name, slashes, path = mark.partition("//")
-        return bool(slashes) and name == self.name and any(one in self.paths for one in _with_folders(path))
+        return bool(slashes) and name == self.name and any(prefix in self.paths for prefix in _with_folders(path))
 
     def overlaps(self, other: "Source") -> bool:
         """Return whether both can own the same object."""

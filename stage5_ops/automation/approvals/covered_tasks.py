@@ -184,7 +184,9 @@ def _written(spec: TaskSpec, revision: Revision) -> CoveredTask:
 def _stored(alike: Sequence[Task]) -> CoveredTask:
     """Return what the tasks of one step would run."""
     task, run, count = alike[0], run_of(alike[0]), len(alike)
-    agents = list(dict.fromkeys(one.spec.labels[AGENT_LABEL] for one in alike if AGENT_LABEL in one.spec.labels))
+    agents = list(
+        dict.fromkeys(member.spec.labels[AGENT_LABEL] for member in alike if AGENT_LABEL in member.spec.labels)
+    )
     hidden = {*map(variable_of, run.params), *((SHARD, SHARDS, MACHINE) if count > 1 else ())}
     return _settings(task.spec) | {
         "taskId": task.task_id,

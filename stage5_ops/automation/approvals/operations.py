@@ -55,10 +55,10 @@ class StoreApprovals(Operations):
         Returns up to `limit` `approvals`, their `total`, and the next `cursor` or ''.
         """
         waiting = self._requests.waiting(scope())
-        rest = [one for one in waiting if ",".join(one) > cursor]
+        rest = [position for position in waiting if ",".join(position) > cursor]
         found = self._requests.summaries([task_id for _, task_id in rest[:limit]])
         return {
-            "approvals": [_for_caller(one, by, admin=admin) for one in found],
+            "approvals": [_for_caller(request, by, admin=admin) for request in found],
             "total": len(waiting),
             "cursor": ",".join(rest[limit - 1]) if 0 < limit < len(rest) else "",
         }
@@ -133,7 +133,7 @@ OPERATIONS = [StoreApprovals]
 def checked_comment(comment: str) -> str:
     """Return a comment as one line. Raises InvalidTask."""
     line = " ".join(comment.split())
-    if len(line) > LONGEST_COMMENT or any(category(one) in ("Cc", "Cs") for one in line):
+    if len(line) > LONGEST_COMMENT or any(category(character) in ("Cc", "Cs") for character in line):
         english = "comment: must be text of at most {} characters, without control characters"
         raise InvalidTask(phrase("approval.comment", english, LONGEST_COMMENT))
     return line

@@ -28,8 +28,8 @@ def list_approvals(visit: PageRequest) -> Response:
     """List what waits: first for this user, then for others."""
     cursor = request.args.get("cursor", "")[:200]
     found = StoreApprovals.on(visit.context.service).approvals(SHOWN, cursor, visit.by, visit.may("admin"))
-    mine = [one for one in found["approvals"] if visit.may("operator") and not one["refusal"]]
-    others = [one for one in found["approvals"] if one not in mine]
+    mine = [approval for approval in found["approvals"] if visit.may("operator") and not approval["refusal"]]
+    others = [approval for approval in found["approvals"] if approval not in mine]
     return visit.page("approvals.html", mine=mine, others=others, following=found["cursor"])
 
 

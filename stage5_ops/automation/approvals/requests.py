@@ -63,10 +63,10 @@ class RequestReader:
         if members is None:
             return [task] if task else None
         if task:
-            members = [one for one in members if _group_of(one) == _group_of(task)]
-        waiting = {_group_of(one): one for one in reversed(members) if approval_of(one)["state"] == WAITING}
+            members = [member for member in members if _group_of(member) == _group_of(task)]
+        waiting = {_group_of(member): member for member in reversed(members) if approval_of(member)["state"] == WAITING}
         # A decision from before a retry must not look like the approval of that retry.
-        retried = [one for one in members if approval_of(one)["retriedBy"] and not one.status.final]
+        retried = [member for member in members if approval_of(member)["retriedBy"] and not member.status.final]
         newest = sorted(retried or members, key=lambda one: approval_of(one)["askedAt"] or "", reverse=True)
         return list(reversed(waiting.values())) or ([] if task else self.waiting_inside(run_id)) or newest[:1]
 
@@ -101,11 +101,19 @@ class RequestReader:
         """Return the tasks that share the request of this one."""
         members = [task]
         if (approval := approval_of(task))["scope"] != "task":
-            members = [one for one in self._members(task.workflow) or members if _group_of(one) == _group_of(task)]
+            members = [
+                member for member in self._members(task.workflow) or members if _group_of(member) == _group_of(task)
+            ]
             if approval["state"] == WAITING:
-                members = [one for one in members if not one.status.final and approval_of(one)["state"] != "approved"]
+                members = [
+                    member
+                    for member in members
+                    if not member.status.final and approval_of(member)["state"] != "approved"
+                ]
             else:
-                members = [one for one in members if approval_of(one)["askedAt"] in (approval["askedAt"], None)]
+                members = [
+                    member for member in members if approval_of(member)["askedAt"] in (approval["askedAt"], None)
+                ]
         return members
 
     def _behind(self, members: Sequence[Task]) -> list[Task]:
@@ -123,14 +131,19 @@ class RequestReader:
         """Return a task that waits for the same request. Notifications link to it by the id of its first task."""
         asked_at, group = approval_of(cancelled)["askedAt"], _group_of(cancelled)
         members = self._members(cancelled.workflow) if cancelled.workflow else None
-        waiting = (one for one in members or () if approval_of(one)["state"] == WAITING)
+        waiting = (member for member in members or () if approval_of(member)["state"] == WAITING)
         return next(
-            (one for one in waiting if (approval_of(one)["askedAt"], _group_of(one)) == (asked_at, group)), None
+            (member for member in waiting if (approval_of(member)["askedAt"], _group_of(member)) == (asked_at, group)),
+            None,
         )
 
     def _members(self, workflow_id: str) -> list[Task] | None:
         (stored,) = self._store.workflows([workflow_id])
-        return [one for one in self._store.get_many(stored.task_ids) if one and approval_of(one)] if stored else None
+        return (
+            [member for member in self._store.get_many(stored.task_ids) if member and approval_of(member)]
+            if stored
+            else None
+        )
 
     def _summary(self, task: Task, members: Sequence[Task]) -> RequestDocument:
         approval: ApprovalDocument = approval_of(task)
@@ -152,8 +165,12 @@ class RequestReader:
             "params": dict(run.params),
             "startedBy": run_of(task).started_by,
             **approval,
-            "writtenBy": list(dict.fromkeys(who for one in (task, *members) for who in approval_of(one)["writtenBy"])),
-            "requestedBy": list(dict.fromkeys(who for one in (task, *members) for who in requesters(one, approvers))),
+            "writtenBy": list(
+                dict.fromkeys(who for member in (task, *members) for who in approval_of(member)["writtenBy"])
+            ),
+            "requestedBy": list(
+                dict.fromkeys(who for member in (task, *members) for who in requesters(member, approvers))
+            ),
             "approvedBefore": list(dict.fromkeys(names)) if len(names) == len(members) else [],
         }
 

@@ -17,7 +17,7 @@ class CalendarMetrics:
 
     def read(self) -> None:
         """Read the calendars. Raises Unavailable."""
-        found = {one.name: one.until for one in CalendarStore(self._store).in_use()}
+        found = {calendar.name: calendar.until for calendar in CalendarStore(self._store).in_use()}
         for name in self._known - found.keys():
             self._days_left.remove(name)
         self._known = set(found)

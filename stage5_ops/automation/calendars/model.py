@@ -47,7 +47,7 @@ class Calendar(BaseModel):
     @classmethod
     def _in_order(cls, days: Any) -> Listed:
         # Checked first, because pydantic would report an error for each of the two forms.
-        if not isinstance(days, list | dict) or not all(isinstance(one, str | date) for one in days):
+        if not isinstance(days, list | dict) or not all(isinstance(day, str | date) for day in days):
             raise ValueError(
                 phrase("calendar.form", "write a list of dates, or a name for each, like `2027-01-01: New Year`")
             )

@@ -62,7 +62,8 @@ class StoreCalendars(Operations):
         """List the calendars, sorted by name, without their days."""
         calendars, today = CalendarStore(self._store), utc_day(self._store.now())
         return [
-            _without_days(self._calendar_document(one, today)) for one in calendars.read(calendars.names(_readable()))
+            _without_days(self._calendar_document(calendar, today))
+            for calendar in calendars.read(calendars.names(_readable()))
         ]
 
     @reads(Role.VIEWER, f"GET {PATH}/{{calendarId}}", project=From.SCOPE)

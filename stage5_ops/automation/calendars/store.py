@@ -69,9 +69,9 @@ class CalendarStore:
         """Return those of the calendars that exist."""
         found = zip(names, read_hashes(self._redis, [self._keys.calendar(name) for name in names]), strict=True)
         return [
-            StoredCalendar(name, one)
-            for name, one in found
-            if isinstance(one, dict) and StoredCalendar.revision.name in one
+            StoredCalendar(name, fields)
+            for name, fields in found
+            if isinstance(fields, dict) and StoredCalendar.revision.name in fields
         ]
 
     def schedules(self, name: str, projects: frozenset[str] | None = None) -> list[str]:

@@ -36,7 +36,7 @@ class WorkingDays:
     def first_day(self, day: date, workday: int | None) -> date | None:
         end, month = min(max(day, self._last_listed) + PATIENCE, LAST_DAY), day.replace(day=1)
         while month <= end:
-            if found := next((one for one in self._run_days(month, workday) if one >= day), None):
+            if found := next((run_day for run_day in self._run_days(month, workday) if run_day >= day), None):
                 return found
             month = _next_month(month)
         return None
@@ -174,8 +174,13 @@ def expiring_calendars(store: TaskStore) -> list[ExpiringCalendar]:
     """Return the calendars in use that are valid for at most WARN_DAYS more days, the earliest first."""
     today = utc_day(store.now())
     return [
-        {"name": one.name, "until": str(one.until), "expired": one.until < today, "schedules": one.schedules}
-        for one in CalendarStore(store).in_use(today + WARN_DAYS * DAY)
+        {
+            "name": calendar.name,
+            "until": str(calendar.until),
+            "expired": calendar.until < today,
+            "schedules": calendar.schedules,
+        }
+        for calendar in CalendarStore(store).in_use(today + WARN_DAYS * DAY)
     ]
 
 

@@ -50,7 +50,7 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
         raise InvalidJob(f"jobId: it is {job.job_id!r} in the job, but {job_id!r} in the request; use one id")
     job.check_size()
     own = [name for name, used in ((JOBS, True), (APPROVAL, job.approvals), (HOOK, job.hook)) if used]
-    own += [ALLOW_EMPTY] if any(one.allow_empty is not None for one in job.params.values()) else []
+    own += [ALLOW_EMPTY] if any(parameter.allow_empty is not None for parameter in job.params.values()) else []
     own += [PARAMS_0_7] if job.timezone or any(param.needs_0_7 for param in job.params.values()) else []
     own += [FROM_PARAMETER] if any(map(placeholders_of, job.tasks.values())) else []
     own += [DEFAULT] if job.after and any(to.has_default for to in job.after.references.values()) else []

@@ -55,7 +55,11 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     """An admin needs the names of the untrusted ones before choosing DTS_UNTRUSTED. Raises Unavailable."""
     jobs = (current_job(store, job_id) for job_id in JobStore(store).ids())
     by_name: dict[str, StoredJob | StoredSchedule] = {f"job {job.job_id}": job for job in jobs if job}
-    by_name |= {f"schedule {one.schedule_id}": one for one in store.schedules(sorted(store.schedule_ids())) if one}
+    by_name |= {
+        f"schedule {schedule.schedule_id}": schedule
+        for schedule in store.schedules(sorted(store.schedule_ids()))
+        if schedule
+    }
     rules = list(CHANGED_RULES)
     rules.append(partial(project_findings, settings))
     projects = visible_projects(store)

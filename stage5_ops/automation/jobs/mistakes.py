@@ -97,7 +97,7 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
     script, words = split_script(task.content)
     for field, value in {"content": words, **{name: getattr(task, name, None) for name in _LITERAL_FIELDS}}.items():
         for place, text in _texts((*path, field), value):
-            for written in (*(one[0] for one in _REFERENCE.finditer(text)), *_templates(text, variables)):
+            for written in (*(match[0] for match in _REFERENCE.finditer(text)), *_templates(text, variables)):
                 yield from unless_ignored(task, Kind.PLAIN_TEXT, Mistake(place, written, _not_replaced(written, field)))
     condition = getattr(task, "only_if", None)
     operand = getattr(condition, "operand", None)
@@ -110,7 +110,9 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
 
 def _of_script(place: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
     if task.type == "SHELL":
-        templates = [Mistake(place, one, _not_replaced(one, "content")) for one in _templates(script, variables)]
+        templates = [
+            Mistake(place, template, _not_replaced(template, "content")) for template in _templates(script, variables)
+        ]
         for mistake in (*templates, *_single_quoted(place, script)):
             yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     if task.type in ("SHELL", "PYTHON"):
@@ -129,16 +131,18 @@ def _texts(path: Path, value: object) -> Iterator[tuple[Path, str]]:
     if isinstance(value, str):
         yield path, value
     elif isinstance(value, dict):
-        for key, one in value.items():
-            yield from _texts((*path, key), [key, one])
+        for key, item in value.items():
+            yield from _texts((*path, key), [key, item])
     elif isinstance(value, list):
-        for one in value:
-            yield from _texts(path, one)
+        for item in value:
+            yield from _texts(path, item)
 
 
 def _templates(text: str, variables: Collection[str]) -> Iterator[str]:
     """Yield the placeholders of other tools that name a parameter."""
-    return (one[0] for one in _TEMPLATE.finditer(text) if variable_of(one[1] or one[2] or one[3]) in variables)
+    return (
+        match[0] for match in _TEMPLATE.finditer(text) if variable_of(match[1] or match[2] or match[3]) in variables
+    )
 
 
 def _not_replaced(written: str, field: str) -> str:
@@ -161,9 +165,9 @@ def _single_quoted(path: Path, script: str) -> Iterator[Mistake]:
 
 
 def _unset(path: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
-    used = {one[1]: one[0] for one in (_IN_SHELL if task.type == "SHELL" else _IN_PYTHON).finditer(script)}
+    used = {match[1]: match[0] for match in (_IN_SHELL if task.type == "SHELL" else _IN_PYTHON).finditer(script)}
     known = {*variables, *task.env, *task.secrets, *task.secret_files, *VARIABLES, *BASH_VARIABLES}
-    known.update(name for one in _ASSIGNED.finditer(script) for name in (one[1] or one[2]).split())
+    known.update(name for match in _ASSIGNED.finditer(script) for name in (match[1] or match[2]).split())
     for name, written in used.items():
         meant = variable_of(name.removeprefix(_RUNDECK_PREFIX))
         lacks_prefix = meant in variables and (meant not in used or name.startswith(_RUNDECK_PREFIX))

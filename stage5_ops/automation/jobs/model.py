@@ -186,7 +186,7 @@ class Job(BaseModel):
     @classmethod
     def _named(cls, params: dict[str, Parameter]) -> dict[str, Parameter]:
         check_names(params)
-        if sum(size_of(one.pattern) for one in params.values() if one.pattern) > 2 * MAX_SIZE:
+        if sum(size_of(parameter.pattern) for parameter in params.values() if parameter.pattern) > 2 * MAX_SIZE:
             raise ValueError(
                 Phrase("their patterns are too large together; write + or * instead of {n,m}", "job.patterns")
             )
@@ -336,7 +336,9 @@ class Job(BaseModel):
         """Return it as JSON values, without its id and without defaults. Parameters always have their type."""
         fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"job_id"})
         if self.params:
-            fields["params"] = {name: {"type": one.type} | fields["params"][name] for name, one in self.params.items()}
+            fields["params"] = {
+                name: {"type": parameter.type} | fields["params"][name] for name, parameter in self.params.items()
+            }
         if self.workflow:
             fields["workflow"] = self.workflow.document()
         if self.schedule and "paused" in self.schedule.model_fields_set:
@@ -385,7 +387,9 @@ def _with_typed_schedule(values: Mapping[str, Any]) -> Mapping[str, Any]:
     """Convert the values in a job's own schedule like defaults. The copy keeps the lines of a file."""
     match values:
         case {"params": dict(declared), "schedule": {"params": dict(given)}}:
-            job, schedule, typed = (without_keys(one, frozenset()) for one in (values, values["schedule"], given))
+            job, schedule, typed = (
+                without_keys(mapping, frozenset()) for mapping in (values, values["schedule"], given)
+            )
             for name, value in given.items():
                 if isinstance(declared.get(name), dict):
                     typed[name] = coerce_parameter(value, declared[name])

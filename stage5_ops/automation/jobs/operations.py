@@ -78,11 +78,11 @@ class StoreJobs(Operations):
         `total` is how many match, and `failing` how many of those failed last, are stuck, or did not start a scheduled
         run. With the argument `failing`, only these are listed. With `patterns`, other jobs are treated as missing.
         """
-        ids = [one for one in self._jobs.ids(scope()) if patterns is None or matches(patterns, one)]
+        ids = [job_id for job_id in self._jobs.ids(scope()) if patterns is None or matches(patterns, job_id)]
         if words := search.casefold().split():
-            ids = [one.job_id for one in self._jobs.summaries(ids) if has_words(one, words)]
+            ids = [summary.job_id for summary in self._jobs.summaries(ids) if has_words(summary, words)]
         bad = RunReader(self._store, scope()).failing(ids, stage5.STUCK_IDS.target(self._store, "jobs"))
-        rest = [one for one in (bad if failing else ids) if one > cursor]
+        rest = [job_id for job_id in (bad if failing else ids) if job_id > cursor]
         return {
             "jobs": brief_documents(self._store, self._jobs.summaries(rest[:limit])),
             "cursor": rest[limit - 1] if len(rest) > limit else "",

@@ -113,7 +113,7 @@ class Parameter(BaseModel):
         self._check_options()
         if self.kind == "choice" and not self.choices:
             raise ValueError(_CHOICES)
-        if len(set(self.choices)) < len(self.choices) or any("\0" in one for one in self.choices):
+        if len(set(self.choices)) < len(self.choices) or any("\0" in choice for choice in self.choices):
             raise ValueError(
                 phrase("job.same-choices", "choices must differ from each other, and must not contain NUL")
             )

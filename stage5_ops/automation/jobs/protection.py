@@ -32,10 +32,10 @@ class Protection:
     def why(self, job_id: str, job: Job | None) -> str:
         """Return why only an admin may store this job, or delete it for None; '' if an operator may."""
         stored = current_job(self._store, job_id)
-        for one in (job, _readable(stored)):
-            if one and one.needs_admin:
+        for version in (job, _readable(stored)):
+            if version and version.needs_admin:
                 return needs_admin_text(job_id)
-            if one and (secret := self.receiver(job_id, one.notify)):
+            if version and (secret := self.receiver(job_id, version.notify)):
                 english = "the job {} sends to the secret {}, or would do so: only an admin may write or delete it"
                 return phrase("job.receiver", english, repr(job_id), secret)
         for user, path in paths_from(job_id, self._naming).items():
@@ -50,8 +50,8 @@ class Protection:
     def guard_of(self, job_id: str) -> str:
         """Return a protected job without `anyInput` that this job's values can reach: itself, a step, or ''."""
         steps = paths_from(job_id, lambda one: job.step_jobs if (job := self._job(one)) else ())
-        strict = (one for one in (job_id, *steps) if (job := self._job(one)) and not job.any_input)
-        return next((one for one in strict if self.why(one, None)), "")
+        strict = (name for name in (job_id, *steps) if (job := self._job(name)) and not job.any_input)
+        return next((name for name in strict if self.why(name, None)), "")
 
     def receiver(self, job_id: str, notify: Iterable[NotifyValue]) -> str:
         """Return a secret among these receivers that not every task may use, or ''. A missing one may become such."""
@@ -84,12 +84,16 @@ def current_job(store: TaskStore, job_id: str) -> StoredJob | None:
     stored = jobs.get(job_id)
     if stored is None or stored.is_decided:
         return stored
-    old = {one.job_id: one for one in jobs.read(jobs.ids()) if one and not one.is_decided}
+    old = {
+        stored_job.job_id: stored_job
+        for stored_job in jobs.read(jobs.ids())
+        if stored_job and not stored_job.is_decided
+    }
     trusted = set[str]()
-    for one in old.values():
-        if (job := _readable(one)) and (job.needs_admin or _has_allowed_receiver(store, one.job_id, job)):
-            trusted.update([one.job_id], job.workflow.jobs if job.workflow else ())
-    jobs.decide({name: one.digest if name in trusted else "" for name, one in old.items()})
+    for old_job in old.values():
+        if (job := _readable(old_job)) and (job.needs_admin or _has_allowed_receiver(store, old_job.job_id, job)):
+            trusted.update([old_job.job_id], job.workflow.jobs if job.workflow else ())
+    jobs.decide({name: stored_job.digest if name in trusted else "" for name, stored_job in old.items()})
     return jobs.get(job_id)
 
 
@@ -111,7 +115,7 @@ def _has_allowed_receiver(store: TaskStore, job_id: str, job: Job) -> bool:
     """Operators could name any secret as a receiver, so only one counts that an admin has allowed for this job."""
     names = [name for value in job.notify for name in secrets_of_receivers(value)]
     found = SecretStore(store).read(names) if names else {}
-    return any(not (one.record.any_task or why_refused([name], found, job_id)) for name, one in found.items())
+    return any(not (secret.record.any_task or why_refused([name], found, job_id)) for name, secret in found.items())
 
 
 def _readable(stored: StoredJob | None) -> Job | None:

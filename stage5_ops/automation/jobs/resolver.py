@@ -133,7 +133,8 @@ class Resolver(ScheduleJobs, WorkflowJobs):
 
     def _as_written(self, stored: StoredWorkflow) -> Workflow:
         if (run := stored.job) and (
-            JobStore(self._store).had_approval(run.job_id) or any(one.approval for one in self._store.members(stored))
+            JobStore(self._store).had_approval(run.job_id)
+            or any(member.approval for member in self._store.members(stored))
         ):
             raise InvalidWorkflow(
                 f"its job {run.job_id!r} was removed, and a copy would run without approval. "

@@ -118,7 +118,7 @@ class JobStore:
 
     def read(self, job_ids: Sequence[str]) -> list[StoredJob | None]:
         """Return jobs in the given order; None for those that don't exist."""
-        return [_stored(fields) for fields in read_hashes(self._redis, [self._keys.job(one) for one in job_ids])]
+        return [_stored(fields) for fields in read_hashes(self._redis, [self._keys.job(job_id) for job_id in job_ids])]
 
     def summaries(self, job_ids: Sequence[str]) -> list[StoredJob]:
         """Return those of the jobs that exist, without their definitions."""
@@ -192,7 +192,7 @@ class JobStore:
 
     def decide(self, digests: Mapping[str, str]) -> None:
         """Record the trust of jobs that have none: by id, the digest of a trusted one, or ''."""
-        self._scripts.call("decide_trust", "", [self._keys.job(one) for one in digests], list(digests.values()))
+        self._scripts.call("decide_trust", "", [self._keys.job(job_id) for job_id in digests], list(digests.values()))
 
     def _readable(self, job_id: str) -> Job | None:
         with suppress(InvalidJob):

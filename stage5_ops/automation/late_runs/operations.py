@@ -27,11 +27,11 @@ class StoreLateRuns(Operations):
         `job` and `patterns` choose jobs; the latter are a runner's.
         """
         store = LateStore(self._store)
-        filters = [one for one in ([job] if job else None, patterns) if one is not None]
+        filters = [pattern_list for pattern_list in ([job] if job else None, patterns) if pattern_list is not None]
 
         def chosen(*, ended: bool) -> Iterator[LateRun]:
             runs = islice(store.newest(ended=ended, projects=scope()), SEARCHED)
-            return (run for run in runs if all(matches(one, run.job or "") for one in filters))
+            return (run for run in runs if all(matches(pattern_list, run.job or "") for pattern_list in filters))
 
         narrowed = bool(filters) or scope() is not None
         runs = list(islice(chosen(ended=False), None if narrowed else limit))

@@ -58,7 +58,7 @@ class ScheduleChecks:
         """Return the schedules that may name a job."""
         ids = self._store.schedule_ids()
         found = zip(ids, self._store.schedules(ids), strict=True)
-        return [one for one, stored in found if stored and '"job"' in stored.spec_json]
+        return [schedule_id for schedule_id, stored in found if stored and '"job"' in stored.spec_json]
 
     def check(self, check: Check, now: float) -> MissingRuns | None:
         """Check the times that have become late since the last check. Returns those that this call has marked."""
@@ -127,7 +127,7 @@ class ScheduleChecks:
                 cause: Cause = "trouble" if trouble else "no-scheduler" if time > state.last else "waiting"
                 yield _Missing(time, cause, trouble or REASONS[cause])
                 continue
-            outcome = next((one for first, last, one in given_up if first <= time <= last), None)
+            outcome = next((reason for first, last, reason in given_up if first <= time <= last), None)
             if not outcome and str(time) == stored.late_next and time not in dict(fired):
                 outcome = CHANGED
             later = next((run for at, run in fired if at > time), None)
@@ -142,7 +142,7 @@ class ScheduleChecks:
 
     def _entry(self, stored: WatchedSchedule, absent: Sequence[_Missing], late_after: float, now: float) -> MissingRuns:
         schedule_id, first, last = stored.due.schedule_id, absent[0], absent[-1]
-        run_ids = [PendingRun(one.time).run_of(schedule_id) for one in absent]
+        run_ids = [PendingRun(run.time).run_of(schedule_id) for run in absent]
         name, project = stored.late_entry, Names(self._store).project(schedule_id)
         (before,) = self._late.entries([name])
         if before and before.project == project and self._continues(before, stored, first.time, late_after):
@@ -184,9 +184,9 @@ def _changed_at(job: StoredJob) -> float:
 
 def _late_after(schedule: Schedule, jobs: Sequence[StoredJob]) -> float | None:
     """Return how long after its nominal time a run, or the first of its tasks, would be late."""
-    own = next((one.job for one in jobs if one.job_id == schedule.job), schedule)
+    own = next((stored_job.job for stored_job in jobs if stored_job.job_id == schedule.job), schedule)
     spans = [schedule.late_after and schedule.late_after + (own.task.delay if own.task else 0)]
-    for owner in (own, *(one.job for one in jobs)):
+    for owner in (own, *(stored_job.job for stored_job in jobs)):
         tasks: list[TaskSpec] = [*owner.workflow.tasks.values()] if owner.workflow else []
         spans += [task.late_after + task.delay for task in tasks if task.late_after]
         if owner.workflow:

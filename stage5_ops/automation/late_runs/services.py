@@ -47,11 +47,11 @@ class LateScan(Service):
         now, checks = self._late.due(BATCH)
         if not checks or self._store.hold():
             return EVERY
-        if any(one.kind == "job" for one in checks):
+        if any(check.kind == "job" for check in checks):
             # The job may also be a step in the workflow of another job, so all these schedules are checked.
             self._late.watch_schedules(self._schedules.with_jobs(), now)
         again = now + max(EVERY, self._late.count_open() / CHECKS_PER_SECOND)
-        entries = self._late.entries([one.name for one in checks])
+        entries = self._late.entries([check.name for check in checks])
         refs = [check.run for check in checks if check.run]
         hashes = dict(zip(refs, read_runs(self._store, refs, *FIELDS, strict=False), strict=True))
         results = []

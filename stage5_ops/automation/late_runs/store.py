@@ -99,7 +99,11 @@ class LateStore:
 
     def check_again(self, results: Iterable[Checked]) -> None:
         """Store the results, except of checks that somebody else has done meanwhile."""
-        args = [part for one in results for part in (one.check.name, one.check.at, _ms(one.again), _json(one.run))]
+        args = [
+            part
+            for result in results
+            for part in (result.check.name, result.check.at, _ms(result.again), _json(result.run))
+        ]
         if args:
             self._scripts.call("check_again", self._by, self._keys.all, args)
 
@@ -107,7 +111,9 @@ class LateStore:
         """Have these schedules checked at once."""
         if schedule_ids:
             with redis_errors():
-                self._redis.zadd(self._keys.watched, {f"schedule:{one}": int(now * 1000) for one in schedule_ids})
+                self._redis.zadd(
+                    self._keys.watched, {f"schedule:{schedule_id}": int(now * 1000) for schedule_id in schedule_ids}
+                )
 
     def mark_late(self, check: Check, run: LateRun, data: Mapping[str, Any]) -> Answer:
         """Mark a task or workflow as late, and leave the note for its notification, which has this `data`."""

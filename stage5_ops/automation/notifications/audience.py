@@ -42,7 +42,9 @@ class Subject:
     def job_of(self, receiver: Notify) -> str:
         """Return the owner of one of its receivers; for a default receiver, its own job."""
         pairs = zip(self.levels, self.owners, strict=True)
-        return next((job for level, job in pairs if any(one is receiver for one in level)), self.data.get("job") or "")
+        return next(
+            (job for level, job in pairs if any(other is receiver for other in level)), self.data.get("job") or ""
+        )
 
     def receivers(self, event: str, defaults: Level) -> Level:
         """Return its nearest receivers of the event; without any, those among the defaults."""
@@ -64,7 +66,7 @@ def nearest_receivers(levels: Sequence[Sequence[Notify]], event: str) -> Level:
 
 def parse_receivers(notify: NotifyValue | None) -> Level:
     """Raises ValueError. Its text has no values, unlike that of pydantic, because it is logged."""
-    return [Notify.model_validate(one) for one in list_receivers(check_notify(notify))] if notify else []
+    return [Notify.model_validate(receiver) for receiver in list_receivers(check_notify(notify))] if notify else []
 
 
 def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
@@ -88,15 +90,15 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         written, job, project = json.loads(stored.spec_json or "{}"), stored.job_id, stored.project
         data["job"], run_of = data.get("job") or job or None, job
         owner = job or Origin.of(stored.origin_json).notifier
-        whole = [(one, owner) for one in (written.get("notify"), *_of_tasks(written))]
+        whole = [(field, owner) for field in (written.get("notify"), *_of_tasks(written))]
         if (note.get("data") or {}).get("scope") == "workflow" and (run := stored.job):
             # The approval is for the whole workflow. The task only names it, and may be a run of another job.
             data |= {"name": run.job_id, "job": run.job_id, "params": dict(run.params), "startedBy": run.started_by}
             notify = whole + notify
         else:
             notify += whole if kind == "workflow" else whole[:1]
-        for one in written.get("tasks", {}).values():
-            schedule_id = schedule_id or _schedule_of(workflow_id, one.get("tags", {}))
+        for step in written.get("tasks", {}).values():
+            schedule_id = schedule_id or _schedule_of(workflow_id, step.get("tags", {}))
     # The earlier runs of an adopted job stay in `default`.
     jobs = list(dict.fromkeys(job for _, job in notify if job and project_of(job) == project))
     if schedule_id and project_of(schedule_id) == project and (found := store.schedules([schedule_id])[0]):
@@ -105,11 +107,11 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         # Anybody can use the id and the tag of a scheduled run, and name its job in a step. That is no run of the job.
         job = written.get("job", "") if kind == "schedule" or written.get("job") == run_of else ""
         notify += [
-            (one, job) for one in (written.get("notify"), *(_of_runs(store, written) if kind == "schedule" else ()))
+            (field, job) for field in (written.get("notify"), *(_of_runs(store, written) if kind == "schedule" else ()))
         ]
     # Many jobs name their receivers only there, also for runs that people start.
     notify += [(_job(store, job).get("schedule", {}).get("notify"), job) for job in jobs]
-    levels, owners = [parse_receivers(one) for one, _ in notify], [job for _, job in notify]
+    levels, owners = [parse_receivers(field) for field, _ in notify], [job for _, job in notify]
     if workflow_id and stored and stored.parent and note["event"] in ("approval", "rejected"):
         # A child run may have inherited its approval, and then often has no receivers of its own.
         outer = find_subject(store, {**note, "taskId": stored.parent})

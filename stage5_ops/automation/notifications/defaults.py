@@ -31,7 +31,9 @@ class DefaultReceivers:
         """Return the receivers in a project's `notify`, without secrets that are missing or only for some agents."""
         if project not in self._own:
             receivers = parse_receivers(self.projects.get(project, Project(project)).notify)
-            stored = SecretStore(self._store).read([name for one in receivers if (name := secret_of(one.url))])
+            stored = SecretStore(self._store).read(
+                [name for receiver in receivers if (name := secret_of(receiver.url))]
+            )
             usable = {"", *(name for name, secret in stored.items() if not secret.record.labels)}
             # All threads must get the same objects, because the planner recognizes a default by its identity.
             self._own.setdefault(project, [receiver for receiver in receivers if secret_of(receiver.url) in usable])

@@ -100,10 +100,12 @@ class StoreNotifications(Operations):
         own = parse_receivers(known[project].notify) if data and project in known else []
         if url or not data:
             targets = [(url, receiver.get("headers"))]
-        elif not (targets := [(one.url, one.headers) for one in own]):
+        elif not (targets := [(receiver.url, receiver.headers) for receiver in own]):
             text = "the project {0} has no receiver; give a URL, or its admin can run: dts project set {0} --notify URL"
             raise InvalidProject(phrase("team.no-notify", text, project))
-        rights = {one.url: {StoredNotification.job_id.name: OF_PROJECT} for one in own if secret_of(one.url)}
+        rights = {
+            receiver.url: {StoredNotification.job_id.name: OF_PROJECT} for receiver in own if secret_of(receiver.url)
+        }
         tests = {
             f"{notification_id}{number or ''}": {**notification(address, "", body, sent), **rights.get(address, {})}
             for number, (address, sent) in enumerate(targets)

@@ -300,8 +300,14 @@ class NotificationRules:
         if receivers and workflow_id and (stored := self._store.workflows([workflow_id])[0]):
             # The receivers of the workflow get one message at its end, and the others one from its first such task.
             later = {receiver.url for receiver in _warning_receivers(self._of_workflow(stored))}
-            receivers = [one for one in receivers if one.url not in later and _receiver_mark(one) not in stored.fields]
-            marks = [FailureCounter(keys.workflow(workflow_id), _receiver_mark(one), "1") for one in receivers]
+            receivers = [
+                receiver
+                for receiver in receivers
+                if receiver.url not in later and _receiver_mark(receiver) not in stored.fields
+            ]
+            marks = [
+                FailureCounter(keys.workflow(workflow_id), _receiver_mark(receiver), "1") for receiver in receivers
+            ]
             plan.counts.extend(marks)
         return receivers
 
@@ -324,20 +330,22 @@ class NotificationRules:
             return Plan(self._notifications)
         schedule, project = stored.schedule, self._project_of(schedule_id)
         own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify or self._of_job(schedule.job)
-        receivers = [one for one in parse_receivers(own) or self._defaults.of(project) if "missed" in one.on]
+        receivers = [
+            receiver for receiver in parse_receivers(own) or self._defaults.of(project) if "missed" in receiver.on
+        ]
         if receivers and not (own or self._defaults.own(project)) and self._follows_jump(payload["at"]):
             # The problem clock-jumped is one message for all schedules.
-            receivers = [one for one in receivers if "problem" not in one.on]
+            receivers = [receiver for receiver in receivers if "problem" not in receiver.on]
         if not receivers:
             return Plan(self._notifications)
         noted = {"at": payload["at"], "outcome": "missed"}
         history = self._store.schedule_history(schedule_id, LAST)
-        last: Mapping[str, Any] = next((one for one in reversed(history) if noted.items() <= one.items()), {})
+        last: Mapping[str, Any] = next((entry for entry in reversed(history) if noted.items() <= entry.items()), {})
         data = {"scheduleId": schedule_id, "count": payload["count"], "jobTitle": self._title_of(schedule.job, project)}
         data |= {name: last.get(name) for name in ("time", "until", "reason")}
         body = webhook_body("schedule", "missed", payload["at"], data)
         each = (self._notification(receiver, schedule_id, body, schedule.job or "", project) for receiver in receivers)
-        return Plan(self._notifications, [fields for one in each for fields in one])
+        return Plan(self._notifications, [fields for notification in each for fields in notification])
 
     def _follows_jump(self, at: str) -> bool:
         """Return whether the store's clock jumped ahead at this timestamp."""
@@ -354,8 +362,11 @@ class NotificationRules:
         data["jobTitle"] = self._title_of(_job_of_run(data["run"]) or data.get("job"), subject.project)
         body = webhook_body(subject.kind, event, payload["at"], data)
         receivers = subject.receivers(event, self._defaults.of(subject.project))
-        each = (self._notification(one, subject.id, body, subject.job_of(one), subject.project) for one in receivers)
-        return Plan(self._notifications, [fields for one in each for fields in one])
+        each = (
+            self._notification(receiver, subject.id, body, subject.job_of(receiver), subject.project)
+            for receiver in receivers
+        )
+        return Plan(self._notifications, [fields for notification in each for fields in notification])
 
     def _title_of(self, job_id: str | None, project: str) -> str | None:
         return self._titles([job_id], project).get(job_id) if job_id else None

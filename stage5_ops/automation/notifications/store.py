@@ -236,8 +236,8 @@ class NotificationStore:
                 first = 0 if rank is None else rank + 1
             ids = self._redis.zrange(self._keys.notifications, first, first + limit - 1, desc=True)
             with self._redis.pipeline(transaction=False) as pipe:
-                for one in ids:
-                    pipe.hgetall(self._keys.notification(str(one)))
+                for notification_id in ids:
+                    pipe.hgetall(self._keys.notification(str(notification_id)))
                 return [dict(fields) for fields in pipe.execute() if fields]
 
     def of_projects(self, projects: Collection[str], before: str, page: int) -> Iterator[StoredNotification]:

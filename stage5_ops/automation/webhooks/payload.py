@@ -113,7 +113,7 @@ class Payload:
 
 def printable(text: str) -> str:
     """Return the beginning of a sender's text, without control characters and invalid Unicode."""
-    return "".join(one if one.isprintable() else "?" for one in text[:100])
+    return "".join(character if character.isprintable() else "?" for character in text[:100])
 
 
 def _items(value: object, part: str) -> list[Any]:
@@ -149,7 +149,7 @@ def _as_text(value: str | float) -> str:
 
 def _matches(text: str, patterns: list[str]) -> bool:
     # Only `*` is special, so that names like renovate[bot] match themselves.
-    return any(fnmatchcase(text, re.sub(r"[?\[]", r"[\g<0>]", one)) for one in patterns)
+    return any(fnmatchcase(text, re.sub(r"[?\[]", r"[\g<0>]", pattern)) for pattern in patterns)
 
 
 def _listed(patterns: list[str]) -> str:

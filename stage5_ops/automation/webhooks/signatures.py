@@ -82,7 +82,7 @@ def _why_not_signed(delivery: Delivery, name: str, secret: str) -> str:
             return phrase("hook.not-whsec", english, name)
         # While a sender changes its secret, it signs with the old and the new one.
         given = delivery.signature.split()
-    if any(hmac.compare_digest(one.encode(errors="replace"), expected.encode()) for one in given):
+    if any(hmac.compare_digest(signature.encode(errors="replace"), expected.encode()) for signature in given):
         return ""
     if delivery.sender in _SEND_A_TOKEN:
         return phrase("hook.wrong-token", "the token is not the secret {}. Enter the same value at both ends", name)

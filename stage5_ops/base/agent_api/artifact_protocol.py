@@ -83,14 +83,14 @@ class FileList(Model):
 
     @model_validator(mode="after")
     def _possible(self) -> Self:
-        if not fit_together(one.path for one in self.files):
+        if not fit_together(file.path for file in self.files):
             raise ValueError("files: has a path twice, or as a file and as a folder")
         return self
 
     @property
     def size(self) -> int:
         """The length of the stream."""
-        return sum(one.size for one in self.files)
+        return sum(file.size for file in self.files)
 
 
 class LimitsRequest(Model):

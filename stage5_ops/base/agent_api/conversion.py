@@ -91,12 +91,12 @@ def task_from_wire(document: Mapping[str, Any], agent: str, boot: str) -> Task:
 
 def attempt_ids(attempts: Iterable[tuple[str, int] | Attempt]) -> list[AttemptId]:
     """Convert attempts, or pairs of a task's id and a number."""
-    return [AttemptId(task_id=one[0], attempt=one[1]) for one in attempts]
+    return [AttemptId(task_id=attempt[0], attempt=attempt[1]) for attempt in attempts]
 
 
 def pairs(attempts: Iterable[AttemptId]) -> list[tuple[str, int]]:
     """Return (task id, attempt) for each."""
-    return [(one.task_id, one.attempt) for one in attempts]
+    return [(attempt.task_id, attempt.attempt) for attempt in attempts]
 
 
 def log_to_wire(text: str) -> dict[str, Any]:
@@ -199,7 +199,9 @@ def end_to_wire(end: FinishedAttempt) -> End:
         retryable=result.retryable,
         retry_after=EndRetryAfter(**result.retry_after.document()) if result.retry_after else None,
         has_artifacts=result.has_artifacts,
-        warnings=[EndWarning(kind=one.kind, message=one.message[:LONGEST_WARNING]) for one in result.warnings],
+        warnings=[
+            EndWarning(kind=warning.kind, message=warning.message[:LONGEST_WARNING]) for warning in result.warnings
+        ],
         background_ended=result.background_ended,
         proof=proof_to_wire(result.proof) if result.proof else None,
         seconds=round(max(0.0, end.seconds), 3),
@@ -217,7 +219,8 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
     result = Result(
         Status(end.status), end.reason, end.exit_code, error, end.result, end.output_bytes, proof,
         end.background_ended, returned_json=end.returned_json, retryable=end.retryable, exception=exception,
-        has_artifacts=end.has_artifacts, warnings=tuple(RunWarning(one.kind, one.message) for one in end.warnings),
+        has_artifacts=end.has_artifacts,
+        warnings=tuple(RunWarning(warning.kind, warning.message) for warning in end.warnings),
         gaps_json=end.gaps_json, retry_after=retry_after,
     )  # fmt: skip
     return FinishedAttempt(log.task, result, log, end.seconds, progress=progress_from_wire(end.progress))

@@ -17,7 +17,7 @@ def parse(call: Call[Q, Any], body: bytes | str) -> Q:
         details = error.errors(include_url=False)[:5]
     if details[0]["type"] == "json_invalid":
         raise Refused("NOT_JSON", details[0]["msg"])
-    problems = (f"{'.'.join(map(str, one['loc'])) or 'the body'}: {error_message(one)}" for one in details)
+    problems = (f"{'.'.join(map(str, detail['loc'])) or 'the body'}: {error_message(detail)}" for detail in details)
     raise Refused("INVALID_BODY", "; ".join(problems))
 
 

@@ -71,7 +71,9 @@ class SharedSettings:
 
     def values(self, name: str) -> dict[str, tuple[float, bool]]:
         """Return each process's value of a retention, and whether somebody has set it."""
-        return {process: one.retentions[name] for process, one in self.records.items() if name in one.retentions}
+        return {
+            process: record.retentions[name] for process, record in self.records.items() if name in record.retentions
+        }
 
     def store_retention(self, name: str) -> float:
         """Return the value of one of IN_STORE for a store without an archive."""

@@ -109,7 +109,7 @@ def _sample(archive: Archive) -> CheckResult:
     try:
         with archive.tables.reading() as connection:
             tasks = dump.sample(connection, SAMPLE)
-        for task, output in [(one, output) for one in tasks for output in one.outputs]:
+        for task, output in [(row, output) for row in tasks for output in row.outputs]:
             try:
                 # The end of the output needs the object's index and its last block.
                 read_output(archive.objects, StoredOutput(output.size, output.key, output.data), -1)

@@ -70,7 +70,9 @@ class ArchiveReader:
             found = self._tables.newest(task_ids)
         except CorruptTask:
             # `tasks` reports the row.
-            return {} if len(task_ids) == 1 else {k: v for one in task_ids for k, v in self.newest([one]).items()}
+            return (
+                {} if len(task_ids) == 1 else {k: v for task_id in task_ids for k, v in self.newest([task_id]).items()}
+            )
         return {task_id: ArchivedTask(task_id, row.fields, row.history) for task_id, row in found.items()}
 
     def audit(self) -> Iterator[tuple[str, Mapping[str, str]]]:
@@ -152,7 +154,14 @@ class ArchiveReader:
         """Compare only the sizes, because the files of a year can be terabytes."""
         uploads = dict(_uploads(row))
         prefix = task_prefix(*row.key)
-        sizes = {one.name.removeprefix(prefix): one.size for one in self._objects.list(prefix)} if uploads else {}
+        sizes = (
+            {
+                stored_object.name.removeprefix(prefix): stored_object.size
+                for stored_object in self._objects.list(prefix)
+            }
+            if uploads
+            else {}
+        )
         for attempt, stored in uploads.items():
             own = f"artifacts-{attempt}-"
             if sizes.pop(f"{own}list", None) is None:

@@ -37,7 +37,7 @@ class StoreArtifacts(Operations):
         lists = [self._document(task, task.attempt) for task in found[:TASKS_LISTED]]
         return [
             *map(_shortened, lists),
-            *(ShortList(taskId=one.task_id, state=one.uploads[one.attempt].state) for one in found[TASKS_LISTED:]),
+            *(ShortList(taskId=task.task_id, state=task.uploads[task.attempt].state) for task in found[TASKS_LISTED:]),
         ]
 
     @reads(Role.VIEWER, project=From.TASK)
@@ -82,7 +82,8 @@ class StoreArtifacts(Operations):
             "state": upload.state if upload else "none" if self._files.limits.files else "off",
             "files": [_artifact(file, state) for file, _, state in self._placed(task, attempt)],
             "skipped": [
-                {"path": one.path, "reason": one.reason, "detail": REASONS[one.reason]} for one in listed.skipped
+                {"path": skipped.path, "reason": skipped.reason, "detail": REASONS[skipped.reason]}
+                for skipped in listed.skipped
             ],
             "moreSkipped": listed.more_skipped,
         }

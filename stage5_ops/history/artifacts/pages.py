@@ -34,7 +34,7 @@ def files_of_workflow(visit: PageRequest, tasks: Sequence[StepDocument]) -> Sequ
         return None
     except DtsError:
         return []
-    return [{**one, "name": names[one["taskId"]]} for one in found]
+    return [{**listing, "name": names[listing["taskId"]]} for listing in found]
 
 
 def download(visit: PageRequest) -> Response:

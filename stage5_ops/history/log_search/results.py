@@ -48,7 +48,7 @@ class MatchPage:
 
     def document(self) -> SearchPage:
         """Return it as the REST API and RPC send it."""
-        matches = [{"task": task_document(one.task), **asdict(one.found)} for one in self.matches]
+        matches = [{"task": task_document(match.task), **asdict(match.found)} for match in self.matches]
         return {
             "matches": cast(list[MatchDocument], matches),
             "nextCursor": self.next_cursor or None,
@@ -60,7 +60,10 @@ class MatchPage:
     def of(cls, document: SearchPage) -> Self:
         """Read what `document` returned."""
         matches = [
-            Match(task_from_document(one["task"]), MatchingLine(one["attempt"], one["line"], one["start"], one["end"]))
-            for one in document["matches"]
+            Match(
+                task_from_document(match["task"]),
+                MatchingLine(match["attempt"], match["line"], match["start"], match["end"]),
+            )
+            for match in document["matches"]
         ]
         return cls(matches, document["nextCursor"] or "", document["timedOut"], document.get("unreadable", ()))

@@ -59,8 +59,8 @@ class OutputSearch:
             while True:
                 found, position = parts[name](limit - len(matches), position)
                 # A task can end, and be archived, between two parts.
-                seen = {one.task.task_id for one in matches}
-                matches += [one for one in found if one.task.task_id not in seen]
+                seen = {match.task.task_id for match in matches}
+                matches += [match for match in found if match.task.task_id not in seen]
                 if not position:
                     break
                 if len(matches) == limit or self._left() <= 0:

@@ -38,7 +38,7 @@ class RunFinder(TaskFinder):
     def __init__(self, store: TaskStore, job_ids: Sequence[str]) -> None:
         super().__init__(store.redis, store.keys)
         self._store, self.job_ids = store, job_ids
-        self._indexes = [JobKeys(store.keys).runs(one) for one in job_ids]
+        self._indexes = [JobKeys(store.keys).runs(job_id) for job_id in job_ids]
 
     def _sources(self, query: Query) -> list[str]:
         return self._indexes

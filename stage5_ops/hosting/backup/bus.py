@@ -28,7 +28,11 @@ def store_waiting_updates(store: TaskStore, client: Callable[..., Redis]) -> int
     with closing(RedisBus(client, keys, IdGenerator(clock), session=0)) as bus:
 
         def waiting(queue: str) -> int:
-            status, logs = (one.waiting for one in bus.traffic() if one.name in (keys.status_queue, keys.logs_queue))
+            status, logs = (
+                destination.waiting
+                for destination in bus.traffic()
+                if destination.name in (keys.status_queue, keys.logs_queue)
+            )
             return status if queue == keys.status_queue else logs
 
         count = waiting(keys.status_queue) + waiting(keys.logs_queue)

@@ -98,7 +98,7 @@ def restored_report(
         lines.append(f"Unfinished: {begun:,} with agents, {waiting:,} waiting. They may have run since then.{first}")
     else:
         lines.append("No task was unfinished.")
-    rows = [(one.task_id, one.status, one.agent, one.spec.name) for one in restored.unfinished[:SHOWN]]
+    rows = [(task.task_id, task.status, task.agent, task.spec.name) for task in restored.unfinished[:SHOWN]]
     start = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
     machines = sorted(restored.machines.items())
     notes = [

@@ -10,8 +10,8 @@ from stage5_ops.hosting.backup.file import KEYS
 
 def read_secret_keys(directory: DataDirectory) -> dict[str, bytes]:
     """Return the files by their names in a backup. Raises OSError."""
-    files = sorted(one for one in directory.keys.rglob("*") if one.is_file() and one.suffix != PARTIAL)
-    return {KEYS + one.relative_to(directory.keys).as_posix(): one.read_bytes() for one in files}
+    files = sorted(file for file in directory.keys.rglob("*") if file.is_file() and file.suffix != PARTIAL)
+    return {KEYS + file.relative_to(directory.keys).as_posix(): file.read_bytes() for file in files}
 
 
 def check_secret_keys(directory: DataDirectory, files: Mapping[str, bytes]) -> None:

@@ -135,10 +135,11 @@ def machine_names() -> list[str]:
     host = socket.gethostname()
     names = [name.lower() for name in (host, host.partition(".")[0], _full_name(host))]
     addresses = [
-        one.address
+        address.address
         for interface in psutil.net_if_addrs().values()
-        for one in interface
-        if one.family in (socket.AF_INET, socket.AF_INET6) and not ipaddress.ip_address(one.address).is_link_local
+        for address in interface
+        if address.family in (socket.AF_INET, socket.AF_INET6)
+        and not ipaddress.ip_address(address.address).is_link_local
     ]
     return list(dict.fromkeys([*filter(HOST_NAME.fullmatch, names), *addresses, "localhost", "127.0.0.1", "::1"]))
 

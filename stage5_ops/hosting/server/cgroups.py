@@ -14,7 +14,7 @@ from common.executors.containment.cgroups import hierarchies
 def vacate_own_group() -> Path | None:
     """If this process is alone in a group that it may change, move into a subgroup. Returns the vacated group."""
     with suppress(OSError, ValueError, IndexError, StopIteration):
-        group = next(one for one in hierarchies() if not one.controllers and one.writable)
+        group = next(hierarchy for hierarchy in hierarchies() if not hierarchy.controllers and hierarchy.writable)
         if (group.directory / "cgroup.procs").read_text().split() == [str(os.getpid())]:
             _enter(group.directory / "server")
             for controller in group.limits():

@@ -34,9 +34,9 @@ class SharedKeys:
         """Return the content of each key by its name. Other files, such as an editor's copies, are left out."""
         files = self.path.iterdir() if self.path.exists() else ()
         return {
-            one.name: one.read_bytes()
-            for one in files
-            if one.is_file() and _NAME.fullmatch(one.name) and one.suffix != PARTIAL
+            file.name: file.read_bytes()
+            for file in files
+            if file.is_file() and _NAME.fullmatch(file.name) and file.suffix != PARTIAL
         }
 
     def create_missing(self) -> None:

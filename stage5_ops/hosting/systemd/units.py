@@ -64,7 +64,7 @@ class Unit:
             "",
             "[Service]",
             "Type=exec",
-            f"ExecStart={' '.join((program, *(one.replace('$', '$$') for one in arguments)))}",
+            f"ExecStart={' '.join((program, *(argument.replace('$', '$$') for argument in arguments)))}",
             *([f"Environment={_quoted(f'DTS_HOME={self.data}')}"] if self._direct_agent else ()),
             *([UNTRUSTED + self.untrusted] if self.untrusted else ()),
             # systemd reads this value as a pattern, and without quotes.

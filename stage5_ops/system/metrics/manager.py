@@ -83,7 +83,7 @@ class SystemCollector(Service):
             self._tasks.labels(status).set(count)
         self._next.set(self._store.next_waits())
         self._unplaceable.set(self._store.unplaceable_waits()[0])
-        self._unreachable.set(sum(one["tasks"] for one in unreachable_agents(self._store.redis, self._store.keys)))
+        self._unreachable.set(sum(agent["tasks"] for agent in unreachable_agents(self._store.redis, self._store.keys)))
         self._late.set(LateStore(self._store).count_open())
         self._given_up.set(self._store.given_up())
         for outcome, count in self._store.schedule_outcomes().items():
@@ -116,7 +116,7 @@ class SystemCollector(Service):
     def _read_bus(self) -> None:
         pushed = self._store.keys.tasks_queue
         letters = Traffic(self._store.keys.dead_letters(pushed), self._store.unread())
-        seen = {one.name: one.waiting for one in [*self._bus.traffic(), letters]}
+        seen = {destination.name: destination.waiting for destination in [*self._bus.traffic(), letters]}
         # Remove destinations that no longer exist, or their last value would stay forever.
         for name in self._known - seen.keys():
             self._kind(name).remove(name)

@@ -53,7 +53,7 @@ def list_agents(visit: PageRequest) -> Response:
 def show_agent(visit: PageRequest) -> Response:
     """Show an agent with its tasks and recent failures."""
     name = _agent(visit)
-    one = next((one for one in _agents(visit) if one["agent"] == name), None)
+    one = next((agent for agent in _agents(visit) if agent["agent"] == name), None)
     if one is None:
         raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(name)))
     find = visit.context.service.find
@@ -102,9 +102,9 @@ def _agents(visit: PageRequest) -> list[AgentRow]:
     for problem in overview["problems"]["problems"] if "problems" in overview else ():
         if problem["kind"] in AGENT_KINDS:
             problems[problem["subject"]].append(problem["summary"])
-    seen = {one["agent"]: one for one in overview["agents"]}
+    seen = {agent["agent"]: agent for agent in overview["agents"]}
     try:
-        joined = {one["agent"]: one for one in Enrollment.on(visit.context.service).list_joined_agents()}
+        joined = {agent["agent"]: agent for agent in Enrollment.on(visit.context.service).list_joined_agents()}
     except DtsError:
         # Task-managers of an earlier version don't know joined agents.
         joined = {}
@@ -118,12 +118,12 @@ def _agents(visit: PageRequest) -> list[AgentRow]:
         {
             "project": DEFAULT_PROJECT,
             "guests": [],
-            **one,
+            **agent,
             "identity": joined.get(name),
-            "stopping": is_stopping(one),
+            "stopping": is_stopping(agent),
             "problems": problems[name],
         }
-        for name, one in seen.items()
+        for name, agent in seen.items()
     ]
 
 

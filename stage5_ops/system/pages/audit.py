@@ -16,7 +16,11 @@ from stage5_ops.console.zones import named_zone, with_zone
 
 SHOWN = 100
 FIELDS = ("since", "until", "user", "verb", "id")
-VERBS = (*dict.fromkeys(one.verb for one in all_operations().values() if one.verb), "store.repair", REFUSED)
+VERBS = (
+    *dict.fromkeys(operation.verb for operation in all_operations().values() if operation.verb),
+    "store.repair",
+    REFUSED,
+)
 """The verbs of all operations, that of `dts doctor`, and that of refusals."""
 
 

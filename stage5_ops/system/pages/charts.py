@@ -38,9 +38,9 @@ def chart(minutes: Sequence[Minute], now: float, hours: int, *values: Callable[[
     """Return a chart of the last hours, with a line for each of the values."""
     step = MINUTE * max(1, -(-60 * hours // POINTS))
     groups: dict[float, list[Minute]] = {}
-    for one in minutes:
-        if now - one["at"] <= 3600 * hours:
-            groups.setdefault(one["at"] // step * step, []).append(one)
+    for minute in minutes:
+        if now - minute["at"] <= 3600 * hours:
+            groups.setdefault(minute["at"] // step * step, []).append(minute)
     lines = [[(at, sum(map(value, group)) / len(group)) for at, group in groups.items()] for value in values]
     top = _round_up(max((value for line in lines for _, value in line), default=0.0))
     return Chart([_line(line, now, 3600.0 * hours, step, top) for line in lines], top)
@@ -101,10 +101,10 @@ def bars(task: TaskDocument, attempts: Sequence[Mapping[str, Any]], now: float) 
             yield Bar(kind, round(x, 2), round(max(0.6, min(100 - x, ((last or end) - first) * scale)), 2))
 
     rows = []
-    for one in attempts:
-        given, started, ended = (to_seconds_or_none(one[name]) for name in ("assignedAt", "startedAt", "endedAt"))
-        how = str((one["ended"] or {}).get("to", "RUNNING"))
-        rows.append([*piece("given", given, started or ended), *piece(_kind(one, how), started, ended)])
+    for attempt in attempts:
+        given, started, ended = (to_seconds_or_none(attempt[name]) for name in ("assignedAt", "startedAt", "endedAt"))
+        how = str((attempt["ended"] or {}).get("to", "RUNNING"))
+        rows.append([*piece("given", given, started or ended), *piece(_kind(attempt, how), started, ended)])
     return rows
 
 

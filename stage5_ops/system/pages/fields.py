@@ -114,12 +114,12 @@ def _command(text: str) -> str | list[str]:
 
 
 def _as_pairs(value: Mapping[str, Any]) -> str:
-    return ", ".join(f"{name}:{one}" for name, one in value.items())
+    return ", ".join(f"{name}:{item}" for name, item in value.items())
 
 
 def _as_lines(value: Mapping[str, str]) -> str:
-    plain = not any("\n" in one or "\r" in one for one in value.values())
-    return "\n".join(f"{name}={one}" for name, one in value.items()) if plain else _as_json(value)
+    plain = not any("\n" in item or "\r" in item for item in value.values())
+    return "\n".join(f"{name}={item}" for name, item in value.items()) if plain else _as_json(value)
 
 
 def _as_json(value: object) -> str:
@@ -209,30 +209,30 @@ _LISTED = (
     Field("outputLimit", "output", _bytes, hint="8388608"),
     Field("notify", "output", _receivers, _as_json, hint='{"url": "https://example.com/hook"}'),
 )
-_KNOWN = {one.name for one in _LISTED}
+_KNOWN = {field.name for field in _LISTED}
 _MODEL = {field.alias or name: (name, field) for name, field in TaskSpec.model_fields.items()}
 FIELDS = (*_LISTED, *(Field(name, "output", _json, _as_json) for name in _MODEL if name not in _KNOWN))
 """All fields of a task."""
-BY_NAME = {one.name: one for one in FIELDS}
+BY_NAME = {field.name: field for field in FIELDS}
 _USUAL = {name: field.get_default(call_default_factory=True) for name, (_, field) in _MODEL.items()}
 
 
 def form_values(task: Mapping[str, Any]) -> dict[str, str]:
     """Return the texts of a form that submits the same task again. Only its times are left out."""
     changed = {name: value for name, value in _changed(task).items() if name not in ("startAt", "startBy")}
-    return {one.name: one.write(changed[one.name]) for one in FIELDS if one.name in changed}
+    return {field.name: field.write(changed[field.name]) for field in FIELDS if field.name in changed}
 
 
 def settings_of(task: Mapping[str, Any], words: Catalogue) -> list[tuple[str, str]]:
     """Return labels and values of the settings that differ from their defaults, except for command and files."""
     # For all roles, because they share rendered pages.
     known = hide_urls(_changed(readable(task)))
-    shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name", "files")]
+    shown = [field for field in FIELDS if field.name in known and field.name not in ("content", "name", "files")]
     if "needs" in known and task.get("workflow"):
         known["needs"] = [need.removeprefix(f"{task['workflow']}.") for need in known["needs"]]
     if "kwargs" in known:
         known["kwargs"] = shorten_value(_as_json(known["kwargs"]))
-    return [setting_row(one.name, known[one.name], words) for one in shown]
+    return [setting_row(field.name, known[field.name], words) for field in shown]
 
 
 def label_of(field: Field, words: Catalogue) -> str:
@@ -243,14 +243,14 @@ def label_of(field: Field, words: Catalogue) -> str:
 def submission_of(given: Mapping[str, str], request_id: str) -> tuple[Submission | None, dict[str, str]]:
     """Return the task in a form, or what is wrong with its fields: name -> error. '' is the form as a whole."""
     values, wrong = dict[str, Any](), dict[str, str]()
-    for one in FIELDS:
-        text = given.get(one.name, "")
+    for field in FIELDS:
+        text = given.get(field.name, "")
         if not trimmed(text):
             continue
         try:
-            values[_MODEL[one.name][0]] = one.read(text if one.exact else trimmed(text))
+            values[_MODEL[field.name][0]] = field.read(text if field.exact else trimmed(text))
         except InvalidTask as error:
-            wrong[one.name] = str(error)
+            wrong[field.name] = str(error)
     if not trimmed(given.get("content", "")):
         wrong["content"] = phrase("form.content", "enter a command or script")
     if not wrong:

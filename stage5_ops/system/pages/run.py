@@ -174,7 +174,11 @@ def _decisions(
     approvals = [job["approval"] for task in tasks if task and (job := task["job"]) and job.get("approval")]
     own = decisions_in(visit.context.service.history(run["taskId"])) if approvals and "taskId" in run else []
     listed = [] if "taskId" in run else run.get("decisions", [])
-    made: list[Mapping[str, Any]] = [*own, *(one for one in approvals if one["state"] in DECIDED), *listed]
+    made: list[Mapping[str, Any]] = [
+        *own,
+        *(approval for approval in approvals if approval["state"] in DECIDED),
+        *listed,
+    ]
     by_time = {(decision["decidedAt"], decision["decidedBy"]): decision for decision in made}
     return [by_time[key] for key in sorted(by_time)]
 

@@ -27,7 +27,7 @@ def form(visit: PageRequest) -> Response:
 
     It contains a requestId, so that sending it twice creates only one task.
     """
-    given = {one.name: request.args[one.name] for one in FIELDS if request.args.get(one.name)}
+    given = {field.name: request.args[field.name] for field in FIELDS if request.args.get(field.name)}
     if request.args.get("from"):
         task_id = parse_path({"taskId": request.args["from"]})["taskId"]
         task = visit.context.service.get(task_id)
@@ -39,7 +39,7 @@ def form(visit: PageRequest) -> Response:
 
 def submit(visit: PageRequest) -> Response:
     """Submit the task, or show the form again with the errors beside the fields."""
-    given = {one.name: request.form[one.name] for one in FIELDS if request.form.get(one.name)}
+    given = {field.name: request.form[field.name] for field in FIELDS if request.form.get(field.name)}
     visit.project = chosen_project(request.form) or visit.project
     request_id = request.form.get("requestId", "")
     times = {name: with_zone(given[name], named_zone(request.form)) for name in TIMES if name in given}
@@ -83,7 +83,7 @@ def _form(
     except DtsError:
         # Without a list, the type can be typed.
         agents = []
-    types = {type_ for one in agents if one["state"] != "gone" for type_ in one.get("types") or ()}
+    types = {type_ for agent in agents if agent["state"] != "gone" for type_ in agent.get("types") or ()}
     return visit.page(
         "submit.html",
         status,
@@ -91,7 +91,7 @@ def _form(
         project=given.get("project") or visit.project or DEFAULT_PROJECT,
         requestId=request_id,
         wrong=wrong,
-        focus=next((one.name for one in FIELDS if one.name in wrong), "content"),
+        focus=next((field.name for field in FIELDS if field.name in wrong), "content"),
         fields=FIELDS,
         groups=GROUPS,
         label=label_of,

@@ -45,7 +45,9 @@ def show_system(visit: PageRequest) -> Response:
         pace=chart(minutes, now, hours, _finished, _failed),
         depth=chart(minutes, now, hours, lambda one: one["PENDING"], lambda one: one["RUNNING"]),
         agents=_capacity(seen["agents"]),
-        lag=None if seen["traffic"] is None else sum(one["waiting"] for one in live_destinations(seen["traffic"])),
+        lag=None
+        if seen["traffic"] is None
+        else sum(destination["waiting"] for destination in live_destinations(seen["traffic"])),
     )
 
 
@@ -70,7 +72,7 @@ def _failed(minute: Minute) -> float:
 
 def live_destinations(traffic: list[Destination]) -> list[Destination]:
     """Return the destinations without dead-letter queues, which nobody reads automatically."""
-    return [one for one in traffic if not one["name"].endswith((".dlq", ":dead"))]
+    return [destination for destination in traffic if not destination["name"].endswith((".dlq", ":dead"))]
 
 
 PAGES = [

@@ -88,12 +88,12 @@ def list_tasks(visit: PageRequest) -> Response:
     has_failed = not rows and (wrong or "job" not in asked)
     if len(titled) == 1 and has_failed and LIVE not in request.headers:
         return visit.then(titled.popitem()[1])
-    trail = [one for one in asked.get("trail", "").split(" ") if one]
+    trail = [earlier for earlier in asked.get("trail", "").split(" ") if earlier]
     return visit.page(
         "runs.html",
         400 if wrong else 200,
         live=not here and not text,
-        lines={one.task.task_id: one.found for one in searched.matches},
+        lines={match.task.task_id: match.found for match in searched.matches},
         timed_out=searched.timed_out,
         unreadable=searched.unreadable,
         quick=quick and bool(text),
@@ -107,7 +107,9 @@ def list_tasks(visit: PageRequest) -> Response:
         steps=steps,
         total=total,
         counts=visit.overview()["counts"] if steps and visit.may("viewer") else None,
-        statuses=dict.fromkeys([*STATUSES, *(one for one in Status if steps or one in asked.getlist("status"))]),
+        statuses=dict.fromkeys(
+            [*STATUSES, *(status for status in Status if steps or status in asked.getlist("status"))]
+        ),
         ranges=RANGES,
         reason=reason,
         task_error_line=task_error_line,

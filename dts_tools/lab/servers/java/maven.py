@@ -67,7 +67,7 @@ class Maven:
                     raise BadSetting(
                         f"Maven's settings in {file} can't be read: {error}. Correct the file, or set DTS_MAVEN_URL"
                     ) from error
-        local = next((text for one in found if (text := _text(one, "localRepository"))), "")
+        local = next((text for settings in found if (text := _text(settings, "localRepository"))), "")
         remote = Repository.at(_checked(url, "DTS_MAVEN_URL")) if url else _mirror_of_central(found)
         return cls(remote, Path(local) if local else Path.home() / ".m2" / "repository")
 
@@ -89,7 +89,9 @@ def _mirror_of_central(found: list[ET.Element]) -> Repository:
     mirrors = [mirror for settings in found for mirror in settings.findall("mirrors/mirror")]
     named = (mirror for mirror in mirrors if _text(mirror, "mirrorOf") == CENTRAL_ID)
     # Like in Maven, a mirror that names `central` takes precedence over those with patterns.
-    mirror = next(named, None) or next((one for one in mirrors if covers(_text(one, "mirrorOf"))), None)
+    mirror = next(named, None) or next(
+        (candidate for candidate in mirrors if covers(_text(candidate, "mirrorOf"))), None
+    )
     if mirror is None:
         return Repository.at(CENTRAL, proxy=_proxy(found, CENTRAL))
     name = f"mirror {_text(mirror, 'id')!r} of Maven's settings"

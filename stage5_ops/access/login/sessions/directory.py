@@ -40,7 +40,9 @@ class SessionDirectory:
     def end_all(self, person: str) -> EndedSessions:
         """End all sessions of one person, and the login links that they have created."""
         sessions = self.find(person)["sessions"]
-        people = {person_id(one["person"]): one["person"] for one in reversed(sessions)} or self._link_creators(person)
+        people = {
+            person_id(session["person"]): session["person"] for session in reversed(sessions)
+        } or self._link_creators(person)
         if len(people) > 1:
             names = ", ".join(sorted(people.values()))
             raise Problem(BAD_QUERY, f"person: several people are called {person}; give the whole name: {names}")
@@ -48,7 +50,7 @@ class SessionDirectory:
             return {"person": None, "ended": []}
         (name,) = people.values()
         # If an answer was lost, the repeated call finds nothing to end.
-        ended = {*self._end(name, ""), *(one["sessionId"] for one in sessions)}
+        ended = {*self._end(name, ""), *(session["sessionId"] for session in sessions)}
         return {"person": name, "ended": sorted(ended)}
 
     def _link_creators(self, person: str) -> dict[str, str]:

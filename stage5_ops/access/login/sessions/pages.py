@@ -32,7 +32,7 @@ def end_any(visit: PageRequest) -> Response:
 def _page(visit: PageRequest, template: str, directory: SessionDirectory, person: str) -> Response:
     current = session_id(visit.token.digest) if visit.token and visit.session.secret else ""
     found = directory.find(person)
-    people = {person_id(one["person"]) for one in found["sessions"]}
+    people = {person_id(session["person"]) for session in found["sessions"]}
     # Not live: open pages share one rendering, but this one depends on the user.
     return visit.page(template, live=False, **found, current=current, person=person, one_person=len(people) == 1)
 

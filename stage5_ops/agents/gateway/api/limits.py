@@ -108,7 +108,7 @@ class AgentLimits:
         with self._lock:
             kept = self._connections[agent]
             if connection not in kept:
-                kept -= [one for one in kept if one.fileno() < 0]
+                kept -= [other for other in kept if other.fileno() < 0]
                 if len(kept) < KEPT_CONNECTIONS:
                     kept.add(connection)
             return connection in kept

@@ -50,14 +50,16 @@ class JoinedAttempts:
 
     def start(self, who: Identity, request: protocol.StartRequest) -> Pipelined[protocol.StartAnswer]:
         """Store the results that the request brings, and ask the start gate."""
-        attempts = [Attempt(one.task_id, one.attempt) for one in request.attempts]
+        attempts = [Attempt(attempt.task_id, attempt.attempt) for attempt in request.attempts]
         if request.confirm:
             confirmed = self._store.confirm(attempts, who.agent, request.boot)
             return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
         ends = yield from self._read_ends(request.ends, who.agent)
         results, answers = yield from self._store.report_and_start(ends, attempts, who.agent, request.boot)
         reported = self._record(ends, results, who.agent) if ends else []
-        outcomes = [(answer, one.task_id, one.attempt) for one, (answer, _) in zip(attempts, answers, strict=True)]
+        outcomes = [
+            (answer, attempt.task_id, attempt.attempt) for attempt, (answer, _) in zip(attempts, answers, strict=True)
+        ]
         log_by_outcome(log, "asked to start", outcomes, agent=who.agent, boot=request.boot)
         return protocol.StartAnswer(grants=[_grant(answer, task) for answer, task in answers], ends=reported)
 
@@ -80,13 +82,15 @@ class JoinedAttempts:
             answers = yield from self._gateway.append_output(who.agent, chunks)
         if tails:
             yield from self._store.write_tails(tails, who.agent)
-        return protocol.OutputAnswer(chunks=[protocol.Stored(answer=one, length=length) for one, length in answers])
+        return protocol.OutputAnswer(
+            chunks=[protocol.Stored(answer=answer, length=length) for answer, length in answers]
+        )
 
     def report(self, who: Identity, request: protocol.ReportRequest) -> Pipelined[protocol.ReportAnswer]:
         """Store results, and take back attempts that have not started."""
         ends = yield from self._read_ends(request.ends, who.agent)
         results, _ = yield from self._store.report_and_start(ends, [], who.agent, request.boot)
-        returned = [Attempt(one.task_id, one.attempt, who.agent, request.boot) for one in request.returned]
+        returned = [Attempt(attempt.task_id, attempt.attempt, who.agent, request.boot) for attempt in request.returned]
         return protocol.ReportAnswer(
             ends=self._record(ends, results, who.agent) if ends else [],
             returned=self._hand_back(returned, who.agent) if returned else [],
@@ -104,8 +108,8 @@ class JoinedAttempts:
         self._store.observe(ENDS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK])
         if refused := Counter[Answer](answer for answer in answers if answer is not Answer.OK):
             self._store.applied({}, refused)
-            late = [(one, end.task.task_id, end.task.attempt) for end, one in zip(ends, answers, strict=True)]
-            log_by_outcome(log, f"update of {agent} refused", [one for one in late if not one[0].done])
+            late = [(answer, end.task.task_id, end.task.attempt) for end, answer in zip(ends, answers, strict=True)]
+            log_by_outcome(log, f"update of {agent} refused", [entry for entry in late if not entry[0].done])
         return [answer.value if answer.done else Answer.FENCED.value for answer in answers]
 
     def _with_fitting_logs(self, ends: Sequence[FinishedAttempt]) -> Pipelined[list[FinishedAttempt]]:
@@ -124,8 +128,8 @@ class JoinedAttempts:
         back = self._store.hand_back(attempts, agent)
         done = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in back if answer.done]
         log_by_outcome(log, "handed back", done)
-        taken = {one[1:] for one in done}
-        return [(Answer.OK if one[:2] in taken else Answer.FENCED).value for one in attempts]
+        taken = {entry[1:] for entry in done}
+        return [(Answer.OK if attempt[:2] in taken else Answer.FENCED).value for attempt in attempts]
 
 
 def _grant(answer: Answer, task: Task | None) -> protocol.Grant:

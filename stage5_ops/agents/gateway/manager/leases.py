@@ -39,7 +39,13 @@ class JoinedLeases:
         agent, boot = who.agent, request.boot
         # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
         self._store.require([JOINED_AGENTS], Rejected)
-        ended = json.dumps({one.boot: one.how for one in request.ended if not one.proof or one.proof.certain})
+        ended = json.dumps(
+            {
+                ended_boot.boot: ended_boot.how
+                for ended_boot in request.ended
+                if not ended_boot.proof or ended_boot.proof.certain
+            }
+        )
         fields = _lease_fields(who, request)
         if request.lapsed:
             # Its renewals may all have arrived. Only the agent knows that their answers came too late.
@@ -145,7 +151,7 @@ def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | i
         fields["grace"] = info.grace
     if request.spooled:
         fields["spooled"] = json.dumps(request.spooled)
-    for one in request.ended:
-        if one.proof:
-            fields |= {"before": one.boot, "proof": json.dumps(proof_from_wire(one.proof).record())}
+    for ended_boot in request.ended:
+        if ended_boot.proof:
+            fields |= {"before": ended_boot.boot, "proof": json.dumps(proof_from_wire(ended_boot.proof).record())}
     return [part for pair in fields.items() for part in pair]

@@ -38,7 +38,7 @@ class AbsenceScan(Service):
     def step(self) -> float:
         view = self._roster.read()
         self._registry.announce(view)
-        absent = [name for name, one in view.boots.items() if view.is_silent(one) or one.lease.revoked]
+        absent = [name for name, boot in view.boots.items() if view.is_silent(boot) or boot.lease.revoked]
         self._all_present = not absent
         if absent:
             self._take_back(absent)
@@ -67,15 +67,15 @@ class AbsenceScan(Service):
     def _mark(self, view: RosterView, agents: Sequence[str]) -> None:
         """Forget lost agents, and mark silent ones for lists of agents. An outage or overload marks none."""
         absent = [view.boots[agent] for agent in agents]
-        for one in [one for one in absent if view.is_lost(one)][:BATCH]:
-            self._presence.lost(one.agent, one.boot, one.expiry)
-            log.warning("%s is lost: its lease has ended", one.agent, extra={"boot": one.boot})
+        for boot in [boot for boot in absent if view.is_lost(boot)][:BATCH]:
+            self._presence.lost(boot.agent, boot.boot, boot.expiry)
+            log.warning("%s is lost: its lease has ended", boot.agent, extra={"boot": boot.boot})
         if view.server_delay:
             return
-        unmarked = [one for one in absent if one.lease.fields and not (one.lease.silent or one.lease.revoked)]
-        for one in [one for one in unmarked if view.absent_for(one) > one.silent_after and view.now < one.expiry][
+        unmarked = [boot for boot in absent if boot.lease.fields and not (boot.lease.silent or boot.lease.revoked)]
+        for boot in [boot for boot in unmarked if view.absent_for(boot) > boot.silent_after and view.now < boot.expiry][
             :BATCH
         ]:
-            self._presence.silent(one.agent, one.boot, one.expiry)
-            seconds = (view.now - one.renewed) / 1000
-            log.warning("%s gets no tasks: it has not renewed its lease for %.0f s", one.agent, seconds)
+            self._presence.silent(boot.agent, boot.boot, boot.expiry)
+            seconds = (view.now - boot.renewed) / 1000
+            log.warning("%s gets no tasks: it has not renewed its lease for %.0f s", boot.agent, seconds)

@@ -50,7 +50,7 @@ class JoinedScheduling:
     def loads(self) -> list[Heartbeat]:
         """Return the heartbeats of the agents that are not silent; none unless this scheduler leads. Never blocks."""
         view = self._roster.view
-        return [one.heartbeat for one in view.boots.values() if one.heartbeat and not view.is_silent(one)]
+        return [boot.heartbeat for boot in view.boots.values() if boot.heartbeat and not view.is_silent(boot)]
 
     def scans(self, store: TaskStore, term: Term) -> list[Service]:
         """Return the scans of joined agents, for one term. `store` is that of the leader."""

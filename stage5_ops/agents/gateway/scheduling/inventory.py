@@ -63,13 +63,13 @@ class InventoryScan(Service):
         drained = {agent for agent, why in self._store.shut().items() if why == "drained" and agent in boots}
         self._wakeups.ring(drained ^ self._drained)
         self._drained = drained
-        new = [(one, beat) for one in boots.values() if (beat := one.heartbeat) and self._is_new(one.agent, beat)]
-        for (one, beat), assigned in zip(new, self._store.assigned_at([one.agent for one, _ in new]), strict=True):
-            seen = self._seen.get(one.agent)
-            if seen and seen.agreed == (beat.held, assigned) and not one.lease.strays:
-                self._seen[one.agent] = replace(seen, number=beat.number)
+        new = [(boot, beat) for boot in boots.values() if (beat := boot.heartbeat) and self._is_new(boot.agent, beat)]
+        for (boot, beat), assigned in zip(new, self._store.assigned_at([boot.agent for boot, _ in new]), strict=True):
+            seen = self._seen.get(boot.agent)
+            if seen and seen.agreed == (beat.held, assigned) and not boot.lease.strays:
+                self._seen[boot.agent] = replace(seen, number=beat.number)
             else:
-                self._compare(one, beat, assigned)
+                self._compare(boot, beat, assigned)
         return EVERY
 
     def may_idle(self) -> bool:

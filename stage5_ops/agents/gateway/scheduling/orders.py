@@ -21,8 +21,10 @@ class OrdersWithJoined:
     def publish(self, orders: Sequence[Order]) -> None:
         """Orders for a boot of unknown kind that has no lease are dropped. The scans repeat them if it comes back."""
         boots = self._roster.view.boots
-        joined = {one.agent for one in orders if one.agent in boots}
-        unknown = {one.agent for one in orders if one.agent not in joined and self._direct.get(one.agent) != one.boot}
+        joined = {order.agent for order in orders if order.agent in boots}
+        unknown = {
+            order.agent for order in orders if order.agent not in joined and self._direct.get(order.agent) != order.boot
+        }
         for agent, fields in self._leases(unknown).items() if unknown else ():
             if (lease := StoredLease(fields)).joined:
                 joined.add(agent)
@@ -30,7 +32,7 @@ class OrdersWithJoined:
                 self._direct[agent] = lease.boot
         # First, because an outage of Kafka does not concern joined agents.
         self._wakeups.ring(joined)
-        if direct := [one for one in orders if one.agent in self._direct and one.agent not in joined]:
+        if direct := [order for order in orders if order.agent in self._direct and order.agent not in joined]:
             self._orders.publish(direct)
 
     def warm(self, agents: Sequence[str]) -> None:

@@ -41,12 +41,14 @@ class RegistryWithJoined:
             return self._registry.watch(group, changed)
         watch = _Watch(self._registry, self._roster, changed)
         with self._lock:
-            self._watches = [*(one for one in self._watches if not one.closed), watch]
+            self._watches = [*(other for other in self._watches if not other.closed), watch]
         return watch
 
     def announce(self, view: RosterView) -> None:
         """Call the watchers if an agent has come or gone, or its readiness or labels have changed. For one thread."""
-        states = {name: (one.info, why_unready(view, one)) for name, one in view.boots.items() if not view.is_lost(one)}
+        states = {
+            name: (boot.info, why_unready(view, boot)) for name, boot in view.boots.items() if not view.is_lost(boot)
+        }
         if states != self._announced:
             self._announced = states
             for watch in self._watches:
@@ -94,4 +96,4 @@ class _Watch:
 
 
 def _joined(view: RosterView) -> dict[str, Info]:
-    return {name: one.info for name, one in view.boots.items() if not view.is_lost(one)}
+    return {name: boot.info for name, boot in view.boots.items() if not view.is_lost(boot)}

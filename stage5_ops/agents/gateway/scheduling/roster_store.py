@@ -108,8 +108,8 @@ class Roster:
     def heartbeats(self) -> dict[str, tuple[Heartbeat, float]]:
         """Read the newest heartbeat of each agent, and its age in seconds."""
         view = self.read()
-        beats = ((one, one.heartbeat) for one in view.boots.values())
-        return {one.agent: (beat, max(0, view.now - one.renewed) / 1000) for one, beat in beats if beat}
+        beats = ((boot, boot.heartbeat) for boot in view.boots.values())
+        return {boot.agent: (beat, max(0, view.now - boot.renewed) / 1000) for boot, beat in beats if beat}
 
     def read(self) -> RosterView:
         """Return the present state."""

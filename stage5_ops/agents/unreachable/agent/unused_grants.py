@@ -52,7 +52,9 @@ class UnusedGrants(Service):
         except Exception:
             self._note(attempts, in_doubt=attempts)
             raise
-        self._note(attempts, [one for one, (answer, _) in zip(attempts, answers, strict=True) if answer in IN_DOUBT])
+        self._note(
+            attempts, [attempt for attempt, (answer, _) in zip(attempts, answers, strict=True) if answer in IN_DOUBT]
+        )
         return answers
 
     def step(self) -> float:
@@ -62,10 +64,12 @@ class UnusedGrants(Service):
         if not due:
             return next_tick(EVERY)
         held = self._held()
-        if unused := self._assigned.give_up(one for one in due if one not in held):
+        if unused := self._assigned.give_up(attempt for attempt in due if attempt not in held):
             # Those that are not granted go back first, so that no late request gets them. A result ends the others.
             self._report.returned(unused)
-            self._report.finished([FinishedAttempt(one, NOT_STARTED, LogChunk(one, 0, "")) for one in unused])
+            self._report.finished(
+                [FinishedAttempt(attempt, NOT_STARTED, LogChunk(attempt, 0, "")) for attempt in unused]
+            )
         self._note([*unused, *held.intersection(due)], in_doubt=())
         return next_tick(EVERY)
 

@@ -39,10 +39,10 @@ def parameter_values(ctx: click.Context, _: click.Parameter, incomplete: str) ->
     def offers() -> Iterator[tuple[str, str]]:
         with open_jobs(ctx) as api:
             job: dict[str, Any] = api.job(job_id) or {}
-        for name, one in (job.get("params") or {}).items():
-            if name not in given or one["type"] == "list":
+        for name, parameter in (job.get("params") or {}).items():
+            if name not in given or parameter["type"] == "list":
                 agents = [agent["agent"] for agent in job.get("allowedAgents", {}).get(name, ())]
-                for value in agents or one.get("choices") or _WORDS.get(str(one["type"])) or [""]:
-                    yield f"{name}={value}", one.get("description") or ""
+                for value in agents or parameter.get("choices") or _WORDS.get(str(parameter["type"])) or [""]:
+                    yield f"{name}={value}", parameter.get("description") or ""
 
     return offered_in_time(ctx, incomplete, offers) if job_id else []

@@ -85,13 +85,13 @@ class JobApi(Jobs):
             raise self._not_found(job_id) from refused
 
     def _not_found(self, job_id: str) -> NotFound:
-        known = {one["jobId"].lower(): one["jobId"] for one in islice(self.jobs(), COMPARED)}
+        known = {job["jobId"].lower(): job["jobId"] for job in islice(self.jobs(), COMPARED)}
         # The console lists schedules, like imported cron lines, among the jobs.
         if read_schedule(self.place, job_id):
             verb = self._command if self._command in ("run", "remove") else "get"
             return NotFound(f"{job_id!r} is a schedule, not a job. Use `dts schedule {verb} {job_id}`")
         typed = job_id.lower()
-        near = get_close_matches(typed, known, n=1) or [one for one in known if typed and typed in one]
+        near = get_close_matches(typed, known, n=1) or [known_id for known_id in known if typed and typed in known_id]
         hint = f" Did you mean {known[near[0]]!r}?" if near else ""
         if RunName.parse(job_id):
             hint = f" It is a run: use `dts {'retry' if self._command == 'run' else 'get'} {job_id}`."

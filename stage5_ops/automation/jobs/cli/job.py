@@ -79,7 +79,7 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
         print_json({"jobs": found})
     elif found or not on_terminal():
         optional = ["when", "next", "description", "revision", "source"]
-        rows = (job_row(cast(BriefJobDocument, one), now) for one in found)
+        rows = (job_row(cast(BriefJobDocument, job), now) for job in found)
         print_table(JOB_COLUMNS, rows, elastic=["description"], optional=optional)
         note_stuck(found)
     else:
@@ -212,7 +212,7 @@ def history(
     if as_json:
         console.print_json({"revisions": shown} if revisions else {"runs": list(map(views.run_document, shown))})
     elif revisions:
-        console.print_table(views.REVISION_COLUMNS, (views.revision_row(one, now) for one in shown))
+        console.print_table(views.REVISION_COLUMNS, (views.revision_row(revision, now) for revision in shown))
     elif shown or not console.on_terminal():
         views.print_runs(shown, now)
     else:
@@ -288,11 +288,11 @@ def _print_job(found: "JobDocument", now: float, commit: str) -> None:
     parameters, definition = parameters_of(found), _definition(found)
     print_details(job_details(found, now, commit))
     if not on_terminal():
-        print_table((), (parameter_row(name, one) for name, one in parameters.items()))
+        print_table((), (parameter_row(name, parameter) for name, parameter in parameters.items()))
         print_details((name, json.dumps(value, ensure_ascii=False)) for name, value in definition.items())
         return
     if parameters:
         print_line("")
-        print_details((f"-p {name}", parameter_text(one)) for name, one in parameters.items())
+        print_details((f"-p {name}", parameter_text(parameter)) for name, parameter in parameters.items())
     if definition:
         click.echo("\n" + many_lines(yaml_text([definition])), nl=False)

@@ -148,8 +148,9 @@ def _is_complete(job: "JobDocument", typed: Mapping[str, str]) -> bool:
     """Return whether all required parameters are given, no others than the job has, and all are of known types."""
     declared = job.get("params") or {}
     return typed.keys() <= declared.keys() and all(
-        one.get("type", "text") in TYPES and (name in typed or one.get("default") is not None or one.get("optional"))
-        for name, one in declared.items()
+        parameter.get("type", "text") in TYPES
+        and (name in typed or parameter.get("default") is not None or parameter.get("optional"))
+        for name, parameter in declared.items()
     )
 
 

@@ -20,8 +20,8 @@ def parameters_of(job: JobDocument) -> dict[str, Parameter]:
     """Return the parameters in a job's document."""
     try:
         return {
-            name: _with_agents(job, name, Parameter.model_validate(one))
-            for name, one in (job.get("params") or {}).items()
+            name: _with_agents(job, name, Parameter.model_validate(parameter))
+            for name, parameter in (job.get("params") or {}).items()
         }
     except ValidationError:
         raise WrongInput(
@@ -45,10 +45,10 @@ def values_for(job: JobDocument, typed: Mapping[str, str]) -> dict[str, Value]:
     parameters = parameters_of(job)
     values = {name: parameters[name].from_text(text) if name in parameters else text for name, text in typed.items()}
     problems = problems_of(parameters, values)
-    missing = [name for name, one in parameters.items() if one.required and name not in values]
+    missing = [name for name, parameter in parameters.items() if parameter.required and name not in values]
     if missing and len(problems) == len(missing) and _on_terminal():
         print_note(Cell(job["jobId"], "bold"), about_job(job))
-        values |= _ask({name: one for name, one in parameters.items() if name not in values})
+        values |= _ask({name: parameter for name, parameter in parameters.items() if name not in values})
         print_note(Cell(f"The same without questions: {command_for(job['jobId'], values)}", "dim"))
     elif problems:
         lines = "".join(f"\n  {one_line(name)} {one_line(problem)}" for name, problem in problems.items())

@@ -22,7 +22,7 @@ def show_definition(visit: PageRequest) -> Response:
     """Show the newest revision, or the one that the query names, and its changes from the one before."""
     job, jobs = find_job(visit), jobs_of(visit)
     revisions = jobs.job_revisions(job["jobId"]) or []
-    numbers = {str(one["revision"]): one["revision"] for one in revisions}
+    numbers = {str(entry["revision"]): entry["revision"] for entry in revisions}
     number = numbers.get(request.args.get("revision", str(job["revision"])))
     shown = jobs.job(job["jobId"], number) if number else None
     if not shown:
@@ -30,7 +30,7 @@ def show_definition(visit: PageRequest) -> Response:
             NOT_FOUND,
             phrase("page.no-revision", "this revision is not stored; the newest one of the job is {}", job["revision"]),
         )
-    before = max((one for one in numbers.values() if one < shown["revision"]), default=0)
+    before = max((other for other in numbers.values() if other < shown["revision"]), default=0)
     earlier = jobs.job(job["jobId"], before) if before else None
     text = as_yaml(visit, shown)
     return visit.page(

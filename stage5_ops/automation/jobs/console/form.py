@@ -94,15 +94,15 @@ class RunForm:
     @property
     def focus(self) -> Field | None:
         """The first wrong field."""
-        return next((one for one in self.fields if one.error), None)
+        return next((field for field in self.fields if field.error), None)
 
     @property
     def values(self) -> dict[str, Value]:
-        return {one.name: (self.dates or {}).get(one.day) or one.value for one in self.fields}
+        return {field.name: (self.dates or {}).get(field.day) or field.value for field in self.fields}
 
     def with_errors(self, problems: Mapping[str, str]) -> "RunForm":
         """Return the form with these messages at the fields that have none yet."""
-        fields = [replace(one, error=one.error or problems.get(one.name, "")) for one in self.fields]
+        fields = [replace(field, error=field.error or problems.get(field.name, "")) for field in self.fields]
         return replace(self, fields=fields)
 
 
@@ -146,7 +146,7 @@ def _sent_field(field: Field, sent: MultiDict[str, str], words: Catalogue) -> Fi
         return replace(field, text=text or "false")
     if param.type == "choice":
         # Browsers change line breaks, also in the values of options.
-        text = next((one for one in param.choices if with_unix_lines(one) == text), text)
+        text = next((choice for choice in param.choices if with_unix_lines(choice) == text), text)
     day = sent.get(field.day_key, "") if param.type == "date" else ""
     error = (
         words("jobs.two-days") if day and text else "" if day or text or param.may_be_empty else words("jobs.missing")

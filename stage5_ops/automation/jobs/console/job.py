@@ -56,7 +56,7 @@ def run_job(visit: PageRequest) -> Response:
     if sent.get("revision") != str(job["revision"]):
         # New parameters get their defaults. A box that is not ticked was not sent, but must stay so.
         known = sent.get("fields", "").split()
-        typed = {one.name: one.value for one in form.fields if one.name in known}
+        typed = {field.name: field.value for field in form.fields if field.name in known}
         return _show(visit, job, replace(form, fields=filled_fields(job, typed), note="jobs.changed"), 409)
     if form.focus:
         return _show(visit, job, form, 422)
@@ -182,7 +182,7 @@ def _runs_of_day(visit: PageRequest, job: JobDocument | None, day: date, cursor:
 
 def _failed_tasks_path(job_id: str, year: JobYear, day: date) -> str:
     """Return the list of the job's tasks that failed on a day; '' if none of its runs did."""
-    if not any(one["day"] == day.isoformat() and one["failed"] for one in year["days"] or ()):
+    if not any(entry["day"] == day.isoformat() and entry["failed"] for entry in year["days"] or ()):
         return ""
     period = {"from": f"{day}T00:00", "to": f"{day + timedelta(1)}T00:00", "zone": year["timezone"]}
     return "/tasks?" + urlencode({"job": job_id, "status": "FAILED", **period})

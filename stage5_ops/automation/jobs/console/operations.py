@@ -148,13 +148,15 @@ class StoreJobYear(Operations):
         return [
             {
                 "day": day.isoformat(),
-                "succeeded": one.succeeded,
-                "failed": one.failed,
-                "cancelled": one.cancelled,
-                "meanSeconds": round(one.succeeded_ms / one.succeeded / 1000, 3) if one.succeeded else None,
+                "succeeded": day_totals.succeeded,
+                "failed": day_totals.failed,
+                "cancelled": day_totals.cancelled,
+                "meanSeconds": round(day_totals.succeeded_ms / day_totals.succeeded / 1000, 3)
+                if day_totals.succeeded
+                else None,
             }
-            for day, one in zip(days, totals, strict=False)
-            if one.succeeded or one.failed or one.cancelled
+            for day, day_totals in zip(days, totals, strict=False)
+            if day_totals.succeeded or day_totals.failed or day_totals.cancelled
         ]
 
 

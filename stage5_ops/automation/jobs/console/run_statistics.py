@@ -30,13 +30,13 @@ class Statistics:
 
 def statistics_of(runs: Sequence[Run]) -> Statistics:
     """Evaluate runs that are sorted newest first."""
-    ended = [one for one in runs if one.status in (Status.SUCCESS, Status.FAILED)]
-    took = sorted(_duration(one) for one in ended if one.status is Status.SUCCESS)
+    ended = [run for run in runs if run.status in (Status.SUCCESS, Status.FAILED)]
+    took = sorted(_duration(run) for run in ended if run.status is Status.SUCCESS)
     return Statistics(
         100 * len(took) / len(ended) if ended else None,
         _percentile(took, 0.5),
         _percentile(took, 0.95),
-        _columns([one for one in ended if one.started_at][:DRAWN]),
+        _columns([run for run in ended if run.started_at][:DRAWN]),
     )
 
 
@@ -51,5 +51,5 @@ def _percentile(values: Sequence[float], part: float) -> float | None:
 
 def _columns(runs: Sequence[Run]) -> list[Column]:
     """Return the runs for the chart, oldest first."""
-    longest = max((_duration(one) for one in runs), default=0.0) or 1.0
-    return [Column(one, _duration(one), max(3.0, 100 * _duration(one) / longest)) for one in reversed(runs)]
+    longest = max((_duration(run) for run in runs), default=0.0) or 1.0
+    return [Column(run, _duration(run), max(3.0, 100 * _duration(run) / longest)) for run in reversed(runs)]

@@ -31,7 +31,7 @@ def usual_duration(earlier: Sequence[Run]) -> float | None:
 
 def usual_of(durations: Sequence[float | None]) -> float | None:
     """Return the median of the known durations, if there are enough."""
-    known = [one for one in durations if one is not None]
+    known = [duration for duration in durations if duration is not None]
     return round(median(known), 3) if len(known) >= FEWEST else None
 
 

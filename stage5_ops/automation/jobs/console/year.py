@@ -58,7 +58,7 @@ class Slowness:
 
 def months_of(year: JobYear) -> list[list[Day]]:
     """Return the days of each month, from the month of the first run until today."""
-    runs = {date.fromisoformat(one["day"]): one for one in year["days"] or ()}
+    runs = {date.fromisoformat(entry["day"]): entry for entry in year["days"] or ()}
     if not runs:
         return []
     first, last = min(runs).replace(day=1), date.fromisoformat(year["lastDay"])
@@ -69,15 +69,15 @@ def months_of(year: JobYear) -> list[list[Day]]:
 
 def chart_of(days: Sequence[JobDay]) -> Chart | None:
     """Return the chart, or None if fewer than two days had a successful run."""
-    timed = [one for one in days if one["meanSeconds"] is not None]
+    timed = [entry for entry in days if entry["meanSeconds"] is not None]
     if len(timed) < 2:
         return None
-    numbers = [date.fromisoformat(one["day"]).toordinal() for one in timed]
+    numbers = [date.fromisoformat(entry["day"]).toordinal() for entry in timed]
     longest = max(timed, key=lambda one: one["meanSeconds"] or 0)
     across, up = WIDTH / (numbers[-1] - numbers[0]), HEIGHT / (longest["meanSeconds"] or 1)
     points = " ".join(
-        f"{(number - numbers[0]) * across:.1f},{HEIGHT - (one['meanSeconds'] or 0) * up:.1f}"
-        for number, one in zip(numbers, timed, strict=True)
+        f"{(number - numbers[0]) * across:.1f},{HEIGHT - (entry['meanSeconds'] or 0) * up:.1f}"
+        for number, entry in zip(numbers, timed, strict=True)
     )
     return Chart(points, timed[0], timed[-1], longest)
 

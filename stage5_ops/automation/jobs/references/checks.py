@@ -69,7 +69,7 @@ def check_job_change(store: TaskStore, job_id: str, job: Job | None) -> None:
     """Raise InvalidJob if storing this job, or deleting it for None, would leave something that can't run."""
     if problems := problems_after(store, {job_id: job}, {}):
         more = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
-        shown = "; ".join(one.message for one in problems[:SHOWN])
+        shown = "; ".join(problem.message for problem in problems[:SHOWN])
         raise InvalidJob(f"the job was not {'stored' if job else 'deleted'}: {shown}{more}")
 
 
@@ -90,7 +90,9 @@ def problems_after(
     # The other checks would describe the jobs of other projects.
     if crossing := list(_crossing(Names(store), written)):
         return crossing
-    problems = [found for name, one in written if one and (found := _check(after, name, one, empty))]
+    problems = [
+        found for name, definition in written if definition and (found := _check(after, name, definition, empty))
+    ]
     problems += _circles(store, after, jobs)
     problems += _shared_ids(store, jobs, schedules)
     changed = {name for name, job in jobs.items() if _affects_others(before, name, job)}
@@ -99,10 +101,10 @@ def problems_after(
     users = {name: job for name, job in _jobs_naming(store, changed) if name not in jobs}
     affected = changed | users.keys()
     others: list[tuple[str, Job | Schedule]] = [*users.items()]
-    others += [(name, one) for name, one in _schedules_naming(store, affected) if name not in schedules]
-    for name, one in others:
+    others += [(name, definition) for name, definition in _schedules_naming(store, affected) if name not in schedules]
+    for name, definition in others:
         # One that is broken already must not prevent a change, which may be a part of its repair.
-        if (found := _check(after, name, one, empty, unchanged=True)) and not _check(before, name, one):
+        if (found := _check(after, name, definition, empty, unchanged=True)) and not _check(before, name, definition):
             problems.append(replace(found, jobs=[job_id for job_id in found.jobs if job_id in affected]))
     return problems
 
@@ -315,4 +317,8 @@ def _schedules_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tu
 def _mentioning(ids: Sequence[str], records: Sequence[JobHash | StoredSchedule], job_ids: Collection[str]) -> list[str]:
     """Return those whose definition may name one of the jobs. Validating thousands of them would take seconds."""
     specs = (record.spec_json for record in records)
-    return [one for one, spec in zip(ids, specs, strict=True) if not set(NAMED.findall(spec)).isdisjoint(job_ids)]
+    return [
+        object_id
+        for object_id, spec in zip(ids, specs, strict=True)
+        if not set(NAMED.findall(spec)).isdisjoint(job_ids)
+    ]

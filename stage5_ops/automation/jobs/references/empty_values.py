@@ -38,7 +38,7 @@ def why_newly_empty(store: TaskStore, before: Lookup, after: Lookup, name: str, 
     found = empty_values(after, name, new)
     if found and (old := _stored(store, before, name, new)):
         known = empty_values(before, name, old)
-        found = [one for one in found if one not in known]
+        found = [item for item in found if item not in known]
     return in_sequence(phrase("in-field", "{}: {}", field, EMPTY) for field, _ in found[:5]) if found else ""
 
 
@@ -52,7 +52,7 @@ def _stored(store: TaskStore, lookup: Lookup, name: str, new: Job | Schedule) ->
 
 
 def _defaults(job: Job) -> dict[str, Any]:
-    return {name: one.default for name, one in job.params.items()}
+    return {name: parameter.default for name, parameter in job.params.items()}
 
 
 def _of_run(lookup: Lookup, job_id: str, values: Mapping[str, Any], place: str) -> Iterator[tuple[str, str]]:

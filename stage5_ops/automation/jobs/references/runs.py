@@ -154,7 +154,7 @@ def _stored_in_job(lookup: Lookup, outer: JobRun | None, task: WorkflowTaskSpec)
     revision = lookup(outer.job_id) if outer else None
     if not (outer and revision):
         return []
-    chosen = {name for name, one in revision.job.params.items() if outer.params.get(name) != one.default}
+    chosen = {name for name, parameter in revision.job.params.items() if outer.params.get(name) != parameter.default}
     return [name for name, value in task.params.items() if passed_on(value) not in chosen]
 
 

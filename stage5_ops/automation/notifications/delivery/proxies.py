@@ -24,4 +24,6 @@ class Proxies:
 
     def may_look_up(self, host: str) -> bool:
         """Return whether the proxy may look up this name, so that its address is not checked."""
-        return any(host.endswith(one[1:]) if one.startswith("*.") else host == one for one in self._trusted)
+        return any(
+            host.endswith(pattern[1:]) if pattern.startswith("*.") else host == pattern for pattern in self._trusted
+        )

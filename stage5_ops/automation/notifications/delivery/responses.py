@@ -50,8 +50,12 @@ def request_secrets(url: str, headers: Mapping[str, str]) -> list[str]:
 def redact(text: str, secrets: Iterable[str]) -> str:
     """Return the beginning of a text on one line, with *** for each secret, also where it is escaped."""
     plain = {form for secret in secrets if secret for form in (secret, unquote(secret))}
-    escaped = {form for one in plain for form in (quote(one), quote(one, ""), html.escape(one), json.dumps(one)[1:-1])}
-    forms = plain | escaped | {one.replace("/", r"\/") for one in escaped}
+    escaped = {
+        form
+        for spelling in plain
+        for form in (quote(spelling), quote(spelling, ""), html.escape(spelling), json.dumps(spelling)[1:-1])
+    }
+    forms = plain | escaped | {spelling.replace("/", r"\/") for spelling in escaped}
     for form in sorted(forms, key=len, reverse=True):
         text = text.replace(form, HIDDEN)
     text = " ".join(UNSAFE.sub(" ", text).split())

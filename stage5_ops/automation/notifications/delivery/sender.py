@@ -161,8 +161,10 @@ class NotificationSender:
     def _test_defaults(self, webhook_id: str, body: Mapping[str, Any]) -> str:
         with ThreadPoolExecutor(len(self._defaults)) as pool:
             tests = [
-                pool.submit(as_caller(self._send), f"{webhook_id}-{number}", Receiver(one.url, one.headers), body)
-                for number, one in enumerate(self._defaults, 1)
+                pool.submit(
+                    as_caller(self._send), f"{webhook_id}-{number}", Receiver(receiver.url, receiver.headers), body
+                )
+                for number, receiver in enumerate(self._defaults, 1)
             ]
         answers, errors = [], []
         for number, test in enumerate(tests, 1):
@@ -279,7 +281,7 @@ def default_receivers(settings: Settings) -> list[Notify]:
         field, _, why = str(error).partition(": ")
         name = {"url": "URL", "on": "ON", "headers": "HEADER"}.get(field.partition(".")[0])
         raise BadSetting(f"DTS_NOTIFY_{name}: {why}" if name else f"DTS_NOTIFY_URL: {error}") from None
-    return [Notify.model_validate(one) for one in list_receivers(notify)]
+    return [Notify.model_validate(receiver) for receiver in list_receivers(notify)]
 
 
 def default_receiver(settings: Settings) -> Notify | None:

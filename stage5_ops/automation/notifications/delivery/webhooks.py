@@ -130,7 +130,9 @@ class WebhookClient:
         except socket.gaierror:
             raise NotSent(f"its host name is unknown{f' on this machine; {BY_NAME}' if proxy else ''}") from None
         public = [
-            one for one in dict.fromkeys(str(entry[4][0]) for entry in known) if is_allowed_address(one, self._allowed)
+            address
+            for address in dict.fromkeys(str(entry[4][0]) for entry in known)
+            if is_allowed_address(address, self._allowed)
         ]
         if not public:
             raise NotSent(f"{host} has a private address; DTS_NOTIFY_NETWORKS can allow it")

@@ -78,7 +78,9 @@ class Archiver(Service):
             self._stored = None
             self._report([self._attach, self._write], shared=not self._attached)
             return min(EVERY, max(0.1, self._attach.due - self._clock.monotonic()))
-        duties = [one for one in self._duties if not (one.deletes and lock.on_hold)] if lock.counted else [self._count]
+        duties = (
+            [duty for duty in self._duties if not (duty.deletes and lock.on_hold)] if lock.counted else [self._count]
+        )
         began, failures = self._clock.monotonic(), self._write.failures
         # The most overdue first, and only for a while: the lock has to be renewed, and the process may have to stop.
         for duty in sorted(duties, key=lambda one: one.due):
@@ -89,7 +91,7 @@ class Archiver(Service):
         if self._write.failures > max(failures, GIVE_WAY_AFTER):
             self._mover.lock(0)
             return 2 * EVERY
-        rest = max(0.0, min(EVERY, min(one.due for one in duties) - self._clock.monotonic()))
+        rest = max(0.0, min(EVERY, min(duty.due for duty in duties) - self._clock.monotonic()))
         if not rest or any(duty.failures for duty in duties):
             # Archiving a task takes several times as long as cancelling it, so a backlog waits for a large cancel.
             return EVERY if lock.large_cancel else rest
@@ -147,7 +149,7 @@ class Archiver(Service):
 
     def _report(self, duties: list[_Duty], *, shared: bool) -> None:
         """Log when trouble begins and ends. With `shared`, also store it for metrics and `dts doctor`."""
-        error = next((one.error for one in duties if one.error), "")
+        error = next((duty.error for duty in duties if duty.error), "")
         # At a start, the first try often comes before the process has announced itself.
         if not self._attached and self._attach.failures < 3:
             return

@@ -85,7 +85,9 @@ class TaskGraph:
         while level:
             again |= {task.task_id: task for task in level}
             self.find(other for task in level for other in (*task.needed_by, *self._new_members(task)))
-            followers = {one.task_id: one for task in level for one in self._dependents.get(task.task_id, ())}
+            followers = {
+                dependent.task_id: dependent for task in level for dependent in self._dependents.get(task.task_id, ())
+            }
             # After a rollback, the retry also repeats the rollout and the steps after it.
             if redone := {task.stored.workflow_id for task in level if task.stored.reached}:
                 known = filter(None, self._known.values())

@@ -184,7 +184,7 @@ class Mover:
         done, unchecked, workflows = self.link.call(script, milliseconds(seconds), BATCH) or nothing
         if not unchecked:
             return int(done)
-        tables, keys = self.link.archive.tables, [TaskKey(*one) for one in unchecked]
+        tables, keys = self.link.archive.tables, [TaskKey(*pair) for pair in unchecked]
         if workflows:
             tables.store([], workflow_records(workflows, self.link.progress.now_ms()))
         revisions = tables.revisions(keys)

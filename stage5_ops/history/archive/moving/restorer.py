@@ -32,7 +32,7 @@ class Restorer:
         """
         for _ in range(TRIES):
             graph = TaskGraph(self._link)
-            tasks = [one for one in (graph.for_retry if for_retry else graph.find)(task_ids) if one.incomplete]
+            tasks = [task for task in (graph.for_retry if for_retry else graph.find)(task_ids) if task.incomplete]
             answer = self._restore(tasks) if tasks else Answer.OK
             if answer is not Answer.STALE_STATE:
                 return answer is Answer.OK
@@ -89,9 +89,9 @@ class Restorer:
 def _arguments(workflows: Iterable[ArchivedWorkflow], tasks: Iterable[ArchivedTask]) -> list[str | int]:
     """Return the arguments of bring_back.lua."""
     args: list[str | int] = []
-    for one in workflows:
-        flat = _flat(one.fields)
-        args += [RunRef("workflow", one.workflow_id).member, one.created_ms, 0, 0, "", len(flat), 0, *flat]
+    for workflow in workflows:
+        flat = _flat(workflow.fields)
+        args += [RunRef("workflow", workflow.workflow_id).member, workflow.created_ms, 0, 0, "", len(flat), 0, *flat]
     for task in tasks:
         flat = _flat(task.fields)
         args += [RunRef("task", task.task_id).member, task.created_ms, task.ended_ms, task.revision]

@@ -88,7 +88,11 @@ def _logs(link: Link, task: Snapshot, stored: ArchivedTask | None) -> Iterator[t
     for attempt, length, text in task.logs:
         data = as_bytes(text) if text else _read_log(link, task.key.task_id, attempt, length)
         yield attempt, _appended(data, late.pop(attempt, ()), latest=attempt == latest)
-    archived = {one.attempt: StoredOutput(one.size, one.key, one.data) for one in stored.outputs} if stored else {}
+    archived = (
+        {output.attempt: StoredOutput(output.size, output.key, output.data) for output in stored.outputs}
+        if stored
+        else {}
+    )
     for attempt, chunks in late.items():
         if attempt <= int(task.fields[OUTPUT_LEFT]):
             data = read_output(link.archive.objects, archived.get(attempt, StoredOutput()))

@@ -48,7 +48,7 @@ class QueueWriter:
     def _write(self, answers: Sequence[Sequence[str]], workflows: Sequence[ArchivedWorkflow]) -> int:
         failpoint("archive-read")
         problems = {task_id: problem for task_id, _, problem, *_ in answers if problem}
-        problems |= self._store_or_divide([Snapshot.parse(one) for one in answers if not one[2]], workflows)
+        problems |= self._store_or_divide([Snapshot.parse(answer) for answer in answers if not answer[2]], workflows)
         marks = [text for task_id, revision, *_ in answers for text in (task_id, revision, problems.get(task_id, ""))]
         marked = self._link.call("mark", FAILED_AGAIN_MS, *marks)
         failpoint("archive-marked")
@@ -92,5 +92,5 @@ class QueueWriter:
             archive.objects.put_many(objects)
         failpoint("archive-output-written")
         named = {task.marked.workflow_id for task in tasks}
-        archive.tables.store(rows, [one for one in workflows if one.workflow_id in named])
+        archive.tables.store(rows, [workflow for workflow in workflows if workflow.workflow_id in named])
         failpoint("archive-rows-written")

@@ -30,7 +30,9 @@ class TaskCounts:
         scope = scope_of(query)
         if replace(query, statuses=(), oldest_first=False) == with_scope(Query(), scope):
             return sum(
-                count for one, count in self._live.total_counts(scope).items() if one in (query.statuses or Status)
+                count
+                for status, count in self._live.total_counts(scope).items()
+                if status in (query.statuses or Status)
             ), True
         for _ in range(TRIES):
             before = self._progress.left_counts()

@@ -67,7 +67,7 @@ class ArchivedLog:
         self, source: ArchiveSource, row: ArchivedTask, attempt: int, fields: Mapping[str, str], history: Sequence[str]
     ) -> None:
         self._source, self._fields, self._history = source, fields, history
-        self._output = next((one for one in row.outputs if one.attempt == attempt), ArchivedOutput(attempt, 0))
+        self._output = next((output for output in row.outputs if output.attempt == attempt), ArchivedOutput(attempt, 0))
 
     def size(self) -> int:
         return self._output.size

@@ -196,7 +196,8 @@ class ArchivedStore(ReadingStore):
         statuses = self._archived_statuses(task_ids)
         answers = super().cancel(task_ids, by)
         ended = {
-            one: Answer.SAME if status == Status.CANCELLED else Answer.TERMINAL for one, status in statuses.items()
+            task_id: Answer.SAME if status == Status.CANCELLED else Answer.TERMINAL
+            for task_id, status in statuses.items()
         }
         return [
             ended.get(task_id, answer) if answer is Answer.NOT_FOUND else answer
@@ -252,7 +253,7 @@ class ArchivedStore(ReadingStore):
     def _archived_statuses(self, task_ids: Sequence[str]) -> dict[str, str]:
         """Return the status of the tasks that only the archive has, without a stub."""
         missing = self._live.without_hash(task_ids)
-        return {one: row.status for one, row in self.archive.tables.newest(missing).items()} if missing else {}
+        return {task_id: row.status for task_id, row in self.archive.tables.newest(missing).items()} if missing else {}
 
 
 def manager_store(resources: Resources, witness: ScriptObserver | None = None) -> TaskStore:

@@ -103,7 +103,10 @@ class TaskReads:
         tasks = ((task_id, MarkedTask(fields)) for task_id, fields in pairs if isinstance(fields, dict))
         left = {task_id: task for task_id, task in tasks if task.has_left}
         rows = self.rows(left)
-        return [(dict(rows[one].fields) if one in rows else {}) if one in left else fields for one, fields in pairs]
+        return [
+            (dict(rows[task_id].fields) if task_id in rows else {}) if task_id in left else fields
+            for task_id, fields in pairs
+        ]
 
 
 def shortened(fields: Mapping[str, str]) -> dict[str, str]:

@@ -33,22 +33,27 @@ class WorkflowReads:
 
     def workflows(self, workflow_ids: Sequence[str]) -> list[StoredWorkflow | None]:
         found = self._live.workflows(workflow_ids)
-        left = [one for one, stored in zip(workflow_ids, found, strict=True) if stored is None]
+        left = [workflow_id for workflow_id, stored in zip(workflow_ids, found, strict=True) if stored is None]
         if not (left and self._source.border()):
             return found
         rows = self._source.ask(lambda database: database.workflows(left))
         return [
-            stored or (rows[one].stored if one in rows else None)
-            for one, stored in zip(workflow_ids, found, strict=True)
+            stored or (rows[workflow_id].stored if workflow_id in rows else None)
+            for workflow_id, stored in zip(workflow_ids, found, strict=True)
         ]
 
     def members_of_each(self, workflows: Sequence[StoredWorkflow]) -> list[list[WorkflowTaskState]]:
-        created = [key_of(one.workflow_id, one).created_ms for one in workflows]
-        keys = [[TaskKey(task_id, at) for task_id in one.task_ids] for one, at in zip(workflows, created, strict=True)]
+        created = [key_of(workflow.workflow_id, workflow).created_ms for workflow in workflows]
+        keys = [
+            [TaskKey(task_id, at) for task_id in workflow.task_ids]
+            for workflow, at in zip(workflows, created, strict=True)
+        ]
         every, found = list(chain.from_iterable(keys)), dict[TaskKey, Mapping[str, str]]()
         for batch in batches(every, MEMBERS_AT_ONCE):
             found |= self._member_fields(batch)
-        return [decode_members(one, [found[key] for key in own]) for one, own in zip(workflows, keys, strict=True)]
+        return [
+            decode_members(workflow, [found[key] for key in own]) for workflow, own in zip(workflows, keys, strict=True)
+        ]
 
     def _member_fields(self, keys: Sequence[TaskKey]) -> dict[TaskKey, Mapping[str, str]]:
         """Return the MEMBER_FIELDS of each task; none for one that was deleted."""
@@ -87,7 +92,7 @@ class WorkflowReads:
         """While the archive is down, runs without a stub have no status: schedules can still be read and changed."""
         # Stubs have all fields for this.
         states = self._live.run_states(run_ids)
-        left = [one for one, state in states.items() if one and state.status is None]
+        left = [run_id for run_id, state in states.items() if run_id and state.status is None]
         if left and self._source.border():
             with suppress(ArchiveUnavailable):
                 states |= self._source.ask(lambda database: _archived_states(database, left))
@@ -103,8 +108,8 @@ class WorkflowReads:
 
     def _workflows_at(self, places: Sequence[IndexEntry], scope: RunScope | None) -> list[StoredWorkflow]:
         keys = [TaskKey(at.task_id, int(at.score)) for at in places]
-        live = [one for one in self._live.workflows([key.task_id for key in keys]) if one]
-        found = {key_of(one.workflow_id, one): one for one in live}
+        live = [workflow for workflow in self._live.workflows([key.task_id for key in keys]) if workflow]
+        found = {key_of(workflow.workflow_id, workflow): workflow for workflow in live}
         found |= self._archived_workflows([key for key in keys if key not in found])
         return [found[key] for key in keys if key in found and (scope is None or scope.has(found[key]))]
 
@@ -115,13 +120,16 @@ class WorkflowReads:
 
 def _archived_states(database: "ArchiveDatabase", run_ids: Sequence[str]) -> dict[str, RunState]:
     tasks = database.newest(run_ids, with_outputs=False)
-    states = {one: decode_run_state(row.fields) for one, row in tasks.items()}
-    workflows = database.workflows([one for one in run_ids if one not in tasks])
+    states = {run_id: decode_run_state(row.fields) for run_id, row in tasks.items()}
+    workflows = database.workflows([run_id for run_id in run_ids if run_id not in tasks])
     keys = {
-        one: [TaskKey(task_id, row.created_ms) for task_id in row.stored.task_ids] for one, row in workflows.items()
+        run_id: [TaskKey(task_id, row.created_ms) for task_id in row.stored.task_ids]
+        for run_id, row in workflows.items()
     }
     members = database.tasks([key for own in keys.values() for key in own], with_outputs=False)
     return states | {
-        one: workflow_run_state([members[key].fields if key in members else {} for key in own], workflows[one].fields)
-        for one, own in keys.items()
+        run_id: workflow_run_state(
+            [members[key].fields if key in members else {} for key in own], workflows[run_id].fields
+        )
+        for run_id, own in keys.items()
     }

@@ -26,7 +26,7 @@ def store(connection: sa.Connection, records: Sequence[AuditRecord]) -> None:
         key = dict(zip(("at_ms", "number"), _place(entry_id), strict=True))
         verb, user = fields.get("verb", "")[:MAX_INDEXED], fields.get("by", "").partition("/")[2][:MAX_INDEXED]
         entries.append(key | {"verb": verb, "noun": _noun(verb), "user_name": user, "body": pack(dict(fields))})
-        subjects += [key | {"subject": one[:MAX_INDEXED]} for one in fields.get("ids", "").split()]
+        subjects += [key | {"subject": subject[:MAX_INDEXED]} for subject in fields.get("ids", "").split()]
         subjects += [key | {"subject": _PROJECT + project} for project in fields.get("projects", "").split()]
     upsert(connection, audit, entries)
     upsert(connection, audit_subjects, subjects)

@@ -63,8 +63,8 @@ def load_tasks(connection: sa.Connection, rows: Sequence[Any], *, with_outputs: 
     bodies = {row.task: row.body for row in where_in(connection, sa.select(task_bodies), task_bodies.c.task, ids)}
     attempts = defaultdict[int, list[ArchivedOutput]](list)
     select = sa.select(outputs).order_by(outputs.c.task, outputs.c.attempt)
-    for one in where_in(connection, select, outputs.c.task, ids if with_outputs else ()):
-        attempts[one.task].append(ArchivedOutput(one.attempt, one.size, one.key, one.data))
+    for output in where_in(connection, select, outputs.c.task, ids if with_outputs else ()):
+        attempts[output.task].append(ArchivedOutput(output.attempt, output.size, output.key, output.data))
     found = []
     for row in rows:
         fields, history = unpack(bodies.get(row.id, b""), f"task {row.task_id!r}")

@@ -134,7 +134,11 @@ class Retention:
         self._folder = (self._folder + 1) % FOLDERS if folder is None else folder
         before = min(_before(now_ms, self._seconds), now_ms - ORPHAN_AGE_MS)
         listed = objects.list(f"{TASKS}{self._folder:03x}/")
-        old = {one.name: "/".join(one.name.split("/")[:3]) + "/" for one in listed if one.modified * 1000 < before}
+        old = {
+            stored_object.name: "/".join(stored_object.name.split("/")[:3]) + "/"
+            for stored_object in listed
+            if stored_object.modified * 1000 < before
+        }
         if not old:
             return 0
         with self._database.reading() as connection:

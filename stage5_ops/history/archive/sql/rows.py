@@ -141,7 +141,7 @@ def is_run(workflow_id: str, job: str | None) -> bool:
 
 
 def _has_objects(task: ArchivedTask) -> bool:
-    return any(one.key for one in task.outputs) or any(name.startswith("artifacts") for name in task.fields)
+    return any(output.key for output in task.outputs) or any(name.startswith("artifacts") for name in task.fields)
 
 
 def _schedule_of(run_id: str) -> str | None:

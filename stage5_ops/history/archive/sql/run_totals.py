@@ -52,7 +52,7 @@ def totals_between(
     """
     after = database.newest_foreign_runs([job], scope)[job] if scope else 0
     own_slot = after // SLOT_MS + 1 if after else 0
-    periods, found = pairwise(one // SLOT_MS for one in times_ms), list[Totals]()
+    periods, found = pairwise(time_ms // SLOT_MS for time_ms in times_ms), list[Totals]()
     with database.reading() as connection:
         # One statement for each series of days with the same length; a change to summer time ends a series.
         for width, group in groupby(periods, lambda period: period[1] - period[0]):

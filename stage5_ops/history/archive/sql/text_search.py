@@ -74,8 +74,8 @@ class TextSearch:
         if self._patterns is None:
             return self._query
         wanted = self._query.jobs or ["*"]
-        ids = [one for one in connection.scalars(sa.select(jobs.c.job)) if matches(self._patterns, one)]
-        ids = [one for one in ids if matches(wanted, one)]
+        ids = [job_id for job_id in connection.scalars(sa.select(jobs.c.job)) if matches(self._patterns, job_id)]
+        ids = [job_id for job_id in ids if matches(wanted, job_id)]
         return replace(self._query, jobs=tuple(ids)) if ids else None
 
     def _with_logs(self, connection: sa.Connection, entries: Sequence[ListEntry]) -> list[Candidate]:

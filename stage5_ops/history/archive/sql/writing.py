@@ -34,26 +34,31 @@ def encode(tasks: Sequence[ArchivedTask]) -> dict[TaskKey, Encoded]:
 def store(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], workflows: Sequence[ArchivedWorkflow]) -> None:
     """See ArchiveDatabase.store."""
     known = lookups.task_rows(connection, tasks)
-    changed = {key: one for key, one in tasks.items() if key not in known or known[key].revision < one.task.revision}
+    changed = {
+        key: encoded_task
+        for key, encoded_task in tasks.items()
+        if key not in known or known[key].revision < encoded_task.task.revision
+    }
     _store_workflows(connection, workflows)
     by_id = _store_tasks(connection, changed, known) if changed else {}
-    keys = {TaskKey(one.workflow_id, one.created_ms) for one in workflows}
+    keys = {TaskKey(workflow.workflow_id, workflow.created_ms) for workflow in workflows}
     _store_runs(connection, by_id, keys)
 
 
 def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWorkflow]) -> None:
-    known = lookups.workflow_rows(connection, (one.workflow_id for one in workflows))
+    known = lookups.workflow_rows(connection, (workflow.workflow_id for workflow in workflows))
     values = [
         {
-            "workflow_id": one.workflow_id,
-            "created_ms": one.created_ms,
-            "revision": one.revision,
-            "job": one.stored.job_id[: rows.MAX_INDEXED] or None,
-            "project": one.stored.project_text[: rows.MAX_INDEXED],
-            "body": rows.pack(dict(one.fields)),
+            "workflow_id": workflow.workflow_id,
+            "created_ms": workflow.created_ms,
+            "revision": workflow.revision,
+            "job": workflow.stored.job_id[: rows.MAX_INDEXED] or None,
+            "project": workflow.stored.project_text[: rows.MAX_INDEXED],
+            "body": rows.pack(dict(workflow.fields)),
         }
-        for one in sorted(workflows, key=lambda one: one.revision)
-        if (old := known.get(TaskKey(one.workflow_id, one.created_ms))) is None or old.revision <= one.revision
+        for workflow in sorted(workflows, key=lambda one: one.revision)
+        if (old := known.get(TaskKey(workflow.workflow_id, workflow.created_ms))) is None
+        or old.revision <= workflow.revision
     ]
     upsert(connection, schema.workflows, values)
 
@@ -63,25 +68,37 @@ def _store_tasks(
 ) -> dict[int, ArchivedTask]:
     """Return the tasks by the ids of their rows."""
     last = connection.scalar(sa.select(sa.func.max(schema.tasks.c.id))) or 0
-    encoded = {known[key].id if key in known else (last := last + 1): one for key, one in tasks.items()}
-    by_id = {row_id: one.task for row_id, one in encoded.items()}
+    encoded = {
+        known[key].id if key in known else (last := last + 1): encoded_task for key, encoded_task in tasks.items()
+    }
+    by_id = {row_id: encoded_task.task for row_id, encoded_task in encoded.items()}
     replaced = [known[key] for key in tasks if key in known]
     # The objects of earlier attempts are kept.
     prefixes = {row.id: row.prefix for row in replaced}
-    values = [one.row | {"id": at, "prefix": one.row["prefix"] or prefixes.get(at)} for at, one in encoded.items()]
+    values = [
+        encoded_task.row | {"id": at, "prefix": encoded_task.row["prefix"] or prefixes.get(at)}
+        for at, encoded_task in encoded.items()
+    ]
     upsert(connection, schema.tasks, values)
-    upsert(connection, schema.task_bodies, [{"task": at, "body": one.body} for at, one in encoded.items()])
+    upsert(
+        connection,
+        schema.task_bodies,
+        [{"task": at, "body": encoded_task.body} for at, encoded_task in encoded.items()],
+    )
     delete_in(connection, schema.task_tags.c.task, [row.id for row in replaced])
-    tags = [{"task": row_id, "tag": tag} for row_id, one in encoded.items() for tag in one.tags]
+    tags = [{"task": row_id, "tag": tag} for row_id, encoded_task in encoded.items() for tag in encoded_task.tags]
     insert(connection, schema.task_tags, tags)
     outputs = [
-        {"task": row_id, "attempt": one.attempt, "size": one.size, "key": one.key, "data": one.data}
+        {"task": row_id, "attempt": output.attempt, "size": output.size, "key": output.key, "data": output.data}
         for row_id, task in by_id.items()
-        for one in task.outputs
+        for output in task.outputs
     ]
     upsert(connection, schema.outputs, outputs)
     texts = [
-        (at, one.attempt, one.excerpt) for at, task in by_id.items() for one in task.outputs if one.excerpt is not None
+        (at, output.attempt, output.excerpt)
+        for at, task in by_id.items()
+        for output in task.outputs
+        if output.excerpt is not None
     ]
     text_index.store(connection, texts)
     upsert(connection, schema.jobs, [{"job": job} for job in {row["job"] for row in values} if job])
@@ -114,7 +131,9 @@ def _store_runs(connection: sa.Connection, tasks: Mapping[int, ArchivedTask], wo
 
 def _workflow_runs(connection: sa.Connection, workflows: Mapping[TaskKey, ArchivedWorkflow]) -> list[rows.Row]:
     """Return their rows in `runs`. The items of `forEach` are only counted, or each batch of them would read all."""
-    members = lookups.member_rows(connection, (key for key, one in workflows.items() if one.stored.step_names is None))
+    members = lookups.member_rows(
+        connection, (key for key, workflow in workflows.items() if workflow.stored.step_names is None)
+    )
     sizes = {key: len(group) for key, group in members.items()}
     for key in workflows.keys() - members.keys():
         steps = [TaskKey(f"{key.task_id}.{name}", key.created_ms) for name in workflows[key].stored.step_names or ()]

@@ -123,8 +123,10 @@ def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
     processes = {str(name): json.loads(text) for name, text in announced.items()}
     return sorted(
         name
-        for name, one in processes.items()
-        if name.startswith("manager ") and one["expires"] > 1000 * seconds and ARCHIVE in one["features"].split(",")
+        for name, process in processes.items()
+        if name.startswith("manager ")
+        and process["expires"] > 1000 * seconds
+        and ARCHIVE in process["features"].split(",")
     )
 
 

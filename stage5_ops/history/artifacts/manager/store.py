@@ -85,14 +85,18 @@ class ArtifactStore:
         hashes: list[Mapping[str, str]] = []
         now = 0
         for batch in batches(task_ids, BATCH):
-            keys = [self._store.keys.task(one) for one in batch]
+            keys = [self._store.keys.task(task_id) for task_id in batch]
             now, *found = self._scripts.call("read_uploads", "", keys, [])
             hashes += [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in found]
         left = [task_id for task_id, fields in zip(task_ids, hashes, strict=True) if not fields]
         if left and self._archive and self._source:
             rows = self._source.newest(left)
-            hashes = [rows[one].fields if one in rows else own for one, own in zip(task_ids, hashes, strict=True)]
-        return [self._task(one, own, int(now)) if own else None for one, own in zip(task_ids, hashes, strict=True)]
+            hashes = [
+                rows[task_id].fields if task_id in rows else own for task_id, own in zip(task_ids, hashes, strict=True)
+            ]
+        return [
+            self._task(task_id, own, int(now)) if own else None for task_id, own in zip(task_ids, hashes, strict=True)
+        ]
 
     def task(self, task_id: str) -> TaskFiles | None:
         """Like `tasks`, for one."""

@@ -98,6 +98,6 @@ def _within(listed: FileList, limits: Limits) -> FileList:
             break
         kept += 1
     reason = Skip.TOO_LARGE if size > limits.size else Skip.TOO_MANY
-    skipped = [*listed.skipped, *(Skipped(path=one.path, reason=reason) for one in listed.files[kept:])]
+    skipped = [*listed.skipped, *(Skipped(path=dropped.path, reason=reason) for dropped in listed.files[kept:])]
     more = listed.more_skipped + len(skipped[MAX_SKIPPED:])
     return FileList(files=listed.files[:kept], skipped=skipped[:MAX_SKIPPED], more_skipped=min(more, 2**52))

@@ -23,7 +23,7 @@ def line_of(row: Row) -> bytes:
     """Return a record as a line of the backup."""
     values: list[object]
     if isinstance(row, ArchivedTask):
-        outputs = [[one.attempt, one.size, one.key, b64encode(one.data).decode()] for one in row.outputs]
+        outputs = [[output.attempt, output.size, output.key, b64encode(output.data).decode()] for output in row.outputs]
         values = ["task", row.task_id, row.created_ms, row.ended_ms, row.revision, row.fields, row.history, outputs]
     elif isinstance(row, ArchivedWorkflow):
         values = ["workflow", row.workflow_id, row.created_ms, row.revision, row.fields]

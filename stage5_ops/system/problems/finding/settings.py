@@ -28,7 +28,9 @@ def find_settings(survey: Survey) -> Iterator[Problem]:
     # Digests with different keys can't be compared, and other versions of dts have other settings.
     if len({record.key for record in managers.values()}) == 1:
         for name in set.intersection(*(set(record.digests) for record in managers.values())):
-            yield from _difference(shared, name, {process: one.digests[name] for process, one in managers.items()})
+            yield from _difference(
+                shared, name, {process: record.digests[name] for process, record in managers.items()}
+            )
     if managers and shared.receiver_rules() and not (shared.has_notify_url or shared.uses_chat):
         summary = phrase("found.receiver", "DTS_NOTIFY_URL is no longer set. Its messages wait for up to a day.")
         text = "Set it again, and restart the server. To do without a receiver, set `DTS_NOTIFY_URL=` instead."

@@ -81,7 +81,10 @@ def _named(query: Query, table: sa.FromClause) -> Condition:
 def _of_jobs(column: sa.ColumnElement[str], patterns: Sequence[str]) -> Condition:
     def fits(pattern: str) -> Condition:
         # LIKE ignores case in SQLite. A job's id has only letters, digits and `._-`.
-        parts = ("".join(one if one.isalnum() else f"\\{one}" for one in part) for part in pattern.split("*"))
+        parts = (
+            "".join(character if character.isalnum() else f"\\{character}" for character in part)
+            for part in pattern.split("*")
+        )
         return jobs.c.job.regexp_match(f"^{'.*'.join(parts)}$")
 
     if not any("*" in pattern for pattern in patterns):

@@ -105,14 +105,14 @@ class _Finder:
         """Return the matches among the next tasks, and the position of the last of those tasks; None at the end."""
         share = max(1, size // len(self._ranges))
         ends = []
-        for one in self._ranges:
-            last = self._in_order(sa.select(*self._place(tasks)), one, after).offset(share - 1).limit(1)
+        for index_range in self._ranges:
+            last = self._in_order(sa.select(*self._place(tasks)), index_range, after).offset(share - 1).limit(1)
             ends += [(row[0], row[1]) for row in self._connection.execute(last)]
         end = (min if self._query.oldest_first else max)(ends, default=None)
         found = [
             entry
-            for one in self._ranges
-            for entry in self._matching(self._in_order(sa.select(tasks), one, after).limit(share), after, end)
+            for index_range in self._ranges
+            for entry in self._matching(self._in_order(sa.select(tasks), index_range, after).limit(share), after, end)
         ]
         return sorted(found, reverse=not self._query.oldest_first), end
 
@@ -199,7 +199,7 @@ def _containing(dialect: str, part: str) -> sa.Select[int] | None:
     trigrams = trigrams[:: -((len(trigrams) - 1) // MAX_TRIGRAMS + 1)]
     if dialect == "sqlite":
         index = sa.table("task_names", sa.column("rowid", sa.Integer), sa.column("task_names"))
-        words = " ".join('"{}"'.format(one.replace('"', '""')) for one in trigrams)
+        words = " ".join('"{}"'.format(trigram.replace('"', '""')) for trigram in trigrams)
         return sa.select(index.c.rowid).where(index.c.task_names.op("MATCH")(words))
     wanted = sa.literal(trigrams, sa.ARRAY(sa.Text))
     return sa.select(tasks.c.id).where(sa.func.dts_name_trigrams(tasks.c.folded).op("@>")(wanted))

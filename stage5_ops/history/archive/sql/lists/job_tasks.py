@@ -30,7 +30,9 @@ def find(connection: sa.Connection, job_ids: Sequence[str], query: Query, limit:
     if end is not None:
         first, last = (first, end) if rising else (end, last)
     places = _tasks(connection, job_ids, rest, first, last)
-    found = sorted({one for one in places if not after or (one[:2] > after if rising else one[:2] < after)})
+    found = sorted(
+        {position for position in places if not after or (position[:2] > after if rising else position[:2] < after)}
+    )
     found = found if rising else found[::-1]
     if len(found) > limit:
         return ListPage(found[:limit], found[limit - 1].cursor)

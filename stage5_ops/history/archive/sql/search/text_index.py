@@ -67,8 +67,12 @@ def store(connection: sa.Connection, excerpts: Sequence[tuple[int, int, str]]) -
     if not excerpts:
         return
     column = output_texts.c
-    last, last_task = (connection.scalar(sa.select(sa.func.max(one))) or 0 for one in (column.id, column.task))
-    delete_each(connection, (column.task, column.attempt), [one[:2] for one in excerpts if one[0] <= last_task])
+    last, last_task = (
+        connection.scalar(sa.select(sa.func.max(id_column))) or 0 for id_column in (column.id, column.task)
+    )
+    delete_each(
+        connection, (column.task, column.attempt), [excerpt[:2] for excerpt in excerpts if excerpt[0] <= last_task]
+    )
     rows = [
         (last + number, task, attempt, " ".join(index_words(text)), zlib.compress(text.encode(errors="replace"), 3))
         for number, (task, attempt, text) in enumerate(excerpts, 1)

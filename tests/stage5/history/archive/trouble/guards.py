@@ -21,8 +21,8 @@ GUARDS = (
     _guard(
         "an older revision never replaces a newer one",
         "stage5_ops/history/archive/sql/writing.py",
-        " if key not in known or known[key].revision < one.task.revision}",
-        "}",
+        "if key not in known or known[key].revision < encoded_task.task.revision",
+        "",
         "tests/stage5/history/archive/sql/test_storing.py",
     ),
     _guard(
