@@ -31,9 +31,9 @@ def load_common() -> None:
     """Load `common` of dts, even if the path has another one. Raises ImportError if the other one is already loaded."""
     loaded = sys.modules.get("common")
     if loaded:
-        place = os.path.dirname(os.path.realpath(loaded.__file__ or ""))
-        if place != COMMON:
-            raise ImportError(_foreign(place))
+        folder = os.path.dirname(os.path.realpath(loaded.__file__ or ""))
+        if folder != COMMON:
+            raise ImportError(_foreign(folder))
         return
     spec = spec_from_file_location("common", os.path.join(COMMON, "__init__.py"), submodule_search_locations=[COMMON])
     if not spec or not spec.loader:
@@ -49,11 +49,11 @@ def search_here_last() -> None:
     except FileNotFoundError:
         return
     if here != OURS:
-        sys.path[:] = [*(place for place in sys.path if os.path.abspath(place) != here), here]
+        sys.path[:] = [*(folder for folder in sys.path if os.path.abspath(folder) != here), here]
 
 
-def _foreign(place: str | None) -> str:
+def _foreign(folder: str | None) -> str:
     return (
-        f"dts: another module named 'common' hides that of dts: {place}. Remove its directory from PYTHONPATH, or "
+        f"dts: another module named 'common' hides that of dts: {folder}. Remove its directory from PYTHONPATH, or "
         "install dts into its own environment. Programs that only use the API can import dts_client instead."
     )

@@ -113,9 +113,9 @@ class KafkaDeadLetters:
         found: list[DeadLetter] = []
         for topic, letters in self._letters.letters(topics).items():
             # In the order of arrival, because offsets of a partition are ascending.
-            for place, body in list(letters.items())[::-1][:limit]:
+            for position, body in list(letters.items())[::-1][:limit]:
                 text = body.decode(errors="surrogateescape")
-                found.append(_letter(topic.removesuffix(".dlq"), text, place))
+                found.append(_letter(topic.removesuffix(".dlq"), text, position))
         return found
 
     def drop(self, letter: DeadLetter) -> bool:

@@ -46,8 +46,8 @@ class RoundRobin:
         self._last = ""
 
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
-        place = bisect_right(_Ids(candidates), self._last)
-        chosen = candidates[place if place < len(candidates) else 0]
+        index = bisect_right(_Ids(candidates), self._last)
+        chosen = candidates[index if index < len(candidates) else 0]
         self._last = chosen.agent
         return chosen
 

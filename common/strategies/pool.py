@@ -224,14 +224,14 @@ class CandidateView:
             return
         if self.own is not None:
             self.own.changed(candidate)
-        place = bisect_left(self._open, candidate.agent, key=_id)
-        known = place < len(self._open) and self._open[place] is candidate
+        index = bisect_left(self._open, candidate.agent, key=_id)
+        known = index < len(self._open) and self._open[index] is candidate
         if room_for(candidate, self._project) > 0:
             if not known:
-                self._open.insert(place, candidate)
+                self._open.insert(index, candidate)
             self._rank(candidate)
         elif known:
-            del self._open[place]
+            del self._open[index]
             for rule in self._rules.values():
                 rule.drop(candidate)
 

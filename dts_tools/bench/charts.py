@@ -29,8 +29,8 @@ def distribution(samples: Sequence[float], unit: str) -> str:
     longest = 4 * step
     width, base = WIDTH - LABEL - 20, PLOT_HEIGHT - MARGIN
     points = [
-        f"{LABEL + min(value / longest, 1.0) * width:.1f},{base - (place + 1) / len(ordered) * (base - 10):.1f}"
-        for place, value in enumerate(ordered)
+        f"{LABEL + min(value / longest, 1.0) * width:.1f},{base - (index + 1) / len(ordered) * (base - 10):.1f}"
+        for index, value in enumerate(ordered)
     ]
     parts = [*_axes(step, width, base, unit), f'<polyline class="line" points="{" ".join(points)}"/>']
     return _svg(PLOT_HEIGHT, f"distribution of {len(ordered)} times", parts)

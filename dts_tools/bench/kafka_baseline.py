@@ -65,9 +65,9 @@ def _producer(servers: str) -> KafkaProducer:
 
 def _reader(link: KafkaConnections, topic: str) -> KafkaConsumer:
     consumer = link.consumer()
-    place = TopicPartition(topic, 0)
-    consumer.assign([place])
-    consumer.seek(place, end_offsets(consumer, [place])[place])
+    partition = TopicPartition(topic, 0)
+    consumer.assign([partition])
+    consumer.seek(partition, end_offsets(consumer, [partition])[partition])
     return consumer
 
 

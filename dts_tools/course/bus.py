@@ -84,7 +84,7 @@ class CourseBus:
         with self._link.admin() as admin:
             groups = [group["group_id"] for group in admin.list_groups()]
             found = admin.list_group_offsets(groups) if groups else {}
-        offsets = [sum(at.offset for at in places.values() if at.offset > 0) for places in found.values()]
+        offsets = [sum(at.offset for at in by_partition.values() if at.offset > 0) for by_partition in found.values()]
         settled = any(offset >= self._sent for offset in offsets)
         if settled and self._committed < self._sent:
             self._committed = self._sent

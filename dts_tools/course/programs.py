@@ -27,7 +27,7 @@ LINES = 6
 """How many lines of a program's output are shown at most."""
 LONGEST = 300
 """How many characters of such a line are shown at most."""
-_PLACE = re.compile(r"\s+at \S.*:\d+\)?$")
+_STACK_FRAME = re.compile(r"\s+at \S.*:\d+\)?$")
 """A line like `    at Socket.emit (node:events:518:28)`."""
 
 
@@ -127,7 +127,7 @@ class Program:
         """Return the last of these lines, shortened for people. A line that repeats is shown once, with its count."""
         lines = self.lines()
         # Node.js and Java print the error first, then where it happened.
-        telling = [line for line in lines if not _PLACE.match(line)] or lines
+        telling = [line for line in lines if not _STACK_FRAME.match(line)] or lines
         # A program that prints in a loop would fill the page with one line.
         counted = [(line[:LONGEST], len(list(same))) for line, same in groupby(telling)]
         return [line if count == 1 else f"{line}  ({count} ×)" for line, count in counted[-LINES:]]

@@ -47,7 +47,7 @@ def _in_indexes(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding
 
 def _in_queues(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding]:
     queues = {keys.pending, keys.delayed} & facts.places
-    is_parked = any(place.startswith(keys.parked("")) for place in facts.places)
+    is_parked = any(key.startswith(keys.parked("")) for key in facts.places)
     if status is Status.PENDING and not (queues or is_parked):
         yield Finding(QUEUES, facts.task_id, "PENDING, but in no queue")
     elif status is not Status.PENDING and queues:

@@ -37,7 +37,7 @@ class LimitCheck:
             for task_id in ids:
                 pipe.hmget(self._store.keys.task(task_id), "status", "limits")
             answers = pipe.execute(raise_on_error=False)
-        return {task_id for task_id, answer in zip(ids, answers, strict=True) if not _has_place(answer, name)}
+        return {task_id for task_id, answer in zip(ids, answers, strict=True) if not _holds_slot(answer, name)}
 
     def _note(self, name: str, strays: Sequence[str]) -> None:
         key = self._store.keys.limit(name)
@@ -49,7 +49,7 @@ class LimitCheck:
             self._tally.add(finding)
 
 
-def _has_place(answer: object, name: str) -> bool:
+def _holds_slot(answer: object, name: str) -> bool:
     if not isinstance(answer, list) or answer[0] not in set(map(str, IN_PROGRESS)):
         return False
     try:

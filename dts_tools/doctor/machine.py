@@ -136,15 +136,15 @@ def _ports(ports: Callable[[], Iterator[int]]) -> CheckResult:
 
 def _home(home: Path) -> CheckResult:
     home = home.absolute()
-    place = next(path for path in (home, *home.parents) if path.exists())
-    if not place.is_dir():
-        return bad("home", f"{place} is not a directory", "set DTS_HOME to a directory")
-    if not os.access(place, os.W_OK | os.X_OK):
+    folder = next(path for path in (home, *home.parents) if path.exists())
+    if not folder.is_dir():
+        return bad("home", f"{folder} is not a directory", "set DTS_HOME to a directory")
+    if not os.access(folder, os.W_OK | os.X_OK):
         return bad(
-            "home", f"{place} is not writable", "set DTS_HOME to a writable directory, or change its permissions"
+            "home", f"{folder} is not writable", "set DTS_HOME to a writable directory, or change its permissions"
         )
-    free = shutil.disk_usage(place).free
-    seen = f"{home}{'' if place == home else ' (will be created)'}, {free / ROOM:.1f} GiB free"
+    free = shutil.disk_usage(folder).free
+    seen = f"{home}{'' if folder == home else ' (will be created)'}, {free / ROOM:.1f} GiB free"
     if free < ROOM:
         return warn(
             "home", seen, "free some space, or set DTS_HOME to another disk: tasks work there, servers write there"

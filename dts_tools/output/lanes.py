@@ -32,4 +32,4 @@ class Lanes:
             marks[end - step] = "✗" if not arrives else ("▶" if step > 0 else "◀")
         marks |= {self._middles.get(name, -1): "┃" for name in busy}
         marks[start] = "●" if end >= 0 else "✱"
-        return "".join(marks.get(place, " ") for place in range(len(self.head)))
+        return "".join(marks.get(column, " ") for column in range(len(self.head)))

@@ -343,7 +343,7 @@ class PubSub:
     def __init__(self, client: SimulatedRedis, server: SimulatedRedisServer, line: NetworkConnection) -> None:
         self._client, self._server, self._line = client, server, line
         self._channels: list[str] = []
-        self._heard: list[dict[str, Any]] = []
+        self._received: list[dict[str, Any]] = []
         self._waiter: tuple[Any, int] | None = None
 
     @property
@@ -356,14 +356,14 @@ class PubSub:
         self._server.listen(channel, self._receive)
 
     def get_message(self, timeout: float = 0.0) -> dict[str, Any] | None:
-        if not self._heard and timeout > 0:
+        if not self._received and timeout > 0:
             loop = now.loop
             thread = loop.current()
             self._waiter = (thread, thread.turn)
             loop.wait(loop.now + (timeout if timeout < math.inf else 1.0))
             self._waiter = None
         self._line.check()
-        return self._heard.pop(0) if self._heard else None
+        return self._received.pop(0) if self._received else None
 
     def close(self) -> None:
         for channel in self._channels:
@@ -372,7 +372,7 @@ class PubSub:
 
     def _receive(self, message: str) -> None:
         if self._line.open:
-            self._heard.append({"type": "message", "data": message})
+            self._received.append({"type": "message", "data": message})
             if self._waiter:
                 now.loop.wake(*self._waiter)
 

@@ -137,16 +137,16 @@ def _nested(row: tuple[Any, ...], at: int) -> tuple[Any, int]:
     """
     if row[at] is not True:
         return (None if row[at] is False else row[at]), at + 1
-    count, place = row[at + 1], at + 2
-    plain = row[place : place + count]
+    count, index = row[at + 1], at + 2
+    plain = row[index : index + count]
     if len(plain) == count and True not in plain and False not in plain:
-        return list(plain), place + count
+        return list(plain), index + count
     found = []
     for _ in range(count):
-        if row[place] is True:
-            one, place = _nested(row, place)
+        if row[index] is True:
+            one, index = _nested(row, index)
         else:
-            one = row[place]
-            one, place = None if one is False else one, place + 1
+            one = row[index]
+            one, index = None if one is False else one, index + 1
         found.append(one)
-    return found, place
+    return found, index

@@ -57,8 +57,8 @@ def describe(error: Exception) -> str:
     if isinstance(error, DtsError):
         return str(error) or type(error).__name__
     frames = [*traceback.walk_tb(error.__traceback__)]
-    place = "".join(f" in {Path(frame.f_code.co_filename).name}:{line}" for frame, line in frames[-1:])
-    return f"{type(error).__name__}{place}" + (f": {error}" if isinstance(error, _QUOTED) else "")
+    location = "".join(f" in {Path(frame.f_code.co_filename).name}:{line}" for frame, line in frames[-1:])
+    return f"{type(error).__name__}{location}" + (f": {error}" if isinstance(error, _QUOTED) else "")
 
 
 class FailureReporter(Service):

@@ -150,7 +150,7 @@ def format_output(value: object) -> object:
 def format_code(text: str) -> Markup:
     """Return a message as HTML, with its `commands` as code, and with links to the manual. Internal."""
     parts = enumerate(_split_at_code(text))
-    html = Markup().join(_as_code(part) if place % 2 else format_run_ids(part) for place, part in parts)
+    html = Markup().join(_as_code(part) if index % 2 else format_run_ids(part) for index, part in parts)
     return link_hints(html)
 
 
@@ -166,7 +166,7 @@ def quote_commands(text: str) -> str:
     if not isinstance(text, Phrase):
         return text
     parts = enumerate(_split_at_code(text))
-    return "".join(_quote(part) if place % 2 else without_times(part) for place, part in parts)
+    return "".join(_quote(part) if index % 2 else without_times(part) for index, part in parts)
 
 
 def _quote(code: str) -> str:
@@ -185,7 +185,7 @@ def _split_at_code(text: str) -> list[str]:
             # The message has shortened or escaped it, so any backtick may be a part of it.
             return [text]
         masked = masked.replace(value, " " * len(value))
-    cuts = [place for found in re.finditer("`[^`]+`", masked) for place in (found.start(), found.end() - 1)]
+    cuts = [index for found in re.finditer("`[^`]+`", masked) for index in (found.start(), found.end() - 1)]
     return [text[start + 1 : end] for start, end in pairwise([-1, *cuts, len(text)])]
 
 

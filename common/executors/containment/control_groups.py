@@ -112,11 +112,11 @@ class ControlGroups:
         """
         try:
             found = list(hierarchies())
-            place = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.kills())
-            former = former_base(place, self._own)
-            self._root = former.parent if former else place
+            root = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.kills())
+            former = former_base(root, self._own)
+            self._root = former.parent if former else root
             self._base = self._root / f"{PREFIX}{self._boot}"
-            self._move_in(self._unknown_pids(place) if former else set())
+            self._move_in(self._unknown_pids(root) if former else set())
         except StopIteration:
             raise NoControlGroups("this user can't create a control group that has cgroup.kill") from None
         except (OSError, ValueError, IndexError) as error:

@@ -140,10 +140,10 @@ class LimitEnforcer:
     def _limiting(self, controller: str, limit: int) -> LimitController:
         with self._lock:
             if controller not in self._found:
-                self._found[controller] = self._place(controller)
+                self._found[controller] = self._parent_group(controller)
             return LimitController(controller, limit, self._found[controller])
 
-    def _place(self, controller: str) -> Path | None:
+    def _parent_group(self, controller: str) -> Path | None:
         """Return the parent group of this controller in version 1; None for version 2. Raises LimitNotEnforceable."""
         if _enabled(controller, self._root) and _enabled(controller, self._base):
             return None

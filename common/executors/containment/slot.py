@@ -28,8 +28,8 @@ class CgroupSlot:
         ]
         self.kind = tuple(limiting.controller for limiting in limitings)
         """The controllers of its limits. Slots with the same controllers can be reused with other values."""
-        beside = [place for _, place in self._limits if place != directory]
-        self._places = [directory, *beside]
+        beside = [group for _, group in self._limits if group != directory]
+        self._groups = [directory, *beside]
         try:
             self.group = self._file(directory, os.O_RDONLY | os.O_DIRECTORY)
             """Its open directory."""
@@ -37,13 +37,13 @@ class CgroupSlot:
             self.events = self._file(directory / "cgroup.events", os.O_RDONLY)
             """Its open cgroup.events."""
             self._kill = self._file(directory / "cgroup.kill", os.O_WRONLY)
-            for place in beside:
-                place.mkdir()
+            for group in beside:
+                group.mkdir()
             # The group of version 2 comes last. A child that is forked during `enter` then starts in the agent's
             # group, where ControlGroups finds and moves it. In the other order, it would be here without its limits.
-            self._joined = [*(self._file(place / "cgroup.procs", os.O_WRONLY) for place in beside), self._procs]
-            for limiting, place in self._limits:
-                limiting.apply(place)
+            self._joined = [*(self._file(group / "cgroup.procs", os.O_WRONLY) for group in beside), self._procs]
+            for limiting, group in self._limits:
+                limiting.apply(group)
         except OSError:
             self.close()
             raise
@@ -55,18 +55,18 @@ class CgroupSlot:
 
     def limit(self, limitings: Sequence[LimitController]) -> None:
         """Change the values of the limits. The slot must be empty. Raises OSError."""
-        for number, (limiting, (former, place)) in enumerate(zip(limitings, self._limits, strict=True)):
+        for number, (limiting, (former, group)) in enumerate(zip(limitings, self._limits, strict=True)):
             if limiting != former:
-                limiting.apply(place)
-                self._limits[number] = (limiting, place)
+                limiting.apply(group)
+                self._limits[number] = (limiting, group)
 
     def met(self) -> list[tuple[int, int]]:
         """Return how often each limit was reached, in two counts (see LimitController.met)."""
-        return [limiting.met(place) for limiting, place in self._limits]
+        return [limiting.met(group) for limiting, group in self._limits]
 
     def exceeded(self) -> list[bool]:
         """Return for each limit whether it is exceeded."""
-        return [limiting.exceeded(place) for limiting, place in self._limits]
+        return [limiting.exceeded(group) for limiting, group in self._limits]
 
     def enter(self, pid: int) -> None:
         """Move a process with all its threads into the slot. Does nothing if it has ended. Raises OSError."""
@@ -112,8 +112,8 @@ class CgroupSlot:
     def remove(self) -> None:
         """Close the files, and remove the group if it is empty."""
         self.close()
-        for place in self._places:
-            remove_groups(place)
+        for group in self._groups:
+            remove_groups(group)
 
     def _file(self, path: Path, flags: int) -> int:
         self._open.append(os.open(path, flags | os.O_CLOEXEC))

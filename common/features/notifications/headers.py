@@ -40,17 +40,17 @@ def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> D
     """
     known: dict[tuple[str, str, str], list[str]] = {}
 
-    def collect(place: str, one: _Receiver) -> _Receiver:
+    def collect(path: str, one: _Receiver) -> _Receiver:
         for name, value in one["headers"].items():
-            known.setdefault((place, one["url"], name), []).append(value)
+            known.setdefault((path, one["url"], name), []).append(value)
         return one
 
-    def restore(place: str, one: _Receiver) -> _Receiver:
+    def restore(path: str, one: _Receiver) -> _Receiver:
         headers = dict(one["headers"])
         for name in hidden_headers(one):
             # Several receivers can have one URL; they get their values in order.
-            if not (values := known.get((place, one["url"], name))):
-                raise ValueError(f"{place}notify: {missing_value(name)}")
+            if not (values := known.get((path, one["url"], name))):
+                raise ValueError(f"{path}notify: {missing_value(name)}")
             headers[name] = values.pop(0)
         return one | {"headers": headers}
 
@@ -62,25 +62,25 @@ def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> D
 def check_urls_given(document: Mapping[str, Any]) -> None:
     """Raise ValueError if a receiver in a task, workflow, schedule or job was copied from a viewer's answer."""
 
-    def check(place: str, one: _Receiver) -> _Receiver:
+    def check(path: str, one: _Receiver) -> _Receiver:
         if is_hidden(one["url"]):
-            raise ValueError(f"{place}notify: {HIDDEN_URL}")
+            raise ValueError(f"{path}notify: {HIDDEN_URL}")
         return one
 
     _changed(document, check, having="url")
 
 
-def _changed(document: Mapping[str, Any], change: Change, place: str = "", having: str = "headers") -> Document:
+def _changed(document: Mapping[str, Any], change: Change, path: str = "", having: str = "headers") -> Document:
     found = dict(document)
     if notify := document.get("notify"):
         each = [
-            change(place, cast(_Receiver, receiver)) if having in receiver else receiver
+            change(path, cast(_Receiver, receiver)) if having in receiver else receiver
             for receiver in list_receivers(notify)
         ]
         found["notify"] = each if isinstance(notify, list) else each[0]
     for part in ("task", "workflow", "schedule"):
         if isinstance(document.get(part), Mapping):
-            found[part] = _changed(document[part], change, f"{place}{part}.", having)
+            found[part] = _changed(document[part], change, f"{path}{part}.", having)
     if isinstance(tasks := document.get("tasks"), Mapping):
-        found["tasks"] = {name: _changed(task, change, f"{place}tasks.{name}.", having) for name, task in tasks.items()}
+        found["tasks"] = {name: _changed(task, change, f"{path}tasks.{name}.", having) for name, task in tasks.items()}
     return found

@@ -212,5 +212,5 @@ def _cut(log: Log, attempt: int, state: Sequence[str | None]) -> Cut | None:
     _, _, _, limit, _, _, sealed = state
     if log.size() <= int(limit or 0) and str(attempt) not in (sealed or "").split():
         return None
-    place = marker_offset(int(limit or 0))
-    return find_cut(log.read(place, place + MARK_WITHIN + 1)[1], place)
+    marker_at = marker_offset(int(limit or 0))
+    return find_cut(log.read(marker_at, marker_at + MARK_WITHIN + 1)[1], marker_at)

@@ -37,9 +37,9 @@ class Assumptions:
     def mistakes(self) -> list[Mistake]:
         """Return a mistake if UTC is assumed, although a job or a variable has a different zone."""
         english = "is not set, so UTC is used, but {0} has {1}. Write `timezone: {1}`, or `timezone: UTC` to keep UTC"
-        for place, zone in self.other_zones:
+        for source, zone in self.other_zones:
             if self.missing and any(zone_offsets(zone)):
-                return [Mistake(self.missing, "", phrase("schedule.assumed-zone", english, place, zone))]
+                return [Mistake(self.missing, "", phrase("schedule.assumed-zone", english, source, zone))]
         return []
 
     def effective(self, following: Mapping[str, Any] | None = None) -> Effective:

@@ -163,7 +163,7 @@ def _refuse_long_interval(words: list[str]) -> None:
         is_grid = all(map(str.isdecimal, words[:index])) and set(words[index + 1 :]) <= {"*", "?"}
         if step and is_grid and int(step[1]) > field.high - field.low + 1:
             spelling = f"`every: {step[1]}{unit}`"
-            if minutes := sum(FIELDS[place].number(words[place]) * 60**place for place in range(index)):
+            if minutes := sum(FIELDS[position].number(words[position]) * 60**position for position in range(index)):
                 spelling += f", `offset: {minutes}m`"
             english = "'/{}' is too large a step for the {}. Instead of `cron`, write {}, which counts in UTC"
             raise ValueError(phrase("cron.long-interval", english, step[1], field.name, spelling))

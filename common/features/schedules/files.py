@@ -90,7 +90,7 @@ def _listed(document: Mapping[str, Any], name: str) -> Iterator[Mapping[str, Any
         # A page of the API has a nextCursor.
         if key not in ("schedules", "nextCursor") and not key.startswith(EXTENSION):
             raise InvalidSchedule(
-                f"{_place(name, document, key)}: {key[:50]!r} beside `schedules` would have no effect; write it in "
+                f"{_location(name, document, key)}: {key[:50]!r} beside `schedules` would have no effect; write it in "
                 "each schedule or, if it only holds anchors, start its name with x-"
             )
     listed = document["schedules"]
@@ -98,7 +98,7 @@ def _listed(document: Mapping[str, Any], name: str) -> Iterator[Mapping[str, Any
         yield from _each([listed] if isinstance(listed, list) or to_plain(listed) is not None else [], name)
         return
     for key, fields in listed.items():
-        where = _place(name, listed, key)
+        where = _location(name, listed, key)
         if not isinstance(fields, dict):
             raise InvalidSchedule(f"{where}: {key[:50]!r} is not a schedule; indent its fields below its id")
         if _id_of(fields, where) not in (None, trimmed(key)):
@@ -109,7 +109,7 @@ def _listed(document: Mapping[str, Any], name: str) -> Iterator[Mapping[str, Any
 
 
 def _named(document: Mapping[str, Any], name: str, number: int, prepare: Callable[[Any], Any]) -> tuple[str, Schedule]:
-    where = _place(name, document, next(iter(document), ""))
+    where = _location(name, document, next(iter(document), ""))
     schedule_id = _id_of(document, where)
     if schedule_id is None:
         raise InvalidSchedule(f"{where}: schedule {number} has no scheduleId; add one, like `scheduleId: backup`")
@@ -134,6 +134,6 @@ def _id_of(document: Mapping[str, Any], where: str) -> str | None:
     return next(iter(ids), None)
 
 
-def _place(name: str, document: Mapping[str, Any], key: str) -> str:
+def _location(name: str, document: Mapping[str, Any], key: str) -> str:
     line = line_of(document, (key,))
     return f"{name}, line {line}" if line else name

@@ -58,14 +58,14 @@ def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:
 
 
 def _run_mistakes(path: Path, schedule: Schedule) -> Iterator[Mistake]:
-    yield from (Mistake((*path, *place), place[-1], why) for place, why in _run_warnings(schedule))
+    yield from (Mistake((*path, *subpath), subpath[-1], why) for subpath, why in _run_warnings(schedule))
     yield from notify_mistakes((*path, "notify"), schedule.notify)
     if schedule.start_by_next and schedule.task and schedule.task.retries:
         times = islice(schedule.timing.sources[0].times(_SEASONS[0]), 10)
         longest = max((later - earlier for earlier, later in pairwise(times)), default=0)
         yield from late_retries((*path, "startByNext"), schedule.task, longest)
-    for place, task in tasks_by_path(schedule.task, schedule.workflow).items():
-        yield from fixed_times((*path, *place), task)
+    for subpath, task in tasks_by_path(schedule.task, schedule.workflow).items():
+        yield from fixed_times((*path, *subpath), task)
 
 
 def fixed_times(path: Path, task: TaskSpec) -> Iterator[Mistake]:

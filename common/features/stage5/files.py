@@ -56,7 +56,7 @@ def bundles_of(*parts: object) -> list[str]:
 
 def check_projects(tasks: Mapping[str, _Task], *around: object) -> None:
     """Raise ValueError if a task has `dependencies: project`, but no files. The keys are paths in a document."""
-    for place, task in tasks.items():
+    for path, task in tasks.items():
         if task.dependencies == "project" and not nearest_files(task, *around):
             english = "{}: `project` needs `files` with a uv.lock, pyproject.toml or requirements.txt"
-            raise ValueError(phrase("field.project-files", english, f"{place}.dependencies".lstrip(".")))
+            raise ValueError(phrase("field.project-files", english, f"{path}.dependencies".lstrip(".")))

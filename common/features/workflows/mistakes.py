@@ -51,7 +51,9 @@ def task_mistakes(
             yield from step_mistakes(path, task, tasks)
             data |= {"params": task.constants, "forEach": task.for_each}
             data |= {
-                ".".join((*place, "default")): to.default for place, to in task.references.items() if not to.fallback
+                ".".join((*subpath, "default")): to.default
+                for subpath, to in task.references.items()
+                if not to.fallback
             }
             if isinstance(task.only_if, Condition):
                 data[f"onlyIf.{task.only_if.comparison}"] = task.only_if.operand
@@ -87,14 +89,14 @@ def _needs_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, Tas
         yield Mistake((*path, "when"), "when", phrase("effect.allowed-failure", english, step.needs[0]))
     # If the work has the same condition and lacks its value, there is nothing to clean up.
     shares_condition = any(getattr(need, "only_if", None) == step.only_if for need in needed)
-    for place, reference in step.references.items():
-        if place[0] == "onlyIf" and shares_condition:
+    for subpath, reference in step.references.items():
+        if subpath[0] == "onlyIf" and shares_condition:
             continue
         if reference.task and not (reference.has_default or _continues(step, tasks[*path[:-1], reference.task])):
             english = "if {} fails or is skipped, this step does not run, despite `when: {}`; add a {}"
             mend = "`default` (Python: `value_or`)" if step.type == CALL else "`default`"
             why = phrase("effect.no-default", english, repr(reference.task), step.when, mend)
-            yield Mistake((*path, *place), reference.task, why)
+            yield Mistake((*path, *subpath), reference.task, why)
 
 
 def _continues(step: WorkflowTaskSpec, source: TaskSpec) -> bool:

@@ -28,16 +28,16 @@ def plain_references(path: Path, values: object, sources: Sources) -> Iterator[M
     english = "is passed as plain data. To pass the value of {}, write `NAME: {}` directly in `params`"
     parts = values.items() if isinstance(values, dict) else enumerate(values) if isinstance(values, list) else ()
     whole = isinstance(values, str) or (path[-1] == "default" and bool(_names_in(values)))
-    for place, value in [(path, values)] if whole else (((*path, str(at)), to) for at, to in parts):
+    for value_path, value in [(path, values)] if whole else (((*path, str(at)), to) for at, to in parts):
         meant = [(key, name) for name in _names_in(value) for key in sources if name in sources[key]]
         for key, name in meant[:1]:
             why = phrase("job.plain-reference", english, repr(name), f"{{{key}: {name}}}")
             if path[0] == "task":
                 text = "is passed as plain data. The task of a job gets {} as a keyword argument, or in {}"
                 why = phrase("job.plain-parameter", text, repr(name), f"$PARAM_{name.upper()}")
-            yield Mistake(place, name, why)
+            yield Mistake(value_path, name, why)
         if not meant and isinstance(value, dict | list):
-            yield from plain_references(place, value, sources)
+            yield from plain_references(value_path, value, sources)
 
 
 def _names_in(value: object) -> list[str]:

@@ -110,10 +110,10 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
         """All its references by their paths, like ("params", "tag"), ("onlyIf",) or ("onlyIf", "default")."""
         if not (self.params or self.only_if or self.for_each or self.on_each):
             return {}
-        places: dict[tuple[str, ...], object] = {("params", name): to for name, to in self.param_references.items()}
-        places |= {("onlyIf",): self.only_if, ("forEach",): self.for_each, ("onEach",): self.on_each}
-        chains = {place: value.chain for place, value in places.items() if isinstance(value, Reference)}
-        return {place + ("default",) * at: link for place, chain in chains.items() for at, link in enumerate(chain)}
+        by_path: dict[tuple[str, ...], object] = {("params", name): to for name, to in self.param_references.items()}
+        by_path |= {("onlyIf",): self.only_if, ("forEach",): self.for_each, ("onEach",): self.on_each}
+        chains = {path: value.chain for path, value in by_path.items() if isinstance(value, Reference)}
+        return {path + ("default",) * at: link for path, chain in chains.items() for at, link in enumerate(chain)}
 
     @property
     def param_names(self) -> list[str]:

@@ -91,18 +91,18 @@ class Workflow(MayBeRun):
                 )
             for need in task.needs:
                 if need not in self.tasks:
-                    place = _place_of_need(task, need)
+                    need_path = _path_of_need(task, need)
                     near = get_close_matches(need, self.tasks, n=1)
                     hint = Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0]) if near else ""
                     why = phrase("workflow.unknown", "there is no task {} in this workflow{}", repr(need), hint)
-                    raise BadField(("tasks", name, *place), why)
+                    raise BadField(("tasks", name, *need_path), why)
         try:
             self.in_order()
         except CycleError as error:
             circle = error.args[1][::-1]
             english = f"its tasks would wait for each other for ever: {' needs '.join(circle)}"
-            place = ("tasks", circle[0], *_place_of_need(self.tasks[circle[0]], circle[1]))
-            raise BadField(place, Phrase(english, "workflow.circle", " → ".join(circle))) from None
+            need_path = ("tasks", circle[0], *_path_of_need(self.tasks[circle[0]], circle[1]))
+            raise BadField(need_path, Phrase(english, "workflow.circle", " → ".join(circle))) from None
         return self
 
     @model_validator(mode="after")
@@ -125,14 +125,14 @@ class Workflow(MayBeRun):
     @model_validator(mode="after")
     def _values_fit(self) -> Self:
         for name, task in self.tasks.items():
-            for place, reference in task.references.items():
-                with checking("tasks", name, *place):
+            for need_path, reference in task.references.items():
+                with checking("tasks", name, *need_path):
                     if reference.task:
-                        check_use(place[0], reference, returned_type(reference.task, self.tasks[reference.task]))
+                        check_use(need_path[0], reference, returned_type(reference.task, self.tasks[reference.task]))
                         if self.tasks[reference.task].allow_failure and not reference.has_default:
                             english = "{} has allowFailure, so its value may be missing; give the reference a `default`"
                             raise ValueError(phrase("reference.may-fail", english, repr(reference.task)))
-                    elif not (self.has_parameters or task.is_item(place)):
+                    elif not (self.has_parameters or task.is_item(need_path)):
                         english = "only a job has parameters, and only the `params` of a forEach step have `item`"
                         raise ValueError(phrase("reference.no-job", english))
         return self
@@ -205,10 +205,10 @@ def _in_lists(task: WorkflowTaskSpec) -> set[str]:
     return {link.task for reference in elements for link in reference.chain if link.task}
 
 
-def _place_of_need(task: WorkflowTaskSpec, need: str) -> tuple[str, ...]:
+def _path_of_need(task: WorkflowTaskSpec, need: str) -> tuple[str, ...]:
     if need == task.reached:
         return "onEach", "reached"
-    return next((place for place, reference in task.references.items() if reference.task == need), ("needs",))
+    return next((need_path for need_path, reference in task.references.items() if reference.task == need), ("needs",))
 
 
 def check_count(count: int) -> None:

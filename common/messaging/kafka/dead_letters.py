@@ -56,21 +56,21 @@ class DeadLetterReader:
         """Return the number of letters in each topic. Those that can't be read within so many seconds are included."""
         ends = self._read(topics, within)
         found = dict.fromkeys(topics, 0)
-        for place, end in ends.items():
-            found[place.topic] += len(self._left[place]) + end - self._next[place]
+        for partition, end in ends.items():
+            found[partition.topic] += len(self._left[partition]) + end - self._next[partition]
         return found
 
     def letters(self, topics: Collection[str]) -> Mapping[str, Mapping[Position, bytes]]:
         """Return the letters in each topic, oldest first. Raises Unavailable."""
-        for place in [place for place in self._beyond if not self._left[place]]:
-            self._forget(place)
+        for partition in [partition for partition in self._beyond if not self._left[partition]]:
+            self._forget(partition)
         ends = self._read(topics, None)
         return {
             topic: {
-                Position(place.partition, offset): body
-                for place in ends
-                if place.topic == topic
-                for offset, body in self._left[place].items()
+                Position(partition.partition, offset): body
+                for partition in ends
+                if partition.topic == topic
+                for offset, body in self._left[partition].items()
             }
             for topic in topics
         }
@@ -78,13 +78,13 @@ class DeadLetterReader:
     def settle(self, topic: str, places: Sequence[Position]) -> int:
         """Mark letters as settled. Returns how many were not settled before. Raises Unavailable."""
         there = [
-            place for place in places if place.offset in self._left.get(TopicPartition(topic, place.partition), ())
+            letter for letter in places if letter.offset in self._left.get(TopicPartition(topic, letter.partition), ())
         ]
         self._link.send(
             [(topic, None, *_note(part)) for part in split_batches(there, lambda _: 30, together=BATCH_SIZE)]
         )
-        for place in there:
-            del self._left[TopicPartition(topic, place.partition)][place.offset]
+        for letter in there:
+            del self._left[TopicPartition(topic, letter.partition)][letter.offset]
         return len(there)
 
     def close(self) -> None:
@@ -101,62 +101,64 @@ class DeadLetterReader:
         consumer = self._consumer
         with kafka_errors():
             numbers = {topic: consumer.partitions_for_topic(topic) or () for topic in topics}
-            places = [TopicPartition(topic, number) for topic in topics for number in sorted(numbers[topic])]
-            begins = consumer.beginning_offsets(places, timeout_ms=int(ANSWER_WITHIN * 1000)) if places else {}
-        ends = end_offsets(consumer, places) if places else {}
-        new = [place for place in places if place not in self._next]
-        for place in places:
-            if self._next.get(place, 0) > ends[place]:
+            partitions = [TopicPartition(topic, number) for topic in topics for number in sorted(numbers[topic])]
+            begins = consumer.beginning_offsets(partitions, timeout_ms=int(ANSWER_WITHIN * 1000)) if partitions else {}
+        ends = end_offsets(consumer, partitions) if partitions else {}
+        new = [partition for partition in partitions if partition not in self._next]
+        for partition in partitions:
+            if self._next.get(partition, 0) > ends[partition]:
                 # The topic was deleted and created again.
-                self._forget(place)
-            self._next[place] = max(self._next.get(place, 0), begins[place])
-            left = self._left.setdefault(place, {})
-            for offset in [offset for offset in left if offset < begins[place]]:
+                self._forget(partition)
+            self._next[partition] = max(self._next.get(partition, 0), begins[partition])
+            left = self._left.setdefault(partition, {})
+            for offset in [offset for offset in left if offset < begins[partition]]:
                 del left[offset]
         self._catch_up(consumer, ends, within)
         self._take_over(new)
         return ends
 
     def _catch_up(self, consumer: Consumer, ends: Mapping[TopicPartition, int], within: float | None) -> None:
-        behind = [place for place, end in ends.items() if self._next[place] < end]
+        behind = [partition for partition, end in ends.items() if self._next[partition] < end]
         if not behind:
             return
         with kafka_errors():
             consumer.assign(behind)
-            for place in behind:
-                consumer.seek(place, self._next[place])
+            for partition in behind:
+                consumer.seek(partition, self._next[partition])
             give_up = time.monotonic() + (within or STALL_TIMEOUT)
-            while any(self._next[place] < ends[place] for place in behind):
+            while any(self._next[partition] < ends[partition] for partition in behind):
                 if self._read_some(consumer, behind) and within is None:
                     give_up = time.monotonic() + STALL_TIMEOUT
                 if time.monotonic() > give_up:
                     break
-        if within is None and any(self._next[place] < ends[place] for place in behind):
+        if within is None and any(self._next[partition] < ends[partition] for partition in behind):
             raise Unavailable("Kafka is away: it did not return the stored dead letters")
 
-    def _read_some(self, consumer: Consumer, places: Sequence[TopicPartition]) -> bool:
+    def _read_some(self, consumer: Consumer, partitions: Sequence[TopicPartition]) -> bool:
         polled = consumer.poll(200, max_records=BATCH_SIZE)
-        for place, records in polled.items():
+        for partition, records in polled.items():
             for record in records:
-                self._take(place, record.offset, record.value or b"", dict(record.headers))
-        for place in places:
-            self._next[place] = consumer.position(place, timeout_ms=int(ANSWER_WITHIN * 1000)) or self._next[place]
+                self._take(partition, record.offset, record.value or b"", dict(record.headers))
+        for partition in partitions:
+            self._next[partition] = (
+                consumer.position(partition, timeout_ms=int(ANSWER_WITHIN * 1000)) or self._next[partition]
+            )
         return bool(polled)
 
-    def _take(self, place: TopicPartition, offset: int, value: bytes, headers: Mapping[str, bytes]) -> None:
+    def _take(self, partition: TopicPartition, offset: int, value: bytes, headers: Mapping[str, bytes]) -> None:
         if SETTLED in headers:
             for number, settled in json.loads(value)[SETTLED]:
-                self._left.setdefault(TopicPartition(place.topic, number), {}).pop(settled, None)
+                self._left.setdefault(TopicPartition(partition.topic, number), {}).pop(settled, None)
             return
-        left = self._left[place]
+        left = self._left[partition]
         left[offset] = value if self._bodies else b""
         if self._bodies and len(left) > MOST:
             del left[min(left)]
-            self._beyond.add(place)
+            self._beyond.add(partition)
 
-    def _take_over(self, places: Sequence[TopicPartition]) -> None:
+    def _take_over(self, partitions: Sequence[TopicPartition]) -> None:
         """Copy the settled offsets of earlier versions from their consumer group to notes in the topics."""
-        if not any(self._left[place] for place in places):
+        if not any(self._left[partition] for partition in partitions):
             return
         try:
             with self._link.admin() as admin:
@@ -165,16 +167,16 @@ class DeadLetterReader:
             # A task-manager's user may lack access to that group. Users of `dts dlq` have it.
             log.debug("can't read the dead-letter offsets that earlier versions committed: %s", error)
             return
-        for place in places:
-            if place in known and known[place].offset >= 0:
-                beyond = settled_beyond(known[place].metadata)
-                gone = [n for n in self._left[place] if n < known[place].offset or n in beyond]
-                self.settle(place.topic, [Position(place.partition, offset) for offset in gone])
+        for partition in partitions:
+            if partition in known and known[partition].offset >= 0:
+                beyond = settled_beyond(known[partition].metadata)
+                gone = [n for n in self._left[partition] if n < known[partition].offset or n in beyond]
+                self.settle(partition.topic, [Position(partition.partition, offset) for offset in gone])
 
-    def _forget(self, place: TopicPartition) -> None:
-        self._next.pop(place, None)
-        self._left.pop(place, None)
-        self._beyond.discard(place)
+    def _forget(self, partition: TopicPartition) -> None:
+        self._next.pop(partition, None)
+        self._left.pop(partition, None)
+        self._beyond.discard(partition)
 
 
 def settled_beyond(metadata: str | None) -> set[int]:
@@ -188,5 +190,5 @@ def settled_beyond(metadata: str | None) -> set[int]:
         return set()
 
 
-def _note(places: Sequence[Position]) -> tuple[bytes, list[tuple[str, bytes]]]:
-    return json.dumps({SETTLED: places}).encode(), [(SETTLED, str(len(places)).encode())]
+def _note(positions: Sequence[Position]) -> tuple[bytes, list[tuple[str, bytes]]]:
+    return json.dumps({SETTLED: positions}).encode(), [(SETTLED, str(len(positions)).encode())]

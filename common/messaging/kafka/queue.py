@@ -120,7 +120,7 @@ class KafkaQueue(Generic[T]):
         consumer = self._link.consumer(self._reader or None, self._session)
         try:
             with kafka_errors():
-                self._place(consumer)
+                self._set_start_offset(consumer)
         except Exception:
             consumer.close(timeout_ms=0)
             # If the topic was deleted meanwhile, nobody else may ever create it again.
@@ -176,15 +176,20 @@ class KafkaQueue(Generic[T]):
             self._taken &= self._consumer.assignment()
             # Don't use the remembered offset: another handle may have had the partition meanwhile and committed more.
             within = int(ANSWER_WITHIN * 1000)
-            reached = {place: self._consumer.position(place, timeout_ms=within) for place in self._taken}
-            moved = {place: at for place, at in reached.items() if at is not None and self._settled.get(place) != at}
+            reached = {partition: self._consumer.position(partition, timeout_ms=within) for partition in self._taken}
+            moved = {
+                partition: at
+                for partition, at in reached.items()
+                if at is not None and self._settled.get(partition) != at
+            }
             if moved:
                 self._skipped = {
-                    place: {n for n in gone if n >= moved.get(place, 0)} for place, gone in self._skipped.items()
+                    partition: {n for n in gone if n >= moved.get(partition, 0)}
+                    for partition, gone in self._skipped.items()
                 }
                 self._commit(self._consumer, moved)
             # Cleared last, so that the next `ack` repeats commits that failed because of a rebalance.
-            self._taken = {place for place, at in reached.items() if at is None}
+            self._taken = {partition for partition, at in reached.items() if at is None}
 
     def reject(self, message: Message[T], reason: str) -> None:
         body = self._bodies.pop(message.id, None)
@@ -205,7 +210,7 @@ class KafkaQueue(Generic[T]):
             self._consumer.close(autocommit=False, timeout_ms=int(ANSWER_WITHIN * 500))
             self._consumer = None
 
-    def _place(self, consumer: Consumer) -> None:
+    def _set_start_offset(self, consumer: Consumer) -> None:
         if self._shared:
             consumer.subscribe([self._name])
             return
@@ -248,7 +253,7 @@ class KafkaQueue(Generic[T]):
         """Return whether the topic has messages that were not taken yet."""
         ours: Collection[TopicPartition] = consumer.assignment()
         ends = end_offsets(consumer, ours) if ours else {}
-        return any((consumer.position(place, timeout_ms=1000) or 0) < end for place, end in ends.items())
+        return any((consumer.position(partition, timeout_ms=1000) or 0) < end for partition, end in ends.items())
 
     def _dead_letter(self, letters: Sequence[_Unreadable]) -> None:
         """Store dead letters, each with position, original body and reason, before their messages are settled."""
@@ -257,7 +262,8 @@ class KafkaQueue(Generic[T]):
         self._link.make([self._dead])
         at = from_datetime(datetime.now(UTC))
         found = [
-            _DeadLetter(f"{place.partition}-{offset}", at, reason, body) for place, offset, body, reason in letters
+            _DeadLetter(f"{partition.partition}-{offset}", at, reason, body)
+            for partition, offset, body, reason in letters
         ]
         try:
             self._link.send([(self._dead.name, None, letter.encode(), []) for letter in found])
@@ -266,30 +272,30 @@ class KafkaQueue(Generic[T]):
             for letter in found:
                 self._link.send([(self._dead.name, None, letter.excerpt(LONGEST_REASON), [])])
         self.rejected += len(letters)
-        for place, offset, _, reason in letters:
-            number = f"{place.partition}-{offset}"
-            what = (number, place.topic, self._dead.name, reason)
+        for partition, offset, _, reason in letters:
+            number = f"{partition.partition}-{offset}"
+            what = (number, partition.topic, self._dead.name, reason)
             log.warning("message %s of %s can't be read, and was moved to %s: %s", *what)
-        self._skip([(place, offset) for place, offset, *_ in letters])
+        self._skip([(partition, offset) for partition, offset, *_ in letters])
 
-    def _skip(self, places: Sequence[tuple[TopicPartition, int]]) -> None:
+    def _skip(self, positions: Sequence[tuple[TopicPartition, int]]) -> None:
         """Settle single messages. Kafka stores one offset per reader, and later settled ones go into its metadata."""
-        for place, offset in places:
-            self._skipped.setdefault(place, set()).add(offset)
+        for partition, offset in positions:
+            self._skipped.setdefault(partition, set()).add(offset)
         if self._reader and not self._shared:
             with kafka_errors():
-                self._commit(self._opened(), {place: self._settled.get(place, 0) for place, _ in places})
+                self._commit(self._opened(), {partition: self._settled.get(partition, 0) for partition, _ in positions})
 
-    def _commit(self, consumer: Consumer, places: Mapping[TopicPartition, int]) -> None:
+    def _commit(self, consumer: Consumer, positions: Mapping[TopicPartition, int]) -> None:
         offsets = {}
-        for place, at in places.items():
-            gone = self._skipped.setdefault(place, set())
+        for partition, at in positions.items():
+            gone = self._skipped.setdefault(partition, set())
             while at in gone:
                 gone.discard(at)
                 at += 1  # noqa: PLW2901
-            offsets[place] = OffsetAndMetadata(at, _noted(gone), -1)
+            offsets[partition] = OffsetAndMetadata(at, _noted(gone), -1)
         consumer.commit(offsets, timeout_ms=int(ANSWER_WITHIN * 1000))
-        self._settled |= {place: position.offset for place, position in offsets.items()}
+        self._settled |= {partition: position.offset for partition, position in offsets.items()}
 
 
 @dataclass(frozen=True, slots=True)

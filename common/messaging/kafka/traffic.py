@@ -16,36 +16,38 @@ def traffic(link: KafkaConnections, topics: Sequence[str], readers: Mapping[str,
     of dead letters, all messages are counted as waiting. Raises Unavailable.
     """
     with link.admin() as admin:
-        places = [
+        partitions = [
             TopicPartition(found["name"], part["partition_index"])
             for found in admin.describe_topics()
             if found["name"] in topics or found["name"].startswith(tuple(f"{topic}." for topic in topics))
             for part in found["partitions"]
         ]
-        ends, begins = _offsets(admin, places, OffsetSpec.LATEST), _offsets(admin, places, OffsetSpec.EARLIEST)
-        offsets = admin.list_group_offsets(dict.fromkeys(readers.values())) if places else {}
+        ends, begins = _offsets(admin, partitions, OffsetSpec.LATEST), _offsets(admin, partitions, OffsetSpec.EARLIEST)
+        offsets = admin.list_group_offsets(dict.fromkeys(readers.values())) if partitions else {}
     read = {
-        place: position.offset
+        partition: position.offset
         for known in offsets.values()
-        for place, position in known.items()
+        for partition, position in known.items()
         if position.offset >= 0
     }
 
-    def waiting(place: TopicPartition) -> int:
-        if place.topic in readers:
+    def waiting(partition: TopicPartition) -> int:
+        if partition.topic in readers:
             # If the group has committed no offset yet, all messages wait.
-            return max(0, ends[place] - int(read.get(place, begins[place])))
-        return ends[place] - begins[place] if place.topic.endswith(".dlq") else 0
+            return max(0, ends[partition] - int(read.get(partition, begins[partition])))
+        return ends[partition] - begins[partition] if partition.topic.endswith(".dlq") else 0
 
-    names = sorted({place.topic for place in places})
-    own = {name: [place for place in places if place.topic == name] for name in names}
-    return [Traffic(name, sum(map(waiting, own[name])), sum(ends[place] for place in own[name])) for name in names]
+    names = sorted({partition.topic for partition in partitions})
+    own = {name: [partition for partition in partitions if partition.topic == name] for name in names}
+    return [
+        Traffic(name, sum(map(waiting, own[name])), sum(ends[partition] for partition in own[name])) for name in names
+    ]
 
 
 def _offsets(
-    admin: KafkaAdminClient, places: Sequence[TopicPartition], which: OffsetSpec
+    admin: KafkaAdminClient, partitions: Sequence[TopicPartition], which: OffsetSpec
 ) -> Mapping[TopicPartition, int]:
-    if not places:
+    if not partitions:
         return {}
-    found = admin.list_partition_offsets(dict.fromkeys(places, which))
-    return {place: position.offset for place, position in found.items()}
+    found = admin.list_partition_offsets(dict.fromkeys(partitions, which))
+    return {partition: position.offset for partition, position in found.items()}

@@ -98,8 +98,8 @@ def _duplicate(text: str) -> DuplicateKey:
 
 
 def _explained(message: str, data: bytes) -> BadSyntax:
-    place = re.search(r"line (\d+) column (\d+)$", message)
-    number, column = (int(place[1]), max(int(place[2]), 1)) if place else (1, 1)
+    position = re.search(r"line (\d+) column (\d+)$", message)
+    number, column = (int(position[1]), max(int(position[2]), 1)) if position else (1, 1)
     line = b"".join(data.split(b"\n", number)[number - 1 : number])
     # The parser counts bytes.
     before, rest = line[: column - 1].decode(errors="ignore"), line[column - 1 : column + 3].decode(errors="ignore")

@@ -18,12 +18,12 @@ class BadSyntax(ValueError):
     """A text can't be parsed. The message says where, and what to write instead."""
 
     def __init__(self, line: int, advice: str, column: int = 0) -> None:
-        place = (
+        location = (
             phrase("syntax.column", "line {}, column {}", line, column)
             if column
             else phrase("syntax.line", "line {}", line)
         )
-        super().__init__(phrase("syntax.error", "{}: {}", place, advice))
+        super().__init__(phrase("syntax.error", "{}: {}", location, advice))
 
 
 class DuplicateKey(BadSyntax):

@@ -139,8 +139,8 @@ def _in_one_partition(trial: CheckRun) -> Expectation:
     """Expect all messages of the agent in one partition. Kafka keeps the order only there."""
 
     def look() -> tuple[bool, str]:
-        places = sorted({message.partition for message in bus_of(trial).reports()})
-        return len(places) == 1, "  ".join(f"partition {place}" for place in places)
+        partitions = sorted({message.partition for message in bus_of(trial).reports()})
+        return len(partitions) == 1, "  ".join(f"partition {partition}" for partition in partitions)
 
     return Expectation("1 partition", look, f"{TOPIC} --formatter-property print.partition=true")
 

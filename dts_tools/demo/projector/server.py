@@ -111,9 +111,9 @@ class _Page:
         return Response(status=204)
 
     def _stream(self) -> Iterator[str]:
-        place = 0
-        while (found := self._view.since(place)) is not None:
-            place, documents = found
+        position = 0
+        while (found := self._view.since(position)) is not None:
+            position, documents = found
             yield "".join(f"data: {document}\n\n" for document in documents) or ":\n\n"
 
 

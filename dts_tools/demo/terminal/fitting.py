@@ -62,14 +62,14 @@ class Fitting:
 
     def _lines(self, lines: Sequence[Text]) -> list[Text]:
         found = self._folded(lines) if self.folded else list(lines)
-        for place in reversed([place for place, line in enumerate(found) if line.style == ASIDE][: self.asides]):
-            del found[place]
+        for index in reversed([index for index, line in enumerate(found) if line.style == ASIDE][: self.asides]):
+            del found[index]
         # The last line is the claim or the question that the demo waits for.
-        early = [place for place, line in enumerate(found[:-1]) if line.style != PROSE][: self.lines]
+        early = [index for index, line in enumerate(found[:-1]) if line.style != PROSE][: self.lines]
         if not early:
             return found
         note = Text(self.phrases("demo.earlier", count=len(early)), style="dim")
-        return [note, *(line for place, line in enumerate(found) if place not in early)]
+        return [note, *(line for index, line in enumerate(found) if index not in early)]
 
     def _folded(self, lines: Sequence[Text]) -> list[Text]:
         """Replace successive commands with the same beginning by the first one and their number."""

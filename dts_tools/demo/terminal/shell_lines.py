@@ -10,25 +10,25 @@ NARROWEST = 20
 def continued(command: str, width: int) -> str:
     """Return the command in lines of at most `width` columns, joined by backslashes."""
     width = max(width, NARROWEST)
-    places = _break_places(command)
+    positions = _break_positions(command)
     lines = []
     start = 0
     prefix = ""
     while cell_len(prefix + command[start:]) > width:
         room = width - len(prefix) - len("'\\")
-        fitting = [end for end in places if start < end <= start + room and cell_len(command[start:end]) <= room]
-        between_words = [end for end in fitting if places[end] == INDENT and command[start:end].strip()]
+        fitting = [end for end in positions if start < end <= start + room and cell_len(command[start:end]) <= room]
+        between_words = [end for end in fitting if positions[end] == INDENT and command[start:end].strip()]
         end = max(between_words or fitting)
         # A backslash has no effect within single quotes, so they are closed before it and opened again.
-        lines.append(f"{prefix}{command[start:end]}{places[end].strip()}\\")
-        prefix = places[end]
+        lines.append(f"{prefix}{command[start:end]}{positions[end].strip()}\\")
+        prefix = positions[end]
         start = end
     return "\n".join([*lines, prefix + command[start:]])
 
 
-def _break_places(command: str) -> dict[int, str]:
+def _break_positions(command: str) -> dict[int, str]:
     """Return the indexes at which a new line may begin, each with the prefix that such a line needs."""
-    places: dict[int, str] = {}
+    positions: dict[int, str] = {}
     closers = [""]
     escaped = False
     for index, character in enumerate(command):
@@ -36,7 +36,7 @@ def _break_places(command: str) -> dict[int, str]:
             escaped = False
             continue
         closer = closers[-1]
-        places[index] = _prefix(closer, after_blank=index - 1 in places and command[index - 1] == " ")
+        positions[index] = _prefix(closer, after_blank=index - 1 in positions and command[index - 1] == " ")
         if character == closer:
             closers.pop()
         elif closer == "'":
@@ -47,7 +47,7 @@ def _break_places(command: str) -> dict[int, str]:
             closers.append(")")
         elif character in "'\"" and closer != '"':
             closers.append(character)
-    return places
+    return positions
 
 
 def _prefix(closer: str, *, after_blank: bool) -> str:

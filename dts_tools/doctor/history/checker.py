@@ -128,7 +128,7 @@ class HistoryChecker:
         self._terms, self._journal, self._client_log = terms, journal, client_log
         self._assignments, self._needs = Assignments(terms.holds), DependencyCheck()
         self._requests, self._ids = Requests(STUBS if terms.archived else math.inf), TaskIds()
-        self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries(terms.lookup)
+        self._limit_check, self._deliveries = ConcurrencyLimitCheck(), Deliveries(terms.lookup)
         self._rates = RateCheck(max(terms.clock_jumped, terms.rates_reset), terms.holds)
         self._crowds = AgentConcurrency(terms.agents.slots)
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
@@ -214,7 +214,7 @@ class HistoryChecker:
         self._note(self._assignments.violations())
         self._note(self._crowds.violations())
         # A task that was read early in the check may have freed its slot since.
-        self._note(self._places.violations(self._terms.now))
+        self._note(self._limit_check.violations(self._terms.now))
         self._note(self._rates.violations())
         self._note(self._groups.violations())
         self._note(self._rollbacks.violations())
@@ -238,7 +238,7 @@ class HistoryChecker:
             self._note(self._ids.note(life))
         self._assignments.note(life)
         self._crowds.note(life)
-        self._places.note(life)
+        self._limit_check.note(life)
         self._rates.note(life)
         self._groups.note(life)
         self._rollbacks.note(life)
@@ -246,7 +246,7 @@ class HistoryChecker:
 
     def _forget(self, before: float) -> None:
         """Finish the checks across tasks up to a time. All tasks that were created earlier have been seen."""
-        self._note(self._places.violations(before))
+        self._note(self._limit_check.violations(before))
         self._note(self._rates.violations(before))
         self._note(self._needs.violations(self._terms.now, self._terms.quiet, before))
         self._needs.forget(before - STUBS)

@@ -79,11 +79,11 @@ def _wave_changes(life: TaskRecords) -> Iterator[tuple[_Change, Entry]]:
 
 
 def _changes(life: TaskRecords) -> Iterator[tuple[_Change, Entry]]:
-    inside = keeps_place = may_start = False
+    inside = keeps_slot = may_start = False
     for entry in life.entries:
         if entry.verb is Verb.RETRY:
             # A failed task that somebody retries runs even if other failures keep its group stopped.
-            keeps_place, may_start = False, entry.before is Status.FAILED
+            keeps_slot, may_start = False, entry.before is Status.FAILED
             if may_start:
                 yield _Change.RETRIED, entry
         if (entry.opens or entry.verb is Verb.START) and not may_start:
@@ -92,7 +92,7 @@ def _changes(life: TaskRecords) -> Iterator[tuple[_Change, Entry]]:
         if entry.after is Status.FAILED:
             yield _Change.FAILS, entry
         if entry.opens or entry.more.get("reason") in CHARGED:
-            keeps_place = may_start = True
-        if inside != (not entry.after.final and (keeps_place or entry.after is not Status.PENDING)):
+            keeps_slot = may_start = True
+        if inside != (not entry.after.final and (keeps_slot or entry.after is not Status.PENDING)):
             inside = not inside
             yield _Change.ENTERS if inside else _Change.LEAVES, entry

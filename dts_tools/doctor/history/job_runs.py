@@ -201,9 +201,11 @@ def _drop_step_params(fields: dict[str, Any], spec: Mapping[str, Any], late: Set
     fields["kwargs"] = {name: value for name, value in (fields["kwargs"] or {}).items() if name.upper() not in own}
     for name in own:
         fields["env"].pop(f"PARAM_{name}", None)
-    places = [{"from": name} for name in late]
-    fields["env"] = {name: text for name, text in fields["env"].items() if spec.get("env", {}).get(name) not in places}
-    if isinstance(words := spec.get("content"), list) and any(word in places for word in words):
+    placeholders = [{"from": name} for name in late]
+    fields["env"] = {
+        name: text for name, text in fields["env"].items() if spec.get("env", {}).get(name) not in placeholders
+    }
+    if isinstance(words := spec.get("content"), list) and any(word in placeholders for word in words):
         # A list parameter can become any number of words, so only those before it have a known position.
         fields["content"] = fields["content"][: next(at for at, word in enumerate(words) if isinstance(word, dict))]
 

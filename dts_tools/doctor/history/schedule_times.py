@@ -102,7 +102,7 @@ def _since_change(
     fields: Mapping[str, str], history: Sequence[Mapping[str, Any]]
 ) -> tuple[int, Sequence[Mapping[str, Any]]]:
     """Return since when the times count, and the later entries. Only the newest entries of a long history are kept."""
-    changed = max((place for place, entry in enumerate(history) if "verb" in entry), default=None)
+    changed = max((index for index, entry in enumerate(history) if "verb" in entry), default=None)
     if changed is not None:
         return parse_time(fields["since"]), history[changed + 1 :]
     nominal = [entry for entry in history if _is_nominal(entry)]

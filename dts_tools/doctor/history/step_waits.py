@@ -75,11 +75,11 @@ class StepWaits:
             missed = work and (work.uncancelled_begun or (work.uncancelled and self._overdue(last.at, work.changed)))
             if work and missed and last.flags and last.at < self.now and not stored.child:
                 yield Violation(I14, task_id, f"it was cancelled, but {work.uncancelled} items were not", (last.raw,))
-        for step, (task_id, stored, places) in self._held.items():
+        for step, (task_id, stored, slots) in self._held.items():
             # An item waits until its step is open, and other tasks until their needs have ended.
             needs = [self._tasks.get(need, _Work(self.now)) for need in ((step,) if stored.item_of else stored.needs)]
             ready, group = step in self._open or not any(need.unfinished for need in needs), self._groups[step]
-            if ready and group.placed < places and self._overdue(*(work.changed for work in (group, *needs))):
+            if ready and group.placed < slots and self._overdue(*(work.changed for work in (group, *needs))):
                 yield Violation(I2, task_id, f"it waits for a slot in {step}, which has a free one")
 
     def _overdue(self, *changes: float) -> bool:

@@ -210,9 +210,9 @@ def _taken(servers: Sequence[ClusterMember]) -> list[int]:
 
 def _full_disk(folder: Path) -> str:
     """Return a text for the error message if the disk of a member's data is full. Its directories may be links."""
-    for place in (folder, *folder.glob("*")):
-        if place.is_dir() and shutil.disk_usage(place).free < TOO_LITTLE:
-            return f": the disk of {place} is full"
+    for path in (folder, *folder.glob("*")):
+        if path.is_dir() and shutil.disk_usage(path).free < TOO_LITTLE:
+            return f": the disk of {path} is full"
     return ""
 
 

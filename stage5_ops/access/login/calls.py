@@ -17,7 +17,7 @@ class BoundedCalls:
     def __init__(self, server: str, most: int, timeout: float, error: type[Unavailable] = Unavailable) -> None:
         """`server` is its name in messages. `timeout` is in seconds."""
         self._server, self._timeout, self._error = server, timeout, error
-        self._places = threading.BoundedSemaphore(most)
+        self._slots = threading.BoundedSemaphore(most)
 
     def call(self, act: Callable[[], T]) -> T:
         """Return the result of `act`. Raises its errors, or `error` if it takes too long or too many calls run."""
@@ -25,7 +25,7 @@ class BoundedCalls:
 
     def begin(self, act: Callable[[], T]) -> Future[T]:
         """The first half of `call`; it does not block."""
-        if not self._places.acquire(blocking=False):
+        if not self._slots.acquire(blocking=False):
             raise self._error(f"too many requests wait for {self._server}")
         result: Future[T] = Future()
         # Not a ThreadPoolExecutor: the process would wait for its threads when it stops.
@@ -44,7 +44,7 @@ class BoundedCalls:
             try:
                 value = act()
             finally:
-                self._places.release()
+                self._slots.release()
         except Exception as error:  # noqa: BLE001  # the caller gets it
             result.set_exception(error)
         else:

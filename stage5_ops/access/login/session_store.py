@@ -80,8 +80,8 @@ def _without_removed(record: StoredSession, projects: Mapping[str, Project]) -> 
     """Take the projects that were removed since the login out of a session. Returns None if it has no role left."""
     if "roles" not in record:
         return record
-    places = {"", *(project.id for project in projects.values() if project.since <= record["createdAt"])}
-    grants = [grant for grant in grants_of(record) if grant.project in places]
+    scopes = {"", *(project.id for project in projects.values() if project.since <= record["createdAt"])}
+    grants = [grant for grant in grants_of(record) if grant.project in scopes]
     del record["roles"]
     return {**record, **role_fields(grants)} if grants else None
 

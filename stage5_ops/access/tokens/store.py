@@ -191,8 +191,8 @@ def create_admin_token(store: TaskStore, secret: str = "") -> str:
 def why_refused(answer: Answer, name: str, *, in_project: bool = False) -> str:
     """Return the message for an answer of `TokenStore.create` other than OK and SAME."""
     if answer is Answer.FULL:
-        place, most = ("project", MAX_OF_PROJECT) if in_project else ("store", MAX_TOKENS)
-        return f"the {place} has {most} tokens, which is the limit; revoke those that are no longer used"
+        scope, most = ("project", MAX_OF_PROJECT) if in_project else ("store", MAX_TOKENS)
+        return f"the {scope} has {most} tokens, which is the limit; revoke those that are no longer used"
     if answer is Answer.TERMINAL:
         return f"the token {name!r} was revoked in the meantime; create a new one"
     return f"a token named {name!r} exists already; choose another name, or revoke it first: dts token revoke {name}"

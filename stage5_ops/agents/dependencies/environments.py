@@ -96,25 +96,25 @@ class Environments:
             if (link := self._folder / key).is_symlink():
                 log.warning("the environment %s was changed or has lost its Python; building it again", link)
             # A new name each time, because uv of a killed agent may still write to the last one.
-            place = self._folder / f"{key}.{secrets.token_hex(4)}"
+            directory = self._folder / f"{key}.{secrets.token_hex(4)}"
             try:
-                _make_passable(place)
-                self._make_private(place / VENV)
-                self._make_private(place / TMP, files)
+                _make_passable(directory)
+                self._make_private(directory / VENV)
+                self._make_private(directory / TMP, files)
                 with locked(self._folder / f"{CACHE}{USE}", pause, shared=True):
                     self._make_private(self.cache)
                     self._make_private(self.home)
-                    fill(place / VENV, place / TMP)
-                remove_directory(place / TMP)
+                    fill(directory / VENV, directory / TMP)
+                remove_directory(directory / TMP)
                 if read_only:
-                    self._seal(place / VENV)
-                _flush(place)
-                (place / key).symlink_to(place.name)
-                (place / key).replace(link)
+                    self._seal(directory / VENV)
+                _flush(directory)
+                (directory / key).symlink_to(directory.name)
+                (directory / key).replace(link)
             except BaseException:
-                remove_directory(place)
+                remove_directory(directory)
                 raise
-            return place / VENV
+            return directory / VENV
 
     def _seal(self, venv: Path) -> None:
         self._make_read_only(venv)

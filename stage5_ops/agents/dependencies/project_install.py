@@ -65,8 +65,8 @@ def client_files() -> dict[str, bytes]:
 
 def install_calls(project: Project, venv: Path, tmp: Path) -> Iterator[UvCall]:
     """Yield the calls that fill `venv`. `tmp` has the `build_files`."""
-    place = (f"--directory={tmp / _FOLDER}", f"--python={venv}/bin/python")
-    chosen = (*place, "--all-packages", "--no-default-groups")
+    path_options = (f"--directory={tmp / _FOLDER}", f"--python={venv}/bin/python")
+    chosen = (*path_options, "--all-packages", "--no-default-groups")
     names, lock = [package.name for package in project.packages.values()], project.files.get(LOCK, b"")
     if project.source == LOCK:
         # With the agent's index, every lock would count as outdated. Only packages from URLs need the network.
@@ -74,22 +74,22 @@ def install_calls(project: Project, venv: Path, tmp: Path) -> Iterator[UvCall]:
         advice = f"Run `uv lock`, and check that `files` has the {PYPROJECT} of each local package"
         problem = f"uv could not confirm that {LOCK} matches {PYPROJECT}"
         yield UvCall(
-            ("lock", "--check", *offline, *lock_options(project), *place), problem, advice, agent_settings=False
+            ("lock", "--check", *offline, *lock_options(project), *path_options), problem, advice, agent_settings=False
         )
     if project.source == REQUIREMENTS:
         # The constraints keep uv from taking a local package's name from an index.
         limits = ("-c", "../local.txt", f"--overrides=../{OVERRIDES}")
-        call = UvCall(("pip", "install", *place, "-r", REQUIREMENTS, *limits), _PROBLEM)
+        call = UvCall(("pip", "install", *path_options, "-r", REQUIREMENTS, *limits), _PROBLEM)
         has_second_index = any(line.startswith("--extra-index-url") for line in project.requirements)
         yield replace(call, advice=_SECOND_INDEX) if has_second_index else call
     elif project.source == PYLOCK:
         for part in (PYLOCK, PINNED):
-            yield UvCall(("pip", "install", *place, "--no-deps", "-r", part), _PROBLEM)
+            yield UvCall(("pip", "install", *path_options, "--no-deps", "-r", part), _PROBLEM)
     elif set(re.findall(rb'registry = "(.*?)/?"', lock)) == {b"https://pypi.org/simple"}:
         # `uv sync` would use the URLs in the lock, and not the agent's mirror. The hashes are checked either way.
         skipped = [f"--no-emit-package={name}" for name in names]
         yield UvCall(("export", "--quiet", "--frozen", *chosen, *skipped, "-o", f"../{PINNED}"), _PROBLEM)
-        yield UvCall(("pip", "install", *place, "--no-deps", "-r", f"../{PINNED}"), _PROBLEM)
+        yield UvCall(("pip", "install", *path_options, "--no-deps", "-r", f"../{PINNED}"), _PROBLEM)
     else:
         skipped = [f"--no-install-package={name}" for name in names]
         yield UvCall(("sync", *(["--frozen"] if lock else []), *chosen, *skipped), _PROBLEM)

@@ -26,13 +26,13 @@ class OutputPacer:
     def is_due(self, chunks: Sequence[LogChunk]) -> bool:
         """Return whether to send these chunks now. They are all output that is not stored yet."""
         now = self._clock.monotonic()
-        places = [(chunk.task.task_id, chunk.task.attempt, chunk.offset) for chunk in chunks]
-        self._since = {place: self._since.get(place, now) for place in places}
+        positions = [(chunk.task.task_id, chunk.task.attempt, chunk.offset) for chunk in chunks]
+        self._since = {position: self._since.get(position, now) for position in positions}
         due_at = min(self._since.values(), default=now) + self._jitter * self._every()
         if now < due_at and not self._watched() and sum(map(characters, chunks)) < MUCH:
             return False
         # The next progress, or part of a live tail, has the same offset, and has to wait again.
-        for place, chunk in zip(places, chunks, strict=True):
+        for position, chunk in zip(positions, chunks, strict=True):
             if chunk.tail or chunk.progress:
-                self._since.pop(place, None)
+                self._since.pop(position, None)
         return True

@@ -43,8 +43,8 @@ class AgentUsers:
         self.names = sorted(policy.listed)
         for entry in policy.others:
             _require_rights(entry)
-        self._place = WorkPlace(settings) if policy.others else None
-        self.work_dir = self._place.path if self._place else None
+        self._work_place = WorkPlace(settings) if policy.others else None
+        self.work_dir = self._work_place.path if self._work_place else None
         self._boot_dir = Path()
         self._context: ExecutorContext
         self.sandboxed: Sandboxed | None = None
@@ -56,7 +56,7 @@ class AgentUsers:
     def around(self, executors: Mapping[str, Executor], context: ExecutorContext) -> Mapping[str, Executor]:
         self.loaded, self._boot_dir, self._context = executors, context.work_dir, context
         # From now on the work directory is not empty, so no other agent removes it.
-        if self._place and (problem := self._place.prepare(self._boot_dir.parent)):
+        if self._work_place and (problem := self._work_place.prepare(self._boot_dir.parent)):
             raise unusable([problem])
         made: dict[pwd.struct_passwd, UserExecutors] = {}
         for name, entry in {"": self._policy.default, **self._policy.listed}.items():
@@ -110,7 +110,7 @@ class AgentUsers:
         return isinstance(self.loaded["PYTHON"], PythonScriptExecutor)
 
     def check(self) -> str:
-        problem = self._place.prepare(self._boot_dir) if self._place else ""
+        problem = self._work_place.prepare(self._boot_dir) if self._work_place else ""
         return f"tasks can't have their directories (DTS_WORK_DIR): {problem}" if problem else ""
 
     def open(self) -> None:
@@ -134,8 +134,8 @@ class AgentUsers:
                 executor.close()
 
     def remove(self) -> None:
-        if self._place:
-            self._place.remove(self._boot_dir)
+        if self._work_place:
+            self._work_place.remove(self._boot_dir)
 
 
 def _require_rights(entry: pwd.struct_passwd) -> None:

@@ -54,9 +54,9 @@ class Applying:
         request = self._request
         self._refuse_rival()
         wanted, errors = read_files(request.files)
-        if unsent := [(definition, place) for definition in wanted.values() for place in definition.unsent]:
-            errors += [definition.error(NOT_SENT, place["line"]) for definition, place in unsent]
-            raise _invalid(errors, selections=[place for _, place in unsent])
+        if unsent := [(definition, location) for definition in wanted.values() for location in definition.unsent]:
+            errors += [definition.error(NOT_SENT, location["line"]) for definition, location in unsent]
+            raise _invalid(errors, selections=[location for _, location in unsent])
         with self._locked(needed=not (request.dry_run or errors)):
             plan = self._checked_plan(wanted, errors)
             if plan.changes and request.plan_id not in ("", plan.digest()):
@@ -142,7 +142,7 @@ class Applying:
             for problem in self._service.apply_references(steps):
                 if doubtful.isdisjoint([problem.id, *problem.jobs]):
                     prunable = f"{problem.kind} {problem.id}" in plan.leftovers
-                    yield _placed(problem, ", for example with --prune" if prunable else "", wanted)
+                    yield _locate_error(problem, ", for example with --prune" if prunable else "", wanted)
 
     def _stored(self, wanted: Mapping[Key, Definition]) -> dict[Key, Stored]:
         found: dict[Key, Stored] = {}
@@ -207,8 +207,10 @@ class Applying:
 
 def _invalid(errors: list[FileError], **more: Any) -> Problem:
     found = sorted(set(errors), key=lambda one: (one.file or "", one.line or 0, one.message))
-    places = (":".join(map(str, filter(None, (error.file, error.line)))) for error in found)
-    lines = (f"{place}: {error.message}".removeprefix(": ") for place, error in zip(places, found, strict=True))
+    locations = (":".join(map(str, filter(None, (error.file, error.line)))) for error in found)
+    lines = (
+        f"{location}: {error.message}".removeprefix(": ") for location, error in zip(locations, found, strict=True)
+    )
     return Problem(INVALID_FILES, "\n".join(["nothing was changed:", *lines]), errors=list(map(asdict, found)), **more)
 
 
@@ -217,7 +219,7 @@ def _source_of(lock: Mapping[str, str]) -> Source:
     return Source(lock["source"], paths and frozenset(paths))
 
 
-def _placed(problem: BrokenReference, advice: str, wanted: Mapping[Key, Definition]) -> FileError:
+def _locate_error(problem: BrokenReference, advice: str, wanted: Mapping[Key, Definition]) -> FileError:
     """Return the error at the object that could not run or, if the files don't have that, at a job that it names."""
     for kind, name in ((problem.kind, problem.id), *(("job", job_id) for job_id in problem.jobs)):
         if definition := wanted.get((kind, name)):

@@ -92,8 +92,8 @@ def read_files(files: Sequence[AppliedFile]) -> tuple[dict[Key, Definition], lis
             if isinstance(item, FileError):
                 errors.append(replace(item, message=f"{item.message} {_IF_DATA}") if file.bundled else item)
             elif (first := found.setdefault((item.kind.name, item.id), item)) is not item:
-                place = f"{first.file.name}:{first.line}" if first.line else first.file.name
-                errors.append(item.error(f"it is also defined in {place}; rename or remove one", item.line))
+                location = f"{first.file.name}:{first.line}" if first.line else first.file.name
+                errors.append(item.error(f"it is also defined in {location}; rename or remove one", item.line))
     if not found and not errors:
         errors.append(FileError(None, None, _NOTHING))
     return found, errors
@@ -111,8 +111,8 @@ def _read(file: AppliedFile) -> Iterator[Definition | FileError]:
         text = file.text if file.text is not None else decode_text(b64decode(file.base64 or ""), "it")
         documents = parse_typed_documents(text, "it", BadText)
     except BadText as error:
-        if place := find_phrase(str(error), "syntax.line", "syntax.column"):
-            yield FileError(file.name, place.values[0], str(error).replace(f": line {place.values[0]}", "", 1))
+        if location := find_phrase(str(error), "syntax.line", "syntax.column"):
+            yield FileError(file.name, location.values[0], str(error).replace(f": line {location.values[0]}", "", 1))
         else:
             yield FileError(file.name, error.line, str(error))
     except ValueError:

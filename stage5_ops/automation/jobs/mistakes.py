@@ -96,9 +96,11 @@ def _possible_conditions(job: Job) -> set[When]:
 def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
     script, words = split_script(task.content)
     for field, value in {"content": words, **{name: getattr(task, name, None) for name in _LITERAL_FIELDS}}.items():
-        for place, text in _texts((*path, field), value):
+        for text_path, text in _texts((*path, field), value):
             for written in (*(match[0] for match in _REFERENCE.finditer(text)), *_templates(text, variables)):
-                yield from unless_ignored(task, Kind.PLAIN_TEXT, Mistake(place, written, _not_replaced(written, field)))
+                yield from unless_ignored(
+                    task, Kind.PLAIN_TEXT, Mistake(text_path, written, _not_replaced(written, field))
+                )
     condition = getattr(task, "only_if", None)
     operand = getattr(condition, "operand", None)
     if condition and isinstance(operand, str) and (_REFERENCE.search(operand) or any(_templates(operand, variables))):
@@ -108,22 +110,23 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
     yield from _of_script((*path, "content"), COMMENT.sub("", script), task, variables)
 
 
-def _of_script(place: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
+def _of_script(text_path: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
     if task.type == "SHELL":
         templates = [
-            Mistake(place, template, _not_replaced(template, "content")) for template in _templates(script, variables)
+            Mistake(text_path, template, _not_replaced(template, "content"))
+            for template in _templates(script, variables)
         ]
-        for mistake in (*templates, *_single_quoted(place, script)):
+        for mistake in (*templates, *_single_quoted(text_path, script)):
             yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     if task.type in ("SHELL", "PYTHON"):
-        for mistake in _unset(place, script, task, variables):
+        for mistake in _unset(text_path, script, task, variables):
             yield from unless_ignored(task, Kind.VARIABLE, mistake)
     if relies_on_scheduled_time(task):
         english = (
             "TASK_SCHEDULED_AT is empty in a run that no schedule starts. "
             "Give the job `params: {{day: {{type: date, default: today}}}}`, and read PARAM_DAY instead"
         )
-        mistake = Mistake(place, SCHEDULED_AT, phrase("job.scheduled-at", english))
+        mistake = Mistake(text_path, SCHEDULED_AT, phrase("job.scheduled-at", english))
         yield from unless_ignored(task, Kind.VARIABLE, mistake)
 
 

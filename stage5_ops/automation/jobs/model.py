@@ -208,12 +208,12 @@ class Job(BaseModel):
             )
         if self.workflow and self.workflow.workflow_id:
             raise ValueError(phrase("job.workflow-id", "workflow.workflowId: each run gets its own id"))
-        for place, task in self.tasks.items():
-            self._check_collisions(place, task)
-            with checking(*place.split(".")):
+        for path, task in self.tasks.items():
+            self._check_collisions(path, task)
+            with checking(*path.split(".")):
                 check_uses(task, self.params)
             if self.params:
-                _check_room(place, task)
+                _check_room(path, task)
         check_projects(self.tasks, self.workflow, self)
         if self.hook:
             self.hook.check_params(self.params)
@@ -233,16 +233,16 @@ class Job(BaseModel):
             vars(self).update({field: runs.model_copy(update={"notify": self.receivers}), "receivers": None})
         return self
 
-    def _check_collisions(self, place: str, task: TaskSpec) -> None:
+    def _check_collisions(self, path: str, task: TaskSpec) -> None:
         variables = {"env": task.env, **_secrets_of(task)}
         for name in self.params:
             for field, used in variables.items():
                 if variable_of(name) in used:
                     raise ValueError(
                         Phrase(
-                            f"{place}.{field}: {variable_of(name)} is the parameter {name!r}; rename one",
+                            f"{path}.{field}: {variable_of(name)} is the parameter {name!r}; rename one",
                             "job.variable",
-                            place,
+                            path,
                             field,
                             name,
                         )
@@ -250,9 +250,9 @@ class Job(BaseModel):
             if name in task.kwargs:
                 raise ValueError(
                     Phrase(
-                        f"{place}.kwargs: {name!r} is also a parameter; give the parameter a default instead",
+                        f"{path}.kwargs: {name!r} is also a parameter; give the parameter a default instead",
                         "job.kwargs",
-                        place,
+                        path,
                         name,
                     )
                 )
@@ -398,17 +398,17 @@ def _with_typed_schedule(values: Mapping[str, Any]) -> Mapping[str, Any]:
     return values
 
 
-def _check_room(place: str, task: TaskSpec) -> None:
+def _check_room(path: str, task: TaskSpec) -> None:
     """Raise ValueError if a run could exceed the limits of a task. Runs are not validated again."""
     size = len(to_json([task.content, task.args, task.kwargs, task.env]))
     if size > MAX_TASK_BYTES or max(len(task.env), len(task.kwargs)) > MAX_VARIABLES:
         raise ValueError(
             Phrase(
-                f"{place}: it leaves no room for the parameters; content, args and env can have "
+                f"{path}: it leaves no room for the parameters; content, args and env can have "
                 f"{MAX_TASK_BYTES:,} bytes "
                 f"and {MAX_VARIABLES} variables. {TOO_LARGE_HINT}",
                 "job.no-room",
-                place,
+                path,
                 MAX_TASK_BYTES,
                 MAX_VARIABLES,
             )

@@ -60,7 +60,7 @@ def placeholders_of(task: TaskSpec) -> dict[tuple[str, str], Placeholder]:
     words = enumerate(task.content if isinstance(task.content, list) else ())
     fields: dict[str, Any] = {"content": words, "env": task.env.items(), "labels": task.labels.items()}
     texts = (((field, str(key)), text) for field, items in fields.items() for key, text in items)
-    return {place: text for place, text in texts if isinstance(text, Placeholder)}
+    return {path: text for path, text in texts if isinstance(text, Placeholder)}
 
 
 def type_of(parameter: Parameter) -> ValueType:
@@ -78,17 +78,17 @@ def check_uses(task: TaskSpec, parameters: Parameters) -> None:
     if task.for_each is not None and ITEM in map(str.lower, parameters):
         english = "passes its item as `item`, which is also a parameter of the job; rename that parameter"
         raise BadField(("forEach",), phrase("reference.item-twice", english))
-    for place, reference in task.references.items():
-        if reference.task or task.is_item(place):
+    for path, reference in task.references.items():
+        if reference.task or task.is_item(path):
             continue
-        with checking(*place):
+        with checking(*path):
             if reference.at:
                 raise ValueError(
                     phrase("reference.at", "remove `at`: it is only for items and for the values of steps")
                 )
             # The values for another job are checked with that job (references/checks.py).
-            if not (task.job and place[0] == "params"):
-                _check_reference(place[0], reference, _declared(reference.param, place[0], parameters))
+            if not (task.job and path[0] == "params"):
+                _check_reference(path[0], reference, _declared(reference.param, path[0], parameters))
 
 
 def _declared(name: str, field: str, parameters: Parameters) -> Parameter:
@@ -179,22 +179,22 @@ def _filled_texts(texts: Mapping[str, str], values: Mapping[str, Any]) -> dict[s
 
 def _filled_step(step: WorkflowTaskSpec, values: Mapping[str, Any]) -> dict[str, Any]:
     fields: dict[str, Any] = {}
-    for place, reference in step.references.items():
-        if reference.task or step.is_item(place):
+    for path, reference in step.references.items():
+        if reference.task or step.is_item(path):
             continue
         value = values.get(reference.param)
         if isinstance(reference, Condition):
             # An optional parameter that was left out differs from everything but the empty text.
             fields["only_if"] = reference.not_equals not in (None, "") if value is None else reference.holds(value)
-        elif place == ("forEach",):
+        elif path == ("forEach",):
             fields["for_each"] = value or []
-        elif place == ("onEach",):
+        elif path == ("onEach",):
             if not value:
                 problems = {reference.param: phrase("reference.no-agents", "must name at least one agent")}
                 raise InvalidParams(message_of(problems), problems)
             fields["on_each"] = list(dict.fromkeys(_as_list(value)))
         elif not step.job:
-            fields.setdefault("params", dict(step.params))[place[1]] = value
+            fields.setdefault("params", dict(step.params))[path[1]] = value
     return fields
 
 

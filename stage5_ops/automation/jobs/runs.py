@@ -149,13 +149,9 @@ def _fields(
     if task.type == CALL:
         fields["kwargs"] = task.kwargs | {name: value for name, value in values.items() if name not in referred}
         # By its empty variable, the agent knows a parameter that was left out, and uses the function's default.
-        for place, reference in getattr(task, "references", {}).items():
-            if (
-                place == ("params", place[-1])
-                and place[-1].isidentifier()
-                and run.params.get(reference.param, "") is None
-            ):
-                fields["env"].setdefault(variable_of(place[-1]), "")
+        for path, reference in getattr(task, "references", {}).items():
+            if path == ("params", path[-1]) and path[-1].isidentifier() and run.params.get(reference.param, "") is None:
+                fields["env"].setdefault(variable_of(path[-1]), "")
     if filled or own:
         _check_size(fields)
     return fields

@@ -27,21 +27,21 @@ def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Itera
     """Yield the variables of Rundeck in the command at `path`, and the lists and booleans that it misreads."""
     if task.type != "SHELL":
         return
-    place = (*path, "content")
+    content_path = (*path, "content")
     script = COMMENT.sub("", split_script(task.content)[0])
     assigned = {*task.env, *task.secrets, *task.secret_files, *re.findall(r"\b(RD_\w++)=", script)}
     for found in _RUNDECK.finditer(script):
         if found[1] not in assigned:
             english = 'dts does not fill in {}. Write "$DTS_AGENT" for the machine, "$TASK_ID", or a parameter'
-            yield Mistake(place, found[0], phrase("job.rundeck", english, found[0]))
+            yield Mistake(content_path, found[0], phrase("job.rundeck", english, found[0]))
     for name, parameter in parameters.items():
         variable = variable_of(name)
         if name in getattr(task, "params", ()) or f"{variable}=" in script:
             continue
         if parameter.type == "boolean" and re.search(_AS_FLAG.replace("NAME", variable), script):
             english = '${0} is `true` or `false`, and this test treats both alike; write `[ "${0}" = true ]`'
-            yield Mistake(place, variable, phrase("effect.boolean-test", english, variable))
+            yield Mistake(content_path, variable, phrase("effect.boolean-test", english, variable))
         if parameter.type == "list" and re.search("|".join(_SPLITS).replace("NAME", variable), script):
             english = "${} is JSON, so its parts keep brackets and quotes. For one argument per item, write `{}`"
             spelling = f"""content: [sh, -c, 'for item in "$@"; do …; done', sh, {{from: {name}}}]"""
-            yield Mistake(place, variable, phrase("job.list-split", english, variable, spelling))
+            yield Mistake(content_path, variable, phrase("job.list-split", english, variable, spelling))

@@ -46,8 +46,8 @@ class DefaultReceivers:
     def address_of(self, receiver: Notify) -> Address:
         """Identify any receiver. No secret is decrypted, so setting one again counts as a change."""
         sealed = [secret.record.sealed for secret in self._secret_of(receiver).values()]
-        places = (str(number) for number, default in enumerate(self.of_server) if default is receiver)
-        return Address(digest(ascii([receiver.url, receiver.headers, sealed])), digest(next(places, receiver.url)))
+        positions = (str(number) for number, default in enumerate(self.of_server) if default is receiver)
+        return Address(digest(ascii([receiver.url, receiver.headers, sealed])), digest(next(positions, receiver.url)))
 
     def may_use(self, receiver: Notify, job_id: str, project: str) -> bool:
         """Return whether a message about this job alone could be sent to the receiver."""

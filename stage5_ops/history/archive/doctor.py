@@ -57,7 +57,7 @@ def _sqlite(settings: Settings) -> Iterator[CheckResult]:
 def _database(archive: Archive, wanted: str) -> Iterator[CheckResult]:
     from stage5_ops.history.archive.sql.migrations import VERSIONS
 
-    place = archive.tables.connections.name
+    database = archive.tables.connections.name
     try:
         found, version = archive.tables.identify()
         if version == VERSIONS[-1]:
@@ -67,9 +67,9 @@ def _database(archive: Archive, wanted: str) -> Iterator[CheckResult]:
         return
     if not version:
         advice = "correct DTS_ARCHIVE_URL, put the database back, or restore a backup"
-        yield bad("archive database", f"there is no archive in {place}", advice)
+        yield bad("archive database", f"there is no archive in {database}", advice)
         return
-    yield ok("archive database", place)
+    yield ok("archive database", database)
     if version == VERSIONS[-1]:
         yield ok("archive schema", version)
     elif version in VERSIONS:

@@ -90,7 +90,9 @@ def _with_moved(
     if before is None:
         return rows
     # These belong after the cursor, but the archive has them before it.
-    hidden = [(place, run, at) for run, (place, at) in live.moved.items() if (place, run) < before <= (at, run)]
+    hidden = [
+        (position, run, at) for run, (position, at) in live.moved.items() if (position, run) < before <= (at, run)
+    ]
     for _, run, at in sorted(hidden)[-count:]:
         rows += [row for row in database.runs_of_jobs([job], 1, (int(at), f"{run}~"))[job] if row.run == run]
     return [row for row in rows if live.place(row.run, row.created_ms) < IndexEntry(*before)]
@@ -108,9 +110,9 @@ def _merged(live: RunPage, rows: Sequence[ArchivedRun], query: RunQuery) -> tupl
     runs: dict[IndexEntry, Run | ArchivedRun] = {live.place(row.run, row.created_ms): row for row in rows}
     runs |= {live.place_of(run): run for run in live.runs if not run.deleted}
     end = entry_of(live.cursor) if live.cursor else None
-    places = sorted((at for at in runs if end is None or at >= end), reverse=True)
-    end = places[query.count - 1] if len(places) > query.count else end
-    found = [runs[at] for at in places[: query.count]]
+    positions = sorted((at for at in runs if end is None or at >= end), reverse=True)
+    end = positions[query.count - 1] if len(positions) > query.count else end
+    found = [runs[at] for at in positions[: query.count]]
     ended = [run for run in found if Status(run.status).final]
     # The result of a run that the archive has deleted, too.
     deleted = [] if ended else [run for run in live.runs if run.deleted]

@@ -46,8 +46,8 @@ class RunPage:
 
     def place(self, member: str, created_ms: int) -> IndexEntry:
         """Return the position of a run in the index of the job."""
-        place, created = self.moved.get(member, (0, None))
-        return IndexEntry(int(place) if created == created_ms else created_ms, member)
+        position, created = self.moved.get(member, (0, None))
+        return IndexEntry(int(position) if created == created_ms else created_ms, member)
 
     def place_of(self, run: Run) -> IndexEntry:
         return self.place(run.ref.member, to_ms_or_zero(run.created_at))

@@ -58,9 +58,11 @@ def _check_records(records: Iterable[Record]) -> None:
         valid = types.setdefault(name, kind) == kind and type(expiry) is int and expiry <= _LARGEST
         if kind == "stream":
             for entry_id, *fields in items:
-                place = tuple(map(int, entry_id.split("-")))
-                valid &= len(place) == 2 and place > newest.get(name, (0, 0)) and len(fields) % 2 == 0 < len(fields)
-                newest[name] = place
+                position = tuple(map(int, entry_id.split("-")))
+                valid &= (
+                    len(position) == 2 and position > newest.get(name, (0, 0)) and len(fields) % 2 == 0 < len(fields)
+                )
+                newest[name] = position
         else:
             valid &= len(items) == 1 if kind == "string" else len(items) % _PER_ENTRY.get(kind, 1) == 0 < len(items)
         if not valid or (kind == "zset" and any(math.isnan(float(score)) for score in items[::2])):

@@ -87,9 +87,9 @@ def restored_report(
         kept = "The new directory keeps that" if target.directory else "Start each new server with that option, too"
         lines.append(f"The server ran with `--untrusted {manifest.untrusted}`. {kept}.")
     if locked:
-        place = target.directory.keys / SECRET_KEYS if target.directory else "DTS_SECRET_KEYS of the task-managers"
+        location = target.directory.keys / SECRET_KEYS if target.directory else "DTS_SECRET_KEYS of the task-managers"
         lines.append(
-            f"These secrets need their key file, which belongs in {place}: {', '.join(locked)}. "
+            f"These secrets need their key file, which belongs in {location}: {', '.join(locked)}. "
             "If it is lost, set each one again: dts secret set NAME"
         )
     begun, waiting = sum(restored.counts[status] for status in IN_PROGRESS), restored.counts[Status.PENDING]

@@ -96,11 +96,13 @@ def log_archive(directory: DataDirectory, settings: Settings, store: TaskStore, 
         log.warning("the archive is in %s, so no other server can use this Redis", directory.archive)
     else:
         shared = SharedSettings(store, f"manager {settings.manager}", SettingsRecord.of_manager(settings))
-        place = directory.archive if own else "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
+        location = directory.archive if own else "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
         if (seconds := shared.retention("archive_retention")) == UNKNOWN:
-            log.warning("ended tasks are archived in %s; nothing is deleted until you set DTS_ARCHIVE_RETENTION", place)
+            log.warning(
+                "ended tasks are archived in %s; nothing is deleted until you set DTS_ARCHIVE_RETENTION", location
+            )
         else:
-            log.info("ended tasks are archived in %s for %g days", place, seconds / 86_400)
+            log.info("ended tasks are archived in %s for %g days", location, seconds / 86_400)
 
 
 def _check_own(directory: DataDirectory) -> None:

@@ -144,15 +144,15 @@ class _Grid:
             }
             self.y += 1
             for panel in panels:
-                yield {"id": next(self.ids), "gridPos": self._place(panel), **_panel_json(panel)}
+                yield {"id": next(self.ids), "gridPos": self._next_position(panel), **_panel_json(panel)}
 
-    def _place(self, panel: Panel) -> dict[str, int]:
+    def _next_position(self, panel: Panel) -> dict[str, int]:
         if self.x + panel.width > WIDE:
             self._next_line()
-        place = {"h": panel.height, "w": panel.width, "x": self.x, "y": self.y}
+        position = {"h": panel.height, "w": panel.width, "x": self.x, "y": self.y}
         self.x += panel.width
         self.tallest = max(self.tallest, panel.height)
-        return place
+        return position
 
     def _next_line(self) -> None:
         self.x, self.y, self.tallest = 0, self.y + self.tallest, 0

@@ -40,7 +40,7 @@ class Grid:
 def read_grids(service: TaskService, workflow: WorkflowDocument, opened: str) -> dict[str, Grid]:
     """Return the tables by the names of their steps, with one call. If it fails, the page lists the tasks instead."""
     steps = [step for step in workflow["steps"] if any("child" in task for task in step.get("tasks", ()))]
-    steps = [step for place, step in enumerate(steps) if place < MOST_GRIDS or step["name"] == opened]
+    steps = [step for index, step in enumerate(steps) if index < MOST_GRIDS or step["name"] == opened]
     child_ids = [task["child"] for step in steps for task in step["tasks"] if "child" in task]
     if not child_ids:
         return {}

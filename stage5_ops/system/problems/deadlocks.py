@@ -98,9 +98,9 @@ class _Search:
                     yield self._holders(requirements_of(placed), tuple(task.spec.limits.items()))
 
     def _read_holders(self, asked: Requirements, limits: tuple[tuple[str, int], ...]) -> tuple[list[str], str]:
-        for key, places in limits:
+        for key, slots in limits:
             ids = list(filter(self._since, self._survey.limit_holder_ids(stored_key(self._project, key))))
-            if len(ids) >= places:
+            if len(ids) >= slots:
                 return ids, _LIMIT.format(key)
         machines = ownerships_for_placement(self._store)
         fleet = FleetReader(self._store).read(self._store.now()).serving(self._project, machines)

@@ -94,7 +94,7 @@ class OutageGuard(Service):
                 else:
                     self._others.add(run)
             if waiting:
-                self._tell_fence()
+                self._notify_fence()
 
     def ended(self, run: RunningTask, result: Result) -> Result:
         """Forget an attempt whose processes are gone. Returns the result to report."""
@@ -109,7 +109,7 @@ class OutageGuard(Service):
             self._others.discard(run)
             self._lost.discard(run)
             if waiting:
-                self._tell_fence()
+                self._notify_fence()
         if lost and result.reason is Reason.FENCED:
             return replace(result, reason=Reason.AGENT_LOST, error="its agent lost its lease")
         return result
@@ -122,7 +122,7 @@ class OutageGuard(Service):
                 self._check()
             if not self._outage:
                 self._deadline = deadline
-            self._tell_fence()
+            self._notify_fence()
 
     def survives(self) -> bool:
         with self._lock:
@@ -137,7 +137,7 @@ class OutageGuard(Service):
             self._check()
             if not (self._limits or self._outage):
                 return next_tick(IDLE)
-            self._tell_fence()
+            self._notify_fence()
             overdue = [*self._lost, *self._stop_overdue()] if self._outage else []
         # A second request to stop has no effect, so an attempt may still be in the grace period of its first.
         _kill(overdue)
@@ -157,7 +157,7 @@ class OutageGuard(Service):
             self._check()
             if losses == self._losses and not given_up and not self._lost:
                 self._outage, self._deadline = False, self._process.lease_deadline()
-                self._tell_fence()
+                self._notify_fence()
                 log.warning("connected again; %d tasks still run", len(self._limits))
 
     def _check(self) -> None:
@@ -189,7 +189,7 @@ class OutageGuard(Service):
             self._lost |= self._others
             for run in sorted(self._others, key=lambda run: run.task.task_id):
                 run.cancelled.set(Reason.FENCED)
-            self._tell_fence()
+            self._notify_fence()
         self._losses += 1
         self._renewed = False
         return True
@@ -209,7 +209,7 @@ class OutageGuard(Service):
                 run.cancelled.set(Reason.TIMEOUT)
         return [run for run, limit in self._limits.items() if now >= limit]
 
-    def _tell_fence(self) -> None:
+    def _notify_fence(self) -> None:
         if self._process.lost.is_set():
             # The boot is ending, and notifies the fence itself when its tasks are gone.
             return

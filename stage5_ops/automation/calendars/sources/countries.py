@@ -50,11 +50,11 @@ def import_country(country: Country, this_year: int, valid_until: date | None = 
     # An exchange stays closed when its country works on a weekend.
     swapped = () if country.is_exchange else days.weekend_workdays
     workdays = [day for day in swapped if day.year in years and day.weekday() in weekend]
-    place = "-".join(filter(None, (country.code, country.subdivision)))
+    region = "-".join(filter(None, (country.code, country.subdivision)))
     kinds = " and ".join(("Trading" if country.is_exchange else "Public", *country.categories))
     calendar = Calendar.of(
         {
-            "description": f"{kinds} holidays of {place}, from the package holidays",
+            "description": f"{kinds} holidays of {region}, from the package holidays",
             "holidays": as_ranges({day: str(name)[:200] for day, name in days.items() if day not in workdays}),
             "workdays": [str(day) for day in workdays],
             "weekend": [WEEKDAYS[number] for number in weekend],

@@ -172,9 +172,9 @@ def cursor_before(seconds: float) -> str:
 
 def _last_run(runs: Sequence[Run]) -> JobLastRun | None:
     """Return the newest run that has ended, compared with those before it."""
-    for place, run in enumerate(runs):
+    for index, run in enumerate(runs):
         if (seconds := duration_of(run)) is not None:
-            usual = usual_duration(runs[place + 1 :])
+            usual = usual_duration(runs[index + 1 :])
             return {
                 **run.ref.document(),
                 "seconds": round(seconds, 3),

@@ -22,10 +22,10 @@ def changed_references(store: TaskStore, definition: Job | Schedule) -> Iterator
 
 def _of_workflow(lookup: Lookup, workflow: Workflow) -> Iterator[str]:
     for name, step in workflow.tasks.items():
-        for place, reference in step.references.items():
-            if reference.has_default or place[-1] == "default":
+        for path, reference in step.references.items():
+            if reference.has_default or path[-1] == "default":
                 continue
-            where = ".".join(("workflow", "tasks", name, *place))
+            where = ".".join(("workflow", "tasks", name, *path))
             if inner := _skippable_inside(lookup, workflow, reference):
                 yield f"{where}: if {inner} is skipped, this step is skipped instead of failing; add a `default`"
 

@@ -146,8 +146,8 @@ def _circles(store: TaskStore, lookup: Lookup, jobs: Mapping[str, Job | None]) -
             and (path := paths_from(name, named).get(name) or paths_from(name, started).get(name))
         ):
             steps = new.workflow.tasks.items() if new.workflow else ()
-            place = next((f"workflow.tasks.{step}.job" for step, task in steps if task.job == path[1]), "after")
-            yield BrokenReference(f"job {name!r}: {place}: {circle_text(path)}", "job", name, path)
+            field_path = next((f"workflow.tasks.{step}.job" for step, task in steps if task.job == path[1]), "after")
+            yield BrokenReference(f"job {name!r}: {field_path}: {circle_text(path)}", "job", name, path)
 
 
 def _shared_ids(

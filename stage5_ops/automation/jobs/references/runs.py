@@ -143,7 +143,7 @@ def with_untrusted_params(run: Workflow, written: Workflow, names: Collection[st
     """Return a resolved workflow whose steps are untrusted if they get these parameters, except with `anyInput`."""
     tasks = dict(run.tasks)
     for name, step in written.tasks.items():
-        gets_one = any(to.param in names for place, to in step.references.items() if place[0] != "onlyIf")
+        gets_one = any(to.param in names for path, to in step.references.items() if path[0] != "onlyIf")
         if gets_one and (trust := tasks[name].trust) and trust.input:
             tasks[name] = tasks[name].with_trust(replace(trust, trusted=False))
     return run.model_copy(update={"tasks": tasks})
@@ -238,7 +238,7 @@ def _child_trust(lookup: Lookup, named: WorkflowTaskSpec, workflow: Workflow) ->
     """Return the trust that a child run would have now. Its start and its end check that again."""
     revision = find(lookup, named.job or "")
     inner = _inner_jobs(lookup, revision)
-    takes_results = any(reference.task for place, reference in named.references.items() if place[0] != "onlyIf")
+    takes_results = any(reference.task for path, reference in named.references.items() if path[0] != "onlyIf")
     tainted = takes_results and not (revision.job.any_input or (workflow.trust or callers_trust()).trusted)
     trust = replace(revision.trust, trusted=not tainted and all(part.trusted for part in (revision, *inner)))
     return trust.also_by(part.written_by for part in inner)

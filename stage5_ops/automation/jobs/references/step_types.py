@@ -66,12 +66,12 @@ def check_has_step(job_id: str, steps: Collection[str], name: str) -> None:
 
 def _check_step(step: WorkflowTaskSpec, taken: Parameters, source_type: SourceType) -> None:
     wanted: Mapping[tuple[str, ...], ValueType] = {("params", name): type_of(taken[name]) for name in taken}
-    for place, reference in step.references.items():
-        with checking(*place):
+    for path, reference in step.references.items():
+        with checking(*path):
             if reference.task:
-                check_use(place[0], reference, source_type(reference), wanted.get(place[:2], ()))
-            if place[:2] in wanted:
-                check_default(reference, taken[place[1]])
+                check_use(path[0], reference, source_type(reference), wanted.get(path[:2], ()))
+            if path[:2] in wanted:
+                check_default(reference, taken[path[1]])
     _check_items(step, taken, source_type)
 
 

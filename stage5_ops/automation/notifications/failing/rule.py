@@ -85,8 +85,8 @@ def on_success(job: Record, run: Record, success: Result, receivers: Receivers, 
     ended = [] if still_fails else [job, *(other for other in others if _ends_other_branch(success, other))]
     events = []
     for receiver, address in receivers:
-        was_told = any(record.awaits_recovery(address) for record in (run, *ended))
-        if was_told and not still_fails and "recovered" in receiver.on:
+        was_notified = any(record.awaits_recovery(address) for record in (run, *ended))
+        if was_notified and not still_fails and "recovered" in receiver.on:
             events.append("recovered")
             if not success.is_scheduled:
                 # The message reads as if the whole job works, so the next failure of any branch is news.

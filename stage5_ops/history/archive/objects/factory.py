@@ -13,8 +13,8 @@ from stage5_ops.history.archive.objects.store import ObjectStore
 
 def open_objects(settings: Settings) -> ObjectStore:
     """Return the store of DTS_ARCHIVE_FILES, without contacting it. Raises BadSetting."""
-    place = settings.archive_files
-    if place.lower().startswith("s3:"):
+    location = settings.archive_files
+    if location.lower().startswith("s3:"):
         bucket = Bucket.of(settings)
         if not find_spec("obstore"):
             raise BadSetting("DTS_ARCHIVE_FILES: S3 needs the library obstore: pip install 'dts-scheduler[s3]'")
@@ -22,8 +22,8 @@ def open_objects(settings: Settings) -> ObjectStore:
 
         return S3Store(bucket)
     # Otherwise a mistyped URL would become a folder, which the other task-managers don't see.
-    if not place or re.match(r"[A-Za-z][\w+.-]*:/|s3//", place):
+    if not location or re.match(r"[A-Za-z][\w+.-]*:/|s3//", location):
         raise BadSetting("DTS_ARCHIVE_FILES: must be a folder like /var/lib/dts/archive, or s3://bucket/prefix")
-    if place.startswith("~"):
+    if location.startswith("~"):
         raise BadSetting("DTS_ARCHIVE_FILES: starts with ~, which only a shell expands; write the whole path")
-    return FolderStore(Path(place))
+    return FolderStore(Path(location))

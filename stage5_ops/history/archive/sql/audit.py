@@ -23,7 +23,7 @@ def store(connection: sa.Connection, records: Sequence[AuditRecord]) -> None:
     """Add entries. Those that exist stay as they are."""
     entries, subjects = [], []
     for entry_id, fields in records:
-        key = dict(zip(("at_ms", "number"), _place(entry_id), strict=True))
+        key = dict(zip(("at_ms", "number"), _parse_position(entry_id), strict=True))
         verb, user = fields.get("verb", "")[:MAX_INDEXED], fields.get("by", "").partition("/")[2][:MAX_INDEXED]
         entries.append(key | {"verb": verb, "noun": _noun(verb), "user_name": user, "body": pack(dict(fields))})
         subjects += [key | {"subject": subject[:MAX_INDEXED]} for subject in fields.get("ids", "").split()]
@@ -45,12 +45,12 @@ def page(
     """See ArchiveDatabase.audit_page."""
     table, chosen = _index_for(replace(query, about=_PROJECT + project) if project else query)
     conditions = _conditions(query) + ([_is_about(query.about)] if project and query.about else [])
-    place = table.c.at_ms, table.c.number
+    position = table.c.at_ms, table.c.number
     # As in Redis, `until` includes the entries of its millisecond.
-    end = _place(cursor) if cursor else (bound_ms(query.until) + 1 if query.until else MAX_MS, 0)
-    window = sa.select(*place).where(*chosen, sa.tuple_(*place) < end)
+    end = _parse_position(cursor) if cursor else (bound_ms(query.until) + 1 if query.until else MAX_MS, 0)
+    window = sa.select(*position).where(*chosen, sa.tuple_(*position) < end)
     window = window.where(table.c.at_ms >= (bound_ms(query.since) if query.since else 0))
-    window = window.order_by(*(column.desc() for column in place))
+    window = window.order_by(*(column.desc() for column in position))
     for size in dict.fromkeys((min(limit, MAX_SCANNED), MAX_SCANNED)):
         keys = window.limit(size).subquery()
         select = sa.select(audit).join(keys, (audit.c.at_ms == keys.c.at_ms) & (audit.c.number == keys.c.number))
@@ -90,6 +90,6 @@ def _noun(verb: str) -> str:
     return verb.partition(".")[0]
 
 
-def _place(entry_id: str) -> tuple[int, int]:
+def _parse_position(entry_id: str) -> tuple[int, int]:
     time, _, number = checked_cursor(entry_id).partition("-")
     return min(int(time), MAX_MS), min(int(number), MAX_MS)

@@ -152,13 +152,13 @@ class Retention:
         """Return the next tasks that were created long enough ago. Tasks that stay are read once in each pass."""
         if not self._owners:
             self._owners = [*connection.scalars(sa.select(jobs.c.job)), None]
-        place = tasks.c.created_ms, tasks.c.task_id
+        position = tasks.c.created_ms, tasks.c.task_id
         for _ in range(self._batch):
             job = self._owners[-1]
             select = sa.select(tasks).where(tasks.c.job == job, tasks.c.created_ms < rule.created_before(job))
             if self._after:
-                select = select.where(sa.tuple_(*place) > self._after)
-            rows = list(connection.execute(select.order_by(tasks.c.job, *place).limit(self._batch)))
+                select = select.where(sa.tuple_(*position) > self._after)
+            rows = list(connection.execute(select.order_by(tasks.c.job, *position).limit(self._batch)))
             if len(rows) == self._batch:
                 self._after = rows[-1].created_ms, rows[-1].task_id
             else:

@@ -132,14 +132,14 @@ def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
 
 def _refuse_foreign_files(archive: "Archive") -> None:
     """An archive deletes the files that its database does not name, so a new database needs an unused location."""
-    database, place = archive.tables.connections.path, archive.objects.place
+    database, location = archive.tables.connections.path, archive.objects.place
     # The files beside a lost SQLite database, as in a data directory, are this system's own.
-    if database and database.parent == Path(place).parent:
+    if database and database.parent == Path(location).parent:
         return
     # The files are listed first, because another task-manager of this system may begin the archive meanwhile.
     if any(next(archive.objects.list(prefix), None) for prefix in LASTING) and not archive.tables.identify()[0]:
         raise OtherArchive(
-            f"DTS_ARCHIVE_FILES: {place} has the files of another archive, which this new one would delete. "
+            f"DTS_ARCHIVE_FILES: {location} has the files of another archive, which this new one would delete. "
             "Name an empty folder or prefix, or set DTS_ARCHIVE_URL to the database of those files"
         )
 

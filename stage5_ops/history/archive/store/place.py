@@ -19,21 +19,21 @@ SAMPLE = 20
 
 def check_place(store: TaskStore, archive: Archive, settings: Settings, manager: str) -> None:
     """Raise OtherArchive if the files are elsewhere; otherwise remember their location. Raises Unavailable."""
-    shared, archive_id, place = SharedSettings(store), bound_id(store.redis, store.keys), archive.objects.place
+    shared, archive_id, location = SharedSettings(store), bound_id(store.redis, store.keys), archive.objects.place
     # Without the endpoint, because one S3 server can have several addresses.
-    place = Bucket.of(settings).url if place.startswith("s3://") else place
+    location = Bucket.of(settings).url if location.startswith("s3://") else location
     of_archive, earlier = shared.remembered.get("archive_files", ("", ""))
-    if not archive_id or (of_archive, earlier) == (archive_id, place):
+    if not archive_id or (of_archive, earlier) == (archive_id, location):
         return
     alone = set(managers_with_archive(store.redis, store.keys)) <= {f"manager {manager}"}
     if of_archive == archive_id and not (alone and _has_moved(archive, earlier, settings)):
         raise OtherArchive(
-            f"DTS_ARCHIVE_FILES: this system's files are not in {place}. Set `DTS_ARCHIVE_FILES={earlier}`. "
+            f"DTS_ARCHIVE_FILES: this system's files are not in {location}. Set `DTS_ARCHIVE_FILES={earlier}`. "
             "To move them instead, stop all servers, copy all files, and change the setting on each server"
         )
     # Older task-managers record no location, so an empty one may not be theirs.
     if alone or _sample(archive.objects):
-        shared.remember("archive_files", [archive_id, place])
+        shared.remember("archive_files", [archive_id, location])
 
 
 def _has_moved(archive: Archive, earlier: str, settings: Settings) -> bool:

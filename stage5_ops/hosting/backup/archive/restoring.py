@@ -48,8 +48,8 @@ class ArchiveRestore:
     def check_files(self) -> None:
         """Raise TargetInUse if the object store has files of an archive."""
         if any(next(self._archive.objects.list(prefix), None) for prefix in LASTING):
-            place = self._archive.objects.place
-            raise TargetInUse(f"{place} has files of an archive already. {self._advice} DTS_ARCHIVE_FILES")
+            location = self._archive.objects.place
+            raise TargetInUse(f"{location} has files of an archive already. {self._advice} DTS_ARCHIVE_FILES")
 
     def create(self) -> str:
         """Check that both parts can be written, and return the archive's id."""

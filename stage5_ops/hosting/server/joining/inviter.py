@@ -63,7 +63,7 @@ class Inviter:
         known = {state.private_address, *state.peers, *(server.private_address for server in servers)}
         members = sorted(known - {""}) if state.private_address else []
         ports = [port for member in members for port in private_ports(member)]
-        places = {"postgres": settings.archive_url, "s3": settings.archive_files}
+        locations = {"postgres": settings.archive_url, "s3": settings.archive_files}
         offer = Offer(
             installation=state.installation,
             namespace=settings.namespace,
@@ -72,7 +72,11 @@ class Inviter:
             names=self._shared_names(),
             members=members,
             open_ports=sorted({*map(str, ports)} - {*unreachable(ports, AWAY_AFTER)}),
-            extras=[extra for extra, place in places.items() if "://" in place and place.lower().startswith(extra)],
+            extras=[
+                extra
+                for extra, location in locations.items()
+                if "://" in location and location.lower().startswith(extra)
+            ],
             paths=[*map(str, self._archive_paths())],
             left_out=[*left_out(os.environ), *self._own_options()],
         )
@@ -117,8 +121,8 @@ class Inviter:
 
     def _archive_paths(self) -> list[Path]:
         files = self.settings.archive_files
-        places = sqlite_file(self.settings.archive_url), "" if "://" in files else files
-        return [Path(place).absolute() for place in places if place]
+        locations = sqlite_file(self.settings.archive_url), "" if "://" in files else files
+        return [Path(location).absolute() for location in locations if location]
 
     def _shared_names(self) -> list[str]:
         from stage5_ops.hosting.server.certificates import machine_names

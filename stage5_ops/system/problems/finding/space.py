@@ -127,6 +127,6 @@ def server_disks(settings: Settings) -> list[tuple[str, Path]]:
     by_device: dict[int, tuple[str, Path]] = {}
     for subject, path in paths.items():
         if path:
-            directory = next(place for place in (path, *path.absolute().parents) if place.is_dir()).resolve()
+            directory = next(folder for folder in (path, *path.absolute().parents) if folder.is_dir()).resolve()
             by_device.setdefault(directory.stat().st_dev, (subject, directory))
     return list(by_device.values())

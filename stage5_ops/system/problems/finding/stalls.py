@@ -87,7 +87,7 @@ class StallCheck:
             task = waiting.task
             if any(allowed_at(stored_key(task.project, key), rate) > soon for key, rate in task.spec.rates.items()):
                 continue
-            if all(taken(stored_key(task.project, key)) < places for key, places in task.spec.limits.items()):
+            if all(taken(stored_key(task.project, key)) < slots for key, slots in task.spec.limits.items()):
                 lines[ready_for(waiting.requirements)].append(waiting)
         return lines
 

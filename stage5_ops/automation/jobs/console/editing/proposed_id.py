@@ -32,5 +32,5 @@ def proposed_id(title: str, prefix: str = "") -> str:
 def _latin(character: str) -> str:
     if unicodedata.combining(character):
         return ""
-    place = bisect_right(_BOUNDS, character.encode("gb2312", errors="ignore"))
-    return _INITIALS[place - 1] if 0 < place < len(_BOUNDS) else character
+    index = bisect_right(_BOUNDS, character.encode("gb2312", errors="ignore"))
+    return _INITIALS[index - 1] if 0 < index < len(_BOUNDS) else character

@@ -106,7 +106,9 @@ class _Finder:
         share = max(1, size // len(self._ranges))
         ends = []
         for index_range in self._ranges:
-            last = self._in_order(sa.select(*self._place(tasks)), index_range, after).offset(share - 1).limit(1)
+            last = (
+                self._in_order(sa.select(*self._position_columns(tasks)), index_range, after).offset(share - 1).limit(1)
+            )
             ends += [(row[0], row[1]) for row in self._connection.execute(last)]
         end = (min if self._query.oldest_first else max)(ends, default=None)
         found = [
@@ -128,7 +130,9 @@ class _Finder:
 
     def _matching(self, candidates: Select, after: Place | None, end: Place | None) -> list[ListEntry]:
         rows = candidates.subquery()
-        select = sa.select(*(column.label(None) for column in self._place(rows)), rows.c.created_ms, rows.c.status)
+        select = sa.select(
+            *(column.label(None) for column in self._position_columns(rows)), rows.c.created_ms, rows.c.status
+        )
         select = select.where(*filters.conditions(self._query, rows))
         if self._also:
             select = select.where(self._also.condition(rows))
@@ -148,15 +152,15 @@ class _Finder:
             start = self._is_after(tasks, after)
         return select.where(*within, start, stop).order_by(*self._order(tasks))
 
-    def _place(self, table: sa.FromClause) -> tuple[sa.ColumnElement[Any], ...]:
+    def _position_columns(self, table: sa.FromClause) -> tuple[sa.ColumnElement[Any], ...]:
         return filters.score(self._query, table), table.c.task_id
 
     def _order(self, table: sa.FromClause) -> list[sa.ColumnElement[Any]]:
-        return [column if self._query.oldest_first else column.desc() for column in self._place(table)]
+        return [column if self._query.oldest_first else column.desc() for column in self._position_columns(table)]
 
-    def _is_after(self, table: sa.FromClause, place: Place) -> Condition:
-        own = sa.tuple_(*self._place(table))
-        return own > place if self._query.oldest_first else own < place
+    def _is_after(self, table: sa.FromClause, position: Place) -> Condition:
+        own = sa.tuple_(*self._position_columns(table))
+        return own > position if self._query.oldest_first else own < position
 
 
 def _ranges(query: Query) -> list[list[Condition]]:

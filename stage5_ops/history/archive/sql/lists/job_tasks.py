@@ -29,9 +29,9 @@ def find(connection: sa.Connection, job_ids: Sequence[str], query: Query, limit:
     end = _window_end(connection, job_ids, (first + 1, last) if rising else (first, last - 1), size, query)
     if end is not None:
         first, last = (first, end) if rising else (end, last)
-    places = _tasks(connection, job_ids, rest, first, last)
+    positions = _tasks(connection, job_ids, rest, first, last)
     found = sorted(
-        {position for position in places if not after or (position[:2] > after if rising else position[:2] < after)}
+        {position for position in positions if not after or (position[:2] > after if rising else position[:2] < after)}
     )
     found = found if rising else found[::-1]
     if len(found) > limit:
