@@ -157,7 +157,9 @@ def _executors(settings: Settings) -> CheckResult:
     try:
         return ok("executors", ", ".join(sorted(load_executors(settings.executors, context))))
     except BadSetting as error:
-        return bad("executors", str(error), "correct DTS_EXECUTORS, or the package that offers it: no agent starts so")
+        return bad(
+            "executors", str(error), "correct DTS_EXECUTORS, or the package that offers it: until then no agent starts"
+        )
 
 
 def _strategies(settings: Settings) -> CheckResult:

@@ -54,7 +54,7 @@ def test_jobs_of_0_7_1_work_unchanged_and_then_in_their_project(source_of: Sourc
         with site.client() as admin:
             export(admin)
             assert "3 unchanged" in dts("apply", files, "--prune")
-            assert "(now it has db1). Take one along with --agent" in dts("project", "add", "billing", code=4)
+            assert "(now it has db1). Transfer one with --agent" in dts("project", "add", "billing", code=4)
             assert "adopts the secret billing-db" in dts("project", "add", "billing", "--agent", "db1", code=2)
             assert DataDirectory(server.data).state().format == 2
             dts("project", "add", "billing", "--agent", "db1", "--yes")

@@ -159,7 +159,7 @@ class WorkerRunner:
         worker.places.return_files()
         if why or not self._pool.give_back(call.key, worker):
             enclosure.resume()
-            self._retire(worker, call, why or "the agent keeps no more")
+            self._retire(worker, call, why or "the agent keeps no more idle workers")
         if failed:
             return explained(replace(failed, proof=proof), outcome)
         result = Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)

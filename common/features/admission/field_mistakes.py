@@ -101,7 +101,9 @@ def _start_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         english = "this task starts at once; list the tasks that it follows in `needs`"
         yield Mistake((*path, "when"), "when", phrase("effect.no-needs", english))
     if "flock" in task.content and _LOCKS_ITSELF.search(COMMENT.sub("", str(task.content))):
-        english = "each attempt has its own copy of the script, so this lock keeps no task out; use `limits` instead"
+        english = (
+            "each attempt has its own copy of the script, so this lock excludes no other task; use `limits` instead"
+        )
         yield Mistake((*path, "content"), "flock", phrase("effect.flock", english))
     if task.env or task.secrets or task.secret_files:
         for field, variables in (("env", task.env), ("secrets", task.secrets), ("secretFiles", task.secret_files)):

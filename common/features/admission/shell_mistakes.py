@@ -100,7 +100,7 @@ def _lost_arguments(task: TaskSpec, script: str) -> str:
         is_name = _USUAL_NAME.fullmatch(name) or (arguments and name.isidentifier() and _READS_ARGUMENTS.search(script))
         if not (is_name or re.search(r"\$\{?0", script)):
             english = (
-                "the shell runs only the item after -c, and takes the next one as its own name, $0. "
+                "the shell runs only the item after -c, and uses the next one as its own name, $0. "
                 'Put the whole command into one item, or insert `sh` before the arguments and read them with "$@"'
             )
             return phrase("shell.args-name", english)

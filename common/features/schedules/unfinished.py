@@ -29,7 +29,7 @@ def unfinished_warnings(name: str, run_ids: Sequence[str]) -> list[str]:
     if not run_ids:
         return []
     named = wrap(" ".join(run_ids), WIDTH, break_long_words=False, break_on_hyphens=False)[0]
-    english = "unfinished runs of {} go on, with their retries. To stop them: `dts cancel {}`"
+    english = "unfinished runs of {} continue, with their retries. To stop them: `dts cancel {}`"
     warning = phrase("schedule.goes-on", english, name, named)
     if others := len(run_ids) - len(named.split()):
         warning = phrase("schedule.more-go-on", "{}. `dts list -s pending -s running` shows {} more", warning, others)

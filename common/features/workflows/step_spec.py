@@ -206,7 +206,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     @model_validator(mode="after")
     def _goes_on_or_stops(self) -> Self:
         if self.allow_failure and (self.stop_after or isinstance(self.at_once, list)):
-            english = "goes on after a failure, but stopAfter and a list in atOnce stop there; remove one of them"
+            english = "continues after a failure, but stopAfter and a list in atOnce stop there; remove one of them"
             raise BadField(("allowFailure",), phrase("reference.allow-or-stop", english))
         return self
 

@@ -45,7 +45,7 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
         Unready,
         # Despite its name, the first error is the answer to any missing login.
         (
-            "ZooKeeper refuses it: it demands a login; set DTS_ZOOKEEPER_AUTH=user:password. If that is set, "
+            "ZooKeeper refuses it: it requires a login; set DTS_ZOOKEEPER_AUTH=user:password. If that is set, "
             "allow digest logins there (enforce.auth.schemes), because dts does not support SASL"
         ),
     ),
@@ -67,7 +67,7 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
     (
         (exceptions.EphemeralOnLocalSessionError,),
         Unready,
-        "ZooKeeper refuses it: it gives out local sessions; set localSessionsUpgradingEnabled=true there",
+        "ZooKeeper refuses it: it creates local sessions; set localSessionsUpgradingEnabled=true there",
     ),
     (
         (exceptions.UnimplementedError,),

@@ -93,7 +93,7 @@ def check_schedule_times(plan: ScheduleHistory, *, now: float, quiet: FaultPerio
     found = Counter(_noted(schedule, entries))
     found.update(waiting)
     yield from _violations(name, "has no outcome", expected - found)
-    yield from _violations(name, "has an outcome too many", found - expected)
+    yield from _violations(name, "has one outcome too many", found - expected)
     if fields.get("next") and now > quiet.later(float(fields.get("looksAt") or 0) / 1000, WITHIN):
         yield Violation(I16, "", f"schedule {name}: {fields['next']} has passed without an outcome")
 

@@ -33,7 +33,7 @@ _REFUSALS: dict[str, tuple[ProblemType, str]] = {
         JOIN_REFUSED,
         "this machine has joined another project; an admin of the server can move it with `dts agent give`",
     ),
-    "FOREIGN": (NAME_TAKEN, "the name {agent} is taken; choose another --id"),
+    "FOREIGN": (NAME_TAKEN, "the name {agent} is in use; choose another --id"),
     "TAKEN": (
         NAME_TAKEN,
         "an agent named {agent} has joined already; choose another --id. To replace it, run "

@@ -70,9 +70,7 @@ def accept(agent: str, as_json: bool, redis_url: str | None) -> None:
     _change("accept", agent, "", redis_url, as_json=as_json)
     print_note("It gets tasks that have `sandbox: true`, or that fit none of your own machines.")
     print_note("Its owner can read them, also their secrets.")
-    print_note(
-        "To keep a secret at home, demand a label that only your machines have: dts secret allow NAME --label L=V"
-    )
+    print_note("To withhold a secret, require a label that only your machines have: dts secret allow NAME --label L=V")
     print_note(f"To end the loan: dts agent unshare {agent}")
 
 

@@ -109,7 +109,7 @@ def _apply(jobs: "JobApi", body: "ApplyBody", *, dry_run: bool, quiet: bool) -> 
             applied = send_with_commits(prepared, partial(_send, jobs.http), planId=result["planId"])
             result = prepared.completed(applied, stored)
         except KeyboardInterrupt:
-            print_note("The server goes on with the changes. Run the command again to see that they are complete.")
+            print_note("The server continues with the changes. Run the command again to see that they are complete.")
             raise
     result["dryRun"] = dry_run
     print_summary(result)

@@ -150,7 +150,7 @@ class Adoption:
             if agent not in joined:
                 yield unknown_machine(agent)
             elif agent in self._taken:
-                yield f"{agent} can be taken along or borrowed, but not both"
+                yield f"{agent} can be transferred or borrowed, but not both"
             elif lease and not takes_guests(lease):
                 yield no_guests(agent)
 
@@ -162,7 +162,7 @@ class Adoption:
 
     def _stranded_schedules(self) -> Iterator[str]:
         for (project, lacking), names in self._schedules_by_lack().items():
-            remedy = "Take one along with --agent NAME" + ("" if _OWN in lacking else ", borrow one with --borrow NAME")
+            remedy = "Transfer one with --agent NAME" + ("" if _OWN in lacking else ", borrow one with --borrow NAME")
             yield (
                 f"scheduled runs of {some_of(names)} would have {lacking}. "
                 f"{remedy if project == self._project else 'Take fewer machines along'}, "

@@ -42,7 +42,7 @@ def why_not_empty(store: TaskStore, project: str) -> Iterator[str]:
             by_hand = f"it has {kind}s: {some_of(names)}. Remove each: `dts {_REMOVING[kind]} {names[0]}`"
             yield by_hand if kind == "secret" else f"{by_hand}. {pruning}"
     if names := Machines(store).owned_by(project):
-        yield f"it has machines: {some_of(names)}. Give each away with `dts agent give`, or use `dts agent revoke`"
+        yield f"it has machines: {some_of(names)}. Transfer each with `dts agent give`, or use `dts agent revoke`"
     if count := count_unfinished(store, project):
         yield f"it has unfinished tasks ({count:,}). Wait, or cancel them; `dts list --project {project}` shows them"
 

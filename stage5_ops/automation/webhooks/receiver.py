@@ -123,7 +123,7 @@ class HookReceiver:
             return ""
         signed, digest = digest_of(f"time:{delivery.timestamp}".encode()), delivery.digest()
         first = self._hooks.claim(arrival.job_id, signed, arrival.request, "", digest)
-        english = "its signature has come before, with another body. Sign it again"
+        english = "its signature was received before, with another body. Sign it again"
         return "" if first.key == digest else phrase("hook.spent", english)
 
     def _hook_of(self, job_id: str) -> tuple[Hook | None, Mapping[str, Parameter], int]:
@@ -183,7 +183,7 @@ def _why_no_run(hook: Hook, payload: Payload, claim: Claim) -> Details | None:
     """Return the answer for a signed delivery that starts nothing."""
     if payload.event != claim.event:
         # GitHub does not sign the event. So a ping or a filtered delivery could be sent again as a push.
-        english = "the same delivery has come before, with another event"
+        english = "the same delivery was received before, with another event"
         return {"outcome": Outcome.REPEATED, "reason": phrase("hook.changed-event", english)}
     if payload.event == PING:
         return {"outcome": Outcome.PING, "reason": phrase("hook.ping", "the secret is right; a ping starts nothing")}

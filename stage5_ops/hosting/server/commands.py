@@ -161,7 +161,7 @@ def repair(data: Path | None, as_json: bool) -> None:
     _report(done or "the store's newest file is not damaged; nothing was changed", {"repaired": bool(done)}, as_json)
 
 
-@server.command(short_help="Stop missing a server that is gone for good.")
+@server.command(short_help="Stop expecting a server that is gone for good.")
 @click.argument("name")
 @json_option
 @data_option

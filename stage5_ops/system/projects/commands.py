@@ -45,7 +45,9 @@ def project() -> None:
 @project.command(short_help="Add a project.")
 @click.argument("name", metavar="ID", type=PROJECT_ID)
 @_settings_options
-@click.option("--agent", "agents", metavar="NAME", multiple=True, help="Take this joined machine along (repeatable).")
+@click.option(
+    "--agent", "agents", metavar="NAME", multiple=True, help="Transfer this joined machine to the project (repeatable)."
+)
 @click.option("--borrow", metavar="NAME", multiple=True, help="Lend it this machine, with a sandbox (repeatable).")
 @click.option("--dry-run", is_flag=True, help="Only list what it would adopt, and what would break.")
 @click.option("--yes", is_flag=True, help="Adopt without asking.")

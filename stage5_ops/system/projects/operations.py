@@ -157,7 +157,7 @@ class StoreProjects(Operations):
             except Rejected as error:
                 # It has got a task since the check.
                 report["adopted"].remove(f"machine {agent}")
-                report["notes"].append(f"{agent} was not taken along; use `dts agent give` for it. {error}")
+                report["notes"].append(f"{agent} was not transferred; use `dts agent give` for it. {error}")
             else:
                 if self._recorder:
                     self._recorder.record([audit_entry("agent.give", [agent, project_id], by)])

@@ -30,7 +30,7 @@ class NewProject(ProjectSettings):
 
     project_id: str = Field(description="its id, which has small letters and digits")
     agents: list[Annotated[str, Field(min_length=1, max_length=200)]] = Field(
-        default_factory=list, max_length=1000, description="joined machines to take along"
+        default_factory=list, max_length=1000, description="joined machines to transfer to the project"
     )
     borrow: list[Annotated[str, Field(min_length=1, max_length=200)]] = Field(
         default_factory=list, max_length=1000, description="machines that are lent to it at once"

@@ -17,8 +17,8 @@ ROUNDS = int(os.environ.get("SCHEDULE_ROUNDS", "5"))
 @pytest.mark.parametrize(
     ("entry", "message"),
     [
-        ('{"outcome":"fired","time":"2027-03-01T02:00:00Z","taskId":"t"}', "02:00:00Z has an outcome too many"),
-        ('{"outcome":"missed","time":"2027-03-01T02:30:00Z","reason":""}', "02:30:00Z has an outcome too many"),
+        ('{"outcome":"fired","time":"2027-03-01T02:00:00Z","taskId":"t"}', "02:00:00Z has one outcome too many"),
+        ('{"outcome":"missed","time":"2027-03-01T02:30:00Z","reason":""}', "02:30:00Z has one outcome too many"),
         (None, "02:00:00Z has no outcome"),
     ],
 )

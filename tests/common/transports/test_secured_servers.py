@@ -130,7 +130,7 @@ def test_a_zookeeper_that_demands_a_login_works_with_the_setting_that_the_error_
     monkeypatch.setattr("dts_tools.lab.servers.zookeeper.SETTINGS", demanding)
     where = {"DTS_ZOOKEEPER": own_servers("zookeeper").environment["DTS_ZOOKEEPER"] + "/apps/dts"}
     with closing(registry_by(where)) as without:
-        until(lambda: "demands a login; set DTS_ZOOKEEPER_AUTH=user:password" in _error_of(without))
+        until(lambda: "requires a login; set DTS_ZOOKEEPER_AUTH=user:password" in _error_of(without))
     with closing(registry_by({**where, "DTS_ZOOKEEPER_AUTH": "user:password"})) as registry:
         registration = registry.register("live-agents", "agent-1", {})
         until(lambda: registration.proved_until)

@@ -152,7 +152,7 @@ def _add_agent(waiting: Waiting) -> str:
         "Add such a machine; `{}` prints the command for it.",
         in_project(command, waiting.task.project),
     )
-    text = "If the label is mistyped, correct it in the job or schedule instead, and give up the runs that wait."
+    text = "If the label is mistyped, correct it in the job or schedule instead, and cancel the runs that wait."
     return sentences(add, phrase("found.mistyped", text)) if labels else add
 
 

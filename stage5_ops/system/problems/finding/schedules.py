@@ -146,7 +146,7 @@ class ScheduleCheck:
                 held.setdefault(cause.id, (cause, {}))[1][name] = jobs
                 continue
             summary = phrase("found.broken", "The schedule {} can't start its runs: {}.", name, why)
-            text = "Fix that, and it goes on by itself. `dts schedule get {}` shows its definition."
+            text = "Fix that, and it continues by itself. `dts schedule get {}` shows its definition."
             advice, page = phrase("found.broken-do", text, name), f"/schedules/{name}"
             yield Problem(Kind.SCHEDULE_BROKEN, name, summary, advice, page=page, schedules=(name,), jobs=jobs)
         for problem, schedules in held.values():
@@ -176,7 +176,7 @@ class ScheduleCheck:
 
 
 def _give_up(run: RunRef) -> str:
-    text = "`{}` shows the run. To give it up, so that the schedule goes on: `{}`."
+    text = "`{}` shows the run. To cancel it, so that the schedule continues: `{}`."
     return phrase("found.stuck-do", text, run.show_command, run.cancel_command)
 
 

@@ -17,7 +17,9 @@ def test_two_teams_make_and_end_a_loan(api: ConsoleApp, admin: str, backend: Con
         ask(api, admin, "POST", name=name, role="admin", projects=[name]).json["token"] for name in ("billing", "shop")
     ]
     join(api, new_token(api, leads[0]), "build1")
-    assert join(api, new_token(api, leads[1]), "build1", "other").json["detail"].startswith("the name build1 is taken;")
+    assert (
+        join(api, new_token(api, leads[1]), "build1", "other").json["detail"].startswith("the name build1 is in use;")
+    )
     billing, shop = (logged_in(api, token) for token in leads)
     assert "build1" not in shop.get("/loans").text + shop.get("/agents").text
     assert "/loans/accept" not in billing.followed(billing.post("/loans/share", agent="build1", guest="shop")).text

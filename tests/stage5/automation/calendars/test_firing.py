@@ -169,7 +169,7 @@ def test_the_history_check_finds_a_run_on_a_holiday(system: System) -> None:
     system.scan("09-24T09:00", "09-26T09:00")
     entry = '{"at": "2027-09-25T09:00:00.000Z", "outcome": "fired", "time": "2027-09-25T09:00:00Z"}'
     system.store.redis.rpush("schedule:job:history", entry)
-    assert system.leader.breaches() == ["schedule job: 2027-09-25T09:00:00Z has an outcome too many"]
+    assert system.leader.breaches() == ["schedule job: 2027-09-25T09:00:00Z has one outcome too many"]
     system.store.redis.rpop("schedule:job:history")
 
 
