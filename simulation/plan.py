@@ -9,7 +9,7 @@ FAULTS_UNTIL = 3.0
 REACHED_WITHIN = 3.0
 """How long it takes at most until a process reaches a crash point, in seconds."""
 SERVERS = {1: ("redis",), 2: ("redis", "registry")} | dict.fromkeys((3, 4, 5), ("redis", "registry", "bus"))
-"""The servers of each stage. The registry and the bus are Redis servers that take the place of ZooKeeper and Kafka."""
+"""The servers of each stage. The registry and the bus are Redis servers that replace ZooKeeper and Kafka."""
 DIRECT = "agent-2"
 """The agent of stage 5 that does not join."""
 
@@ -155,7 +155,7 @@ class Plan:
 
     def without(self, fault: Fault) -> "Plan":
         """Return the same plan without this fault."""
-        return replace(self, faults=[one for one in self.faults if one is not fault])
+        return replace(self, faults=[other for other in self.faults if other is not fault])
 
     def joins(self, name: str) -> bool:
         """Return whether this member is a joined agent. In stage 5, all agents are, except the second."""

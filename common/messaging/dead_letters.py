@@ -113,9 +113,9 @@ class KafkaDeadLetters:
         found: list[DeadLetter] = []
         for topic, letters in self._letters.letters(topics).items():
             # In the order of arrival, because offsets of a partition are ascending.
-            for place, body in list(letters.items())[::-1][:limit]:
+            for position, body in list(letters.items())[::-1][:limit]:
                 text = body.decode(errors="surrogateescape")
-                found.append(_letter(topic.removesuffix(".dlq"), text, place))
+                found.append(_letter(topic.removesuffix(".dlq"), text, position))
         return found
 
     def drop(self, letter: DeadLetter) -> bool:
@@ -123,8 +123,8 @@ class KafkaDeadLetters:
 
     def drop_all(self, letters: Sequence[DeadLetter]) -> int:
         return sum(
-            self._letters.settle(f"{queue}.dlq", [one.raw for one in letters if one.queue == queue])
-            for queue in {one.queue for one in letters}
+            self._letters.settle(f"{queue}.dlq", [letter.raw for letter in letters if letter.queue == queue])
+            for queue in {letter.queue for letter in letters}
         )
 
     def replay(self, letter: DeadLetter) -> bool:
@@ -201,4 +201,6 @@ def _letter(queue: str, text: str, raw: Any) -> DeadLetter:
 
 def _check_whole(letter: DeadLetter) -> None:
     if not letter.whole:
-        raise BadMessage("only the beginning of this dead letter is kept, so it can't be sent again; its sender can")
+        raise BadMessage(
+            "only the beginning of this dead letter is kept, so it can't be replayed; its sender must resend it"
+        )

@@ -20,7 +20,7 @@ class PeriodicThread:
     """Repeats `step`, which returns the seconds until the next one. At the end it calls `finish`.
 
     After an error it waits and continues; repeated errors are logged once. `finish` is repeated as long as it
-    raises Unavailable, because its entries would otherwise stay on a server that was away for a moment.
+    raises Unavailable, because its entries would otherwise stay on a server that was down for a moment.
     """
 
     def __init__(self, name: str, step: Callable[[], float], finish: Callable[[], None], clock: Clock) -> None:
@@ -71,9 +71,9 @@ class PeriodicThread:
             if not self._abandoned.is_set():
                 self._log_error(error)
                 return False
-            log.warning("%s: it could not be ended, and will expire: %s", self._name, error)
+            log.warning("%s: its entry could not be removed, and will expire: %s", self._name, error)
         except Exception:
-            log.exception("%s: did not end well", self._name)
+            log.exception("%s: its cleanup failed", self._name)
         return True
 
     def _tried(self) -> float:

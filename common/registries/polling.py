@@ -22,7 +22,7 @@ class PollingRegistry(ABC):
     """A Registry that polls a server. Members that are silent for `session` seconds are considered gone."""
 
     stand_every, look_every = CAMPAIGN_EVERY, POLL_INTERVAL
-    """Seconds between two checks of an office that another candidate holds, and between two polls of a watch."""
+    """Seconds between two checks while another candidate leads, and between two polls of a watch."""
     slower = 1.0
     """How many times less often a registration is checked if its owner needs no proof."""
 
@@ -73,11 +73,11 @@ class PollingRegistry(ABC):
     def close(self) -> None:
         workers = self._all()
         # End all at once, because each may have to wait. What can't be released now expires with the session.
-        for one in workers:
-            one.loop.abandon()
-            one.end() if isinstance(one, Campaign) else one.loop.end()
-        for one in workers:
-            one.close()
+        for worker in workers:
+            worker.loop.abandon()
+            worker.end() if isinstance(worker, Campaign) else worker.loop.end()
+        for worker in workers:
+            worker.close()
         self._disconnect()
 
     @abstractmethod
@@ -90,7 +90,7 @@ class PollingRegistry(ABC):
 
     @abstractmethod
     def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        """Create a candidate's entry for an office. `hint` is called when the candidates may have changed."""
+        """Create a candidate's entry in an election. `hint` is called when the candidates may have changed."""
 
     @abstractmethod
     def _disconnect(self) -> None: ...
@@ -101,14 +101,14 @@ class PollingRegistry(ABC):
 
     def _wake_all(self) -> None:
         """Called when the server is back."""
-        for one in self._all():
-            one.loop.wake()
+        for worker in self._all():
+            worker.loop.wake()
 
     def _mark_all_uncertain(self) -> None:
         """Called when the server's last answers may be outdated."""
-        for one in self._all():
-            if isinstance(one, Campaign):
-                one.doubt()
+        for worker in self._all():
+            if isinstance(worker, Campaign):
+                worker.doubt()
 
     def _track(self, one: RenewedRegistration | PollingWatch | Campaign) -> None:
         with self._lock:

@@ -46,8 +46,8 @@ class RoundRobin:
         self._last = ""
 
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
-        place = bisect_right(_Ids(candidates), self._last)
-        chosen = candidates[place if place < len(candidates) else 0]
+        index = bisect_right(_Ids(candidates), self._last)
+        chosen = candidates[index if index < len(candidates) else 0]
         self._last = chosen.agent
         return chosen
 
@@ -132,7 +132,9 @@ class ConsistentHash:
         return candidates[0]
 
     def _build(self, members: Sequence[Candidate]) -> None:
-        points = sorted((_hash(f"{one.agent}/{number}"), one.agent) for one in members for number in range(POINTS))
+        points = sorted(
+            (_hash(f"{member.agent}/{number}"), member.agent) for member in members for number in range(POINTS)
+        )
         self._members = members
         self._hashes = [point for point, _ in points]
         self._agents = [agent for _, agent in points]

@@ -88,7 +88,7 @@ class AgentPool:
         self._by_label: dict[tuple[str, str], dict[str, Candidate]] = {}
         self._turn = 0
         self.version = 0
-        """Internal. It rises when agents come or go, get other labels or owners, or are shut or opened."""
+        """Internal. It rises when agents join or leave, change labels or owners, or stop or resume getting tasks."""
 
     def __len__(self) -> int:
         return len(self._members)
@@ -104,20 +104,22 @@ class AgentPool:
         """Replace the set of live agents. Known boots keep their Candidate object."""
         former, members = self._members, {}
         relabelled = False
-        for one in sorted(live, key=_id):
-            known = former.get(one.agent)
-            members[one.agent] = known if known and known.boot == one.boot else one
-            if members[one.agent].labels != one.labels or members[one.agent].ownership != one.ownership:
-                members[one.agent].labels, members[one.agent].ownership = one.labels, one.ownership
+        for live_agent in sorted(live, key=_id):
+            known = former.get(live_agent.agent)
+            member = known if known and known.boot == live_agent.boot else live_agent
+            members[live_agent.agent] = member
+            if member.labels != live_agent.labels or member.ownership != live_agent.ownership:
+                member.labels = live_agent.labels
+                member.ownership = live_agent.ownership
                 self._views.clear()
                 relabelled = True
         if relabelled or list(members.values()) != list(former.values()):
             self._members = members
             self.version += 1
             self._by_label = {}
-            for one in members.values():
-                for label in one.labels.items():
-                    self._by_label.setdefault(label, {})[one.agent] = one
+            for candidate in members.values():
+                for label in candidate.labels.items():
+                    self._by_label.setdefault(label, {})[candidate.agent] = candidate
             for requirements, view in self._views.items():
                 view.update(self._with_rarest_label(requirements))
 
@@ -208,11 +210,11 @@ class CandidateView:
 
     def update(self, members: Mapping[str, Candidate]) -> None:
         """Replace all members. They must be sorted by id."""
-        self._fitting = tuple(one for one in members.values() if fits(one, self._requirements))
-        self._by_id = {one.agent: one for one in self._fitting}
-        self._open = [one for one in self._fitting if room_for(one, self._project) > 0]
+        self._fitting = tuple(candidate for candidate in members.values() if fits(candidate, self._requirements))
+        self._by_id = {candidate.agent: candidate for candidate in self._fitting}
+        self._open = [candidate for candidate in self._fitting if room_for(candidate, self._project) > 0]
         self._rules.clear()
-        own = {one.agent: one for one in self._fitting if one.ownership.owner == self._project}
+        own = {candidate.agent: candidate for candidate in self._fitting if candidate.ownership.owner == self._project}
         self.own: CandidateView | None = CandidateView(self._requirements, own) if own != self._by_id else None
         """Internal. This view without its borrowed machines, if it has any."""
 
@@ -222,14 +224,14 @@ class CandidateView:
             return
         if self.own is not None:
             self.own.changed(candidate)
-        place = bisect_left(self._open, candidate.agent, key=_id)
-        known = place < len(self._open) and self._open[place] is candidate
+        index = bisect_left(self._open, candidate.agent, key=_id)
+        known = index < len(self._open) and self._open[index] is candidate
         if room_for(candidate, self._project) > 0:
             if not known:
-                self._open.insert(place, candidate)
+                self._open.insert(index, candidate)
             self._rank(candidate)
         elif known:
-            del self._open[place]
+            del self._open[index]
             for rule in self._rules.values():
                 rule.drop(candidate)
 
@@ -275,7 +277,7 @@ def awaited_machine(lent: Candidate, asked: Requirements) -> str:
     """Return the machine of the task's own project that keeps it off this borrowed one, or ''. Internal.
 
     Unless the task asks for a sandbox, it may need that machine's files. So it waits while the machine is full,
-    drained or away, or refuses untrusted tasks.
+    drained or disconnected, or refuses untrusted tasks.
     """
     type_, labels, fields, _, project = asked
     machines = () if SANDBOX in fields else lent.ownership.machines_of_guests.get(project, ())

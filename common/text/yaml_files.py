@@ -18,7 +18,7 @@ MAX_FILE = 10_000_000
 """The largest file, in bytes."""
 _TOO_LARGE = f"is larger than {MAX_FILE:,} bytes; split it, or put large data into files that the tasks read"
 _NEEDS_QUOTES = re.compile(r"[\x85\u2028\u2029]|^[^\S \t\n]|^[\u2018\u201c]")
-"""Line breaks that only YAML knows, and first characters that the reader takes for mistakes."""
+"""Line breaks that only YAML knows, and first characters that the reader treats as mistakes."""
 _LIKE_JSON = re.compile(r'[\s\[]*+(\{\s*+)?+("|//|/\*|$)')
 
 
@@ -34,7 +34,7 @@ def read_file(file: IO[bytes]) -> tuple[str, str]:
 
 def parse_documents(text: str, name: str, refusal: type[Rejected]) -> list[Any]:
     """Return the documents of a file: one of JSON, any number of YAML. Raises the refusal, with file and line."""
-    return [to_plain(one) for one in parse_typed_documents(text, name, refusal)]
+    return [to_plain(document) for document in parse_typed_documents(text, name, refusal)]
 
 
 def parse_typed_documents(text: str, name: str, refusal: type[Rejected]) -> list[Any]:

@@ -27,7 +27,7 @@ LINES = 6
 """How many lines of a program's output are shown at most."""
 LONGEST = 300
 """How many characters of such a line are shown at most."""
-_PLACE = re.compile(r"\s+at \S.*:\d+\)?$")
+_STACK_FRAME = re.compile(r"\s+at \S.*:\d+\)?$")
 """A line like `    at Socket.emit (node:events:518:28)`."""
 
 
@@ -81,7 +81,7 @@ class Program:
 
     @property
     def lost_port(self) -> bool:
-        """Whether another program has taken its port."""
+        """Whether another program uses its port."""
         if not (self.port and self._child and self._serves()):
             return False
         return not any(self.port in listening_ports(pid) for pid in (self._child.pid, *self._below()))
@@ -127,7 +127,7 @@ class Program:
         """Return the last of these lines, shortened for people. A line that repeats is shown once, with its count."""
         lines = self.lines()
         # Node.js and Java print the error first, then where it happened.
-        telling = [line for line in lines if not _PLACE.match(line)] or lines
+        telling = [line for line in lines if not _STACK_FRAME.match(line)] or lines
         # A program that prints in a loop would fill the page with one line.
         counted = [(line[:LONGEST], len(list(same))) for line, same in groupby(telling)]
         return [line if count == 1 else f"{line}  ({count} ×)" for line, count in counted[-LINES:]]
@@ -154,9 +154,9 @@ class Program:
         if not talking and not self._talks(self._child.pid):
             talking = list(below)
         found = {self._child.pid}
-        for one in talking:
+        for talking_pid in talking:
             # Up to the one that was started.
-            pid = one
+            pid = talking_pid
             while pid not in found:
                 found.add(pid)
                 pid = below.get(pid, self._child.pid)
@@ -176,10 +176,10 @@ class Program:
         """Return the pids of all processes that it has started, each with that of its parent."""
         found = {}
         with contextlib.suppress(psutil.Error):
-            for one in psutil.Process(self._child.pid if self._child else 0).children(recursive=True):
+            for child in psutil.Process(self._child.pid if self._child else 0).children(recursive=True):
                 # Some of them may be ending right now.
                 with contextlib.suppress(psutil.Error):
-                    found[one.pid] = one.ppid()
+                    found[child.pid] = child.ppid()
         return found
 
     def _serves(self) -> bool:
@@ -193,8 +193,8 @@ class Program:
         ports = {line.port for line in self._lines} | ({self.direct} - {0})
         try:
             return any(
-                getattr(one.raddr, "port", 0) in ports or one.laddr.port == self.port
-                for one in psutil.Process(pid).net_connections("tcp")
+                getattr(connection.raddr, "port", 0) in ports or connection.laddr.port == self.port
+                for connection in psutil.Process(pid).net_connections("tcp")
             )
         except psutil.Error:
             return False

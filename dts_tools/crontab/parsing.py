@@ -91,9 +91,9 @@ def parse_crontab(text: str, timezone: str, *, system: bool | None = None) -> li
     """
     found = list(_read(text, _Settings(timezone)))
     if system is None:
-        jobs = [one for one in found if isinstance(one, _Job) and not _more_times(one.rest)]
+        jobs = [parsed for parsed in found if isinstance(parsed, _Job) and not _more_times(parsed.rest)]
         system = system_by_content({job.line: job.rest for job in jobs})
-    return list(_with_ids([_entry(one, system=system) if isinstance(one, _Job) else one for one in found]))
+    return list(_with_ids([_entry(parsed, system=system) if isinstance(parsed, _Job) else parsed for parsed in found]))
 
 
 def _read(text: str, settings: _Settings) -> Iterator[_Job | CrontabEntry]:
@@ -168,7 +168,7 @@ def _value(name: str, text: str, number: int) -> str:
     elif not quoted and _JOB_IN_VALUE.match(text):
         wrong = phrase(
             "crontab.job-in-value",
-            "cron would take the job after it for a part of the value. Give the job its own line",
+            "cron would read the job after it as a part of the value. Give the job its own line",
         )
     else:
         return text[1:-1] if quoted else text

@@ -1,4 +1,4 @@
-"""LimitCheck: are the places under them taken only by tasks with agents?"""
+"""LimitCheck: checks that only tasks that are assigned to agents hold slots of limits."""
 
 import json
 from collections.abc import Iterable, Sequence
@@ -19,7 +19,7 @@ class LimitCheck:
         self._store, self._redis, self._tally, self._repair = store, redis, tally, repair
 
     def check(self, names: Iterable[str]) -> None:
-        """Look at these limits, and note tasks that have a place without being with an agent."""
+        """Look at these limits, and note tasks that hold a slot without being assigned to an agent."""
         for name in names:
             if not name.endswith(":waiting"):
                 # Two looks, because a task may just be leaving.
@@ -37,7 +37,7 @@ class LimitCheck:
             for task_id in ids:
                 pipe.hmget(self._store.keys.task(task_id), "status", "limits")
             answers = pipe.execute(raise_on_error=False)
-        return {one for one, answer in zip(ids, answers, strict=True) if not _has_place(answer, name)}
+        return {task_id for task_id, answer in zip(ids, answers, strict=True) if not _holds_slot(answer, name)}
 
     def _note(self, name: str, strays: Sequence[str]) -> None:
         key = self._store.keys.limit(name)
@@ -49,7 +49,7 @@ class LimitCheck:
             self._tally.add(finding)
 
 
-def _has_place(answer: object, name: str) -> bool:
+def _holds_slot(answer: object, name: str) -> bool:
     if not isinstance(answer, list) or answer[0] not in set(map(str, IN_PROGRESS)):
         return False
     try:

@@ -110,7 +110,7 @@ def _processes(slots: int) -> CheckResult:
 def _own_threads() -> int:
     """Return the number of this user's threads, which count against the limit."""
     attributes = psutil.process_iter(["uids", "num_threads"])
-    mine = (one.info for one in attributes if one.info["uids"] and one.info["uids"].real == os.getuid())
+    mine = (process.info for process in attributes if process.info["uids"] and process.info["uids"].real == os.getuid())
     return sum(info["num_threads"] or 1 for info in mine)
 
 
@@ -136,17 +136,19 @@ def _ports(ports: Callable[[], Iterator[int]]) -> CheckResult:
 
 def _home(home: Path) -> CheckResult:
     home = home.absolute()
-    place = next(path for path in (home, *home.parents) if path.exists())
-    if not place.is_dir():
-        return bad("home", f"{place} is not a directory", "set DTS_HOME to a directory")
-    if not os.access(place, os.W_OK | os.X_OK):
+    folder = next(path for path in (home, *home.parents) if path.exists())
+    if not folder.is_dir():
+        return bad("home", f"{folder} is not a directory", "set DTS_HOME to a directory")
+    if not os.access(folder, os.W_OK | os.X_OK):
         return bad(
-            "home", f"{place} is not writable", "set DTS_HOME to a writable directory, or change its permissions"
+            "home", f"{folder} is not writable", "set DTS_HOME to a writable directory, or change its permissions"
         )
-    free = shutil.disk_usage(place).free
-    seen = f"{home}{'' if place == home else ' (will be created)'}, {free / ROOM:.1f} GiB free"
+    free = shutil.disk_usage(folder).free
+    seen = f"{home}{'' if folder == home else ' (will be created)'}, {free / ROOM:.1f} GiB free"
     if free < ROOM:
-        return warn("home", seen, "make room, or set DTS_HOME to another disk: tasks work there, servers write there")
+        return warn(
+            "home", seen, "free some space, or set DTS_HOME to another disk: tasks work there, servers write there"
+        )
     return ok("home", seen)
 
 
@@ -155,7 +157,9 @@ def _executors(settings: Settings) -> CheckResult:
     try:
         return ok("executors", ", ".join(sorted(load_executors(settings.executors, context))))
     except BadSetting as error:
-        return bad("executors", str(error), "correct DTS_EXECUTORS, or the package that offers it: no agent starts so")
+        return bad(
+            "executors", str(error), "correct DTS_EXECUTORS, or the package that offers it: until then no agent starts"
+        )
 
 
 def _strategies(settings: Settings) -> CheckResult:

@@ -74,13 +74,13 @@ def listening_ports(pid: int) -> set[int]:
         connections = psutil.Process(pid).net_connections("tcp")
     except psutil.Error:
         return set()
-    return {one.laddr.port for one in connections if one.status == psutil.CONN_LISTEN}
+    return {connection.laddr.port for connection in connections if connection.status == psutil.CONN_LISTEN}
 
 
 def _first_ephemeral() -> int:
     """Return the lowest port that the kernel uses for outgoing connections.
 
-    Servers must not use such ports. While a server is away, the kernel may choose its port for a client that tries to
+    Servers must not use such ports. While a server is down, the kernel may choose its port for a client that tries to
     reconnect. The client would be connected to itself, and the server could not start again.
     """
     try:

@@ -112,7 +112,7 @@ class SimulatedRedisServer:
             return None if first is False else first
         if row[2] == len(row) - 3:
             found = list(row[3:])
-            return [None if one is False else one for one in found] if False in found else found
+            return [None if value is False else value for value in found] if False in found else found
         return _nested(row, 1)[0]
 
     def _signal(self, words: list[str]) -> None:
@@ -131,22 +131,22 @@ class SimulatedRedisServer:
 
 
 def _nested(row: tuple[Any, ...], at: int) -> tuple[Any, int]:
-    """Read one value at place `at` of a row from data.lua. Returns the value, and the place after it.
+    """Read one value at index `at` of a row from data.lua. Returns the value, and the index after it.
 
     A list is stored as True, its length, and its elements.
     """
     if row[at] is not True:
         return (None if row[at] is False else row[at]), at + 1
-    count, place = row[at + 1], at + 2
-    plain = row[place : place + count]
+    count, index = row[at + 1], at + 2
+    plain = row[index : index + count]
     if len(plain) == count and True not in plain and False not in plain:
-        return list(plain), place + count
+        return list(plain), index + count
     found = []
     for _ in range(count):
-        if row[place] is True:
-            one, place = _nested(row, place)
+        if row[index] is True:
+            one, index = _nested(row, index)
         else:
-            one = row[place]
-            one, place = None if one is False else one, place + 1
+            one = row[index]
+            one, index = None if one is False else one, index + 1
         found.append(one)
-    return found, place
+    return found, index

@@ -58,7 +58,7 @@ class State:
 
     format: int = FIRST_FORMAT
     id: str = field(default_factory=lambda: secrets.token_hex(8))
-    """Tells this directory from those of other servers on the same store."""
+    """Distinguishes this directory from those of other servers on the same store."""
     installation: str = ""
     """The id of the data that this server has served; '' before its first start."""
     redis_url: str = field(default="", repr=False)
@@ -307,7 +307,9 @@ class DataDirectory:
 
     def _check_empty(self) -> None:
         ours = ("lost+found", self._lock.name, self._state.name)
-        others = sorted(one.name for one in self.path.iterdir() if one.name not in ours and one.suffix != PARTIAL)
+        others = sorted(
+            entry.name for entry in self.path.iterdir() if entry.name not in ours and entry.suffix != PARTIAL
+        )
         if others:
             raise BadSetting(
                 f"{self.path} has other files ({others[0]}) and no {self._state.name}, so it is not a data directory. "

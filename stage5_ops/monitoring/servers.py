@@ -89,7 +89,7 @@ def _listening(on_alert: OnAlert) -> Iterator[AlertReceiver]:
 def _running(
     folder: Path, name: str, command: Callable[[int], Sequence[str]]
 ) -> Iterator[tuple["subprocess.Popen[bytes]", int]]:
-    """Start a server on a free port, and wait until it is ready. If the port is taken meanwhile, try another one."""
+    """Start a server on a free port, and wait until it is ready. If the port is in use meanwhile, try another one."""
     for port in free_ports():
         with _process(folder, name, command(port)) as process:
             if _ready(process, port):
@@ -145,8 +145,8 @@ def _ready(process: "subprocess.Popen[bytes]", port: int) -> bool:
 def find_program(name: str) -> Path:
     """Return the path of a program. Raises MissingServer, which says what to install."""
     package, names = PROGRAMS[name]
-    for one in names:
-        if found := shutil.which(one):
+    for program in names:
+        if found := shutil.which(program):
             return Path(found)
     raise MissingServer(
         f"{name} is not on PATH: apt-get install {package}, or download it from https://prometheus.io/download/"

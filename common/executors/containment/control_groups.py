@@ -51,7 +51,7 @@ log = logging.getLogger("dts.executors")
 
 _POLL_INTERVAL = 0.001
 _LONGEST_USUAL = 64
-"""More bytes than the pids of an agent, its fence and its warm interpreters take."""
+"""A buffer size that exceeds the pids of an agent, its fence and its warm interpreters."""
 _KNOWN_FOR = 1.0
 """Seconds for which the agent's own children are remembered. No pid is used again so soon."""
 _UNSUPPORTED = frozenset({errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EBUSY})
@@ -90,9 +90,9 @@ class ControlGroups:
         self._unclaimed = False
         self._listed = -1
         self._usual = b""
-        """What the agent's cgroup.procs has if there are no other processes."""
+        """The content of the agent's cgroup.procs if there are no other processes."""
         self._known, self._known_until = b"", 0.0
-        """What it has if the only others are children of the agent, like warm interpreters."""
+        """The content of that file if the only other processes are children of the agent, like warm interpreters."""
         self._root = self._base = Path()
         self._keeper = LimitEnforcer([], self._root, self._base)
         self.limitings: list[LimitController] = []
@@ -112,13 +112,13 @@ class ControlGroups:
         """
         try:
             found = list(hierarchies())
-            place = next(one.directory for one in found if one.writable and one.kills())
-            former = former_base(place, self._own)
-            self._root = former.parent if former else place
+            root = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.kills())
+            former = former_base(root, self._own)
+            self._root = former.parent if former else root
             self._base = self._root / f"{PREFIX}{self._boot}"
-            self._move_in(self._unknown_pids(place) if former else set())
+            self._move_in(self._unknown_pids(root) if former else set())
         except StopIteration:
-            raise NoControlGroups("this user can't create one that has cgroup.kill") from None
+            raise NoControlGroups("this user can't create a control group that has cgroup.kill") from None
         except (OSError, ValueError, IndexError) as error:
             raise NoControlGroups(str(error)) from error
         if former:
@@ -172,7 +172,9 @@ class ControlGroups:
             return launcher.launch(program, slot.group, slot.events, cancelled)
         except (OSError, ValueError) as error:
             if isinstance(error, OSError) and error.errno in _UNSUPPORTED:
-                log.warning("programs can't be started in their control groups, but only be moved there: %s", error)
+                log.warning(
+                    "programs can't start in their control groups, so they are moved there afterwards: %s", error
+                )
                 self.launcher = None
             return None
 
@@ -210,7 +212,7 @@ class ControlGroups:
     def take_back(self, slot: CgroupSlot, *, empty: bool = False) -> bool:
         """Reuse a slot if it is empty. Returns whether it is certain that no process of its attempt is left.
 
-        `empty` says that this is known already.
+        `empty` means that the caller already knows that the slot is empty.
         """
         with self._lock:
             self._count_end()
@@ -263,7 +265,7 @@ class ControlGroups:
 
     def _slot(self, wanted: list[LimitController]) -> CgroupSlot:
         """Return an empty slot with these limits. Call it with the lock held."""
-        free = self._free[tuple(one.controller for one in wanted)]
+        free = self._free[tuple(limiting.controller for limiting in wanted)]
         if free:
             free[-1].limit(wanted)
             return free.pop()

@@ -86,7 +86,7 @@ class WorkerRunner:
     def _start(self, call: _Call) -> StartedWorker | Result:
         if surplus := self._pool.add():
             surplus.process.enclosure.resume()
-            self._retire(surplus, call, "another one needs its place")
+            self._retire(surplus, call, "another worker needs its slot")
         started = _not_started(call) if call.cancelled.is_set() else self._starter.start(call.task)
         if isinstance(started, Result):
             self._pool.remove()
@@ -159,7 +159,7 @@ class WorkerRunner:
         worker.places.return_files()
         if why or not self._pool.give_back(call.key, worker):
             enclosure.resume()
-            self._retire(worker, call, why or "the agent keeps no more")
+            self._retire(worker, call, why or "the agent keeps no more idle workers")
         if failed:
             return explained(replace(failed, proof=proof), outcome)
         result = Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
@@ -171,7 +171,7 @@ class WorkerRunner:
         if worker.calls >= self._context.reuse.calls:
             return f"it has run {worker.calls} calls"
         if call.cancelled.is_set():
-            # Whoever cancelled it may be about to kill the process that had its mark.
+            # The thread that cancelled it may be about to kill the process that had its mark.
             return "its call was cancelled"
         if has_progress and not worker.places.empty(progress=True):
             return "its progress can't be deleted"

@@ -132,7 +132,7 @@ def import_in_call(modules: list[str], directory: str) -> dict[str, BaseExceptio
 
 
 def safe_modules_in_use() -> list[str]:
-    """Return the modules of SAFE that are loaded, unless a module of the user has taken their name."""
+    """Return the modules of SAFE that are loaded, unless a module of the user shadows them."""
     return [name for name in SAFE if name in sys.modules and _is_standard(_file_of(name))]
 
 
@@ -205,8 +205,8 @@ def _has_generator() -> bool:
         renewed += [usual] if usual._seed_seq is not None else []
     stateless = getattr(random, "SystemRandom", ())
     # Not isinstance: it would make lazy objects, like Django's settings, load themselves.
-    found = [one for one in gc.get_objects() if issubclass(type(one), tuple(kinds))] if kinds else []
-    return any(not isinstance(one, stateless) and one not in renewed for one in found)
+    found = [candidate for candidate in gc.get_objects() if issubclass(type(candidate), tuple(kinds))] if kinds else []
+    return any(not isinstance(generator, stateless) and generator not in renewed for generator in found)
 
 
 def _file_of(module: str) -> str:
@@ -223,7 +223,7 @@ def is_installed(file: str) -> bool:
 
 
 def _is_standard(file: str) -> bool:
-    return file.startswith(_LIBRARY) and not any(one in file for one in _INSTALLED)
+    return file.startswith(_LIBRARY) and not any(folder in file for folder in _INSTALLED)
 
 
 def _is_compiled(module: str) -> bool:

@@ -1,4 +1,4 @@
-"""HintListener: wakes the threads of a process when the tasks end or change that they wait for. Internal."""
+"""HintListener: wakes a waiting thread when the task that it waits for ends or changes. Internal."""
 
 import logging
 import threading
@@ -95,5 +95,5 @@ class HintListener:
 
     def _doubt(self, error: Exception) -> None:
         if self.working:
-            log.debug("no hints, so waiting relies on polling: %s", error)
+            log.debug("no change notifications arrive, so waiting relies on polling: %s", error)
         self._doubted_until = self._clock.monotonic() + DOUBT

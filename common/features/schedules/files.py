@@ -31,12 +31,14 @@ def parse_schedules(
     `prepare` converts the fields of each before they are validated.
     """
     found = [
-        _named(one, name, number, prepare)
-        for number, one in enumerate(_each(parse_typed_documents(text, name, InvalidSchedule), name), 1)
+        _named(document, name, number, prepare)
+        for number, document in enumerate(_each(parse_typed_documents(text, name, InvalidSchedule), name), 1)
     ]
     if not found:
         raise InvalidSchedule(f"{name} contains no schedule")
-    twice = [schedule_id for schedule_id, count in Counter(one for one, _ in found).items() if count > 1]
+    twice = [
+        schedule_id for schedule_id, count in Counter(schedule_id for schedule_id, _ in found).items() if count > 1
+    ]
     if twice:
         raise InvalidSchedule(
             f"{name} contains {', '.join(sorted(twice))} more than once; give each schedule its own id"
@@ -88,7 +90,7 @@ def _listed(document: Mapping[str, Any], name: str) -> Iterator[Mapping[str, Any
         # A page of the API has a nextCursor.
         if key not in ("schedules", "nextCursor") and not key.startswith(EXTENSION):
             raise InvalidSchedule(
-                f"{_place(name, document, key)}: {key[:50]!r} beside `schedules` would have no effect; write it in "
+                f"{_location(name, document, key)}: {key[:50]!r} beside `schedules` would have no effect; write it in "
                 "each schedule or, if it only holds anchors, start its name with x-"
             )
     listed = document["schedules"]
@@ -96,7 +98,7 @@ def _listed(document: Mapping[str, Any], name: str) -> Iterator[Mapping[str, Any
         yield from _each([listed] if isinstance(listed, list) or to_plain(listed) is not None else [], name)
         return
     for key, fields in listed.items():
-        where = _place(name, listed, key)
+        where = _location(name, listed, key)
         if not isinstance(fields, dict):
             raise InvalidSchedule(f"{where}: {key[:50]!r} is not a schedule; indent its fields below its id")
         if _id_of(fields, where) not in (None, trimmed(key)):
@@ -107,7 +109,7 @@ def _listed(document: Mapping[str, Any], name: str) -> Iterator[Mapping[str, Any
 
 
 def _named(document: Mapping[str, Any], name: str, number: int, prepare: Callable[[Any], Any]) -> tuple[str, Schedule]:
-    where = _place(name, document, next(iter(document), ""))
+    where = _location(name, document, next(iter(document), ""))
     schedule_id = _id_of(document, where)
     if schedule_id is None:
         raise InvalidSchedule(f"{where}: schedule {number} has no scheduleId; add one, like `scheduleId: backup`")
@@ -126,12 +128,12 @@ def _named(document: Mapping[str, Any], name: str, number: int, prepare: Callabl
 def _id_of(document: Mapping[str, Any], where: str) -> str | None:
     """Return the id as it was typed, or None if there is none."""
     given = (document[key] for key in _IDS if to_plain(document.get(key)) is not None)
-    ids = {trimmed(str(one).lower() if isinstance(one, bool) else str(one)) for one in given}
+    ids = {trimmed(str(value).lower() if isinstance(value, bool) else str(value)) for value in given}
     if len(ids) > 1:
         raise InvalidSchedule(f"{where}: `scheduleId` and `id` are the same field, and differ; remove `id`")
     return next(iter(ids), None)
 
 
-def _place(name: str, document: Mapping[str, Any], key: str) -> str:
+def _location(name: str, document: Mapping[str, Any], key: str) -> str:
     line = line_of(document, (key,))
     return f"{name}, line {line}" if line else name

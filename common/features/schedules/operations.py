@@ -56,12 +56,12 @@ TRIES = 5
 _OF_A_FAILURE = ("taskId", "name", "reason", "exitCode", "updatedAt")
 _PUT_MANY = Audited(
     "schedule.put",
-    lambda _, result: [one["scheduleId"] for one in result["schedules"] if one["answer"] != "unchanged"],
+    lambda _, result: [schedule["scheduleId"] for schedule in result["schedules"] if schedule["answer"] != "unchanged"],
     lambda schedules: [schedule_id for schedule_id, _ in schedules],
 )
 _DELETE_MANY = Audited(
     "schedule.delete",
-    lambda ids, answers: [one for one, answer in zip(ids, answers, strict=True) if is_new(answer)],
+    lambda ids, answers: [schedule_id for schedule_id, answer in zip(ids, answers, strict=True) if is_new(answer)],
     list,
 )
 
@@ -181,7 +181,7 @@ class StoreSchedules(Operations):
         Returns up to `limit` of them after `cursor`, and the next cursor ('' after the last one). The `lastResult` of
         each is its newest run that has ended, or a later time that was missed, or None.
         """
-        ids = [one for one in visible_schedules(self._store) if one > cursor]
+        ids = [schedule_id for schedule_id in visible_schedules(self._store) if schedule_id > cursor]
         found = listed_schedules(self._store, [record for record in self._store.schedules(ids[:limit]) if record])
         return found, ids[limit - 1] if len(ids) > limit else ""
 
@@ -202,7 +202,7 @@ class StoreSchedules(Operations):
     def recent_failures(self, seconds: float, limit: int) -> Document:
         """Return the `total` of tasks that failed in the last `seconds`, and up to `limit` of their `jobs`.
 
-        A job stands for all failures with one name and `scheduleId`: it has their `count`, and the newest one's
+        A job represents all failures with one name and `scheduleId`: it has their `count`, and the newest one's
         `taskId`, `name`, `reason`, `exitCode`, `updatedAt`, and the end of its `result`.
         """
         groups, total = self._store.failures(self._store.now() - seconds, scope())
@@ -212,7 +212,7 @@ class StoreSchedules(Operations):
             {name: value for name, value in task_document(task).items() if name in _OF_A_FAILURE}
             | {"scheduleId": group.schedule_id, "count": len(group.task_ids), "result": _end_of(task)}
             for group, task in zip(groups, newest, strict=False)
-            # Another project can have taken the id of an archived task.
+            # Another project may have reused the id of an archived task.
             if isinstance(task, Task) and (own is None or own.has(task))
         ]
         return {"jobs": jobs, "total": total}
@@ -320,7 +320,7 @@ class StoreSchedules(Operations):
             raise InvalidSchedule(
                 phrase(
                     "trouble.backfill",
-                    "more than {} runs are between these times: fill in a shorter time",
+                    "more than {} runs are between these times: backfill a shorter period",
                     f"{MOST_FILLED:,}",
                 )
             )
@@ -374,7 +374,7 @@ def _documents(
     calendars, names = stage5.stored_calendars(store.redis, store.keys), Names(store)
     documents = [
         schedule_document(record, now, calendars, explained=explained)
-        | {"running": [one for one in record.runs if not states[one].ended], **names.field(record.schedule_id)}
+        | {"running": [run_id for run_id in record.runs if not states[run_id].ended], **names.field(record.schedule_id)}
         for record in stored
     ]
     return cast(list[ScheduleDocument], documents)

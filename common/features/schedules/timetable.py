@@ -188,9 +188,7 @@ class Timetable(BaseModel):
         if self.workday == 0:
             raise ValueError(phrase("calendar.zero", "workday: 1 is the first working day of a month, and -1 the last"))
         if self.workday and not self.calendar:
-            raise ValueError(
-                phrase("calendar.needed", "workday: it needs `calendar`, which says what the days off are")
-            )
+            raise ValueError(phrase("calendar.needed", "workday: it needs `calendar`, which lists the days off"))
         if self.start and self.end and self.end < self.start:
             raise ValueError(phrase("schedule.until", "until: it is before `from`, so there would be no run"))
         if max(self.start or "", self.end or "")[:10] > LAST_DAY.isoformat():
@@ -277,8 +275,10 @@ def zone_name(name: str) -> str:
     if wanted in names:
         return names[wanted]
     # Offsets are not suggested, because their sign is reversed: Etc/GMT+2 is two hours behind UTC.
-    places = [one for one in names if "/" in one and not one.startswith("etc/")]
-    near = [one for one in places if one.endswith(f"/{wanted}")] or get_close_matches(wanted, places, 1, 0.8)
+    regional = [zone_name for zone_name in names if "/" in zone_name and not zone_name.startswith("etc/")]
+    near = [zone_name for zone_name in regional if zone_name.endswith(f"/{wanted}")] or get_close_matches(
+        wanted, regional, 1, 0.8
+    )
     example = names[near[0]] if near else "Europe/Berlin"
     raise ValueError(
         Phrase(

@@ -24,7 +24,7 @@ RETRIED = frozenset({"failure", "cancel", "gone"})
 
 @dataclass(frozen=True, slots=True)
 class WorkflowTaskState:
-    """How a task of a workflow stands. Times are ISO 8601 text in UTC, or empty."""
+    """The state of a task of a workflow. Times are ISO 8601 text in UTC, or empty."""
 
     name: str
     status: Status
@@ -46,7 +46,7 @@ class WorkflowTaskState:
     title: str = ""
     """Its machine or item, if its step has `onEach` or `forEach`."""
     held: bool = False
-    """Whether it waits only for a place under the `atOnce` of its step."""
+    """Whether it waits only for a slot of the `atOnce` of its step."""
     behind: str = field(default="", kw_only=True)
     """With `oneAtATime`: the run that it waits for, like release#41."""
     waits_for_rate: str = field(default="", kw_only=True)
@@ -116,7 +116,11 @@ def workflow_status(tasks: Sequence[WorkflowTaskState]) -> Status:
 
 def workflow_warnings(own: str | None, tasks: Iterable[tuple[str, Sequence[RunWarning]]]) -> Warnings:
     """Return the warnings of a workflow: those in its `own` field, and those of its tasks after their names."""
-    named = (replace(one, message=phrase("in-field", "{}: {}", name, one.message)) for name, of in tasks for one in of)
+    named = (
+        replace(warning, message=phrase("in-field", "{}: {}", name, warning.message))
+        for name, of in tasks
+        for warning in of
+    )
     by_kind: dict[str, list[RunWarning]] = {}
     for warning in (*decode_warnings(own), *named):
         by_kind.setdefault(warning.kind, []).append(warning)

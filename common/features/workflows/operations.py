@@ -53,7 +53,7 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 
 def _admit(store: "TaskStore", workflow_id: str, workflow: Workflow, _by: str) -> None:
     admit_run(store, with_project(store, workflow).model_copy(update={"workflow_id": workflow_id}))
-    if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
+    if any(is_hidden(receiver["url"]) for notify in notify_fields(workflow) for receiver in list_receivers(notify)):
         raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
 
 
@@ -76,7 +76,7 @@ class StoreWorkflows(Operations):
 
     @reads(Role.VIEWER, f"GET {PATH}", project=From.WORKFLOW, first="id")
     def workflow(self, workflow_id: str) -> WorkflowDocument | None:
-        """Get a workflow: its status, and how each of its tasks stands.
+        """Get a workflow: its status, and the state of each of its tasks.
 
         Returns None if it does not exist.
         """
@@ -191,7 +191,7 @@ class StoreWorkflows(Operations):
             if submitted.answer is Answer.OK:
                 return f"{first}-{following}"
             if submitted.answer is Answer.FULL:
-                raise QueueFull(submitted.reason or "too many tasks wait already; try again when some have run")
+                raise QueueFull(submitted.reason or "too many tasks are waiting; try again when some have run")
         raise InvalidWorkflow(f"{TRIES} runs of {first!r} exist already; submit it with another workflowId")
 
     def _series(self, stored: StoredWorkflow) -> tuple[str, int]:

@@ -38,7 +38,7 @@ BESIDE_JOB |= {"on_each", "labels", "require_all", "allow_failure"}
 
 
 class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
-    """A task of a workflow, which can stand for many.
+    """A task of a workflow, which can expand into many tasks.
 
     `shards` tasks find their number in TASK_SHARD, from 0 on, and how many there are in TASK_SHARDS. With `on_each`,
     every agent that is alive when the workflow is submitted gets a task of its own.
@@ -69,7 +69,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
 
     @property
     def is_group(self) -> bool:
-        """Whether it stands for several tasks."""
+        """Whether it expands into several tasks."""
         return bool(self.shards or self.on_each) or self.for_each is not None
 
     @property
@@ -107,13 +107,13 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
 
     @property
     def references(self) -> dict[tuple[str, ...], Reference]:
-        """All its references by their places, like ("params", "tag"), ("onlyIf",) or ("onlyIf", "default")."""
+        """All its references by their paths, like ("params", "tag"), ("onlyIf",) or ("onlyIf", "default")."""
         if not (self.params or self.only_if or self.for_each or self.on_each):
             return {}
-        places: dict[tuple[str, ...], object] = {("params", name): to for name, to in self.param_references.items()}
-        places |= {("onlyIf",): self.only_if, ("forEach",): self.for_each, ("onEach",): self.on_each}
-        chains = {place: value.chain for place, value in places.items() if isinstance(value, Reference)}
-        return {place + ("default",) * at: link for place, chain in chains.items() for at, link in enumerate(chain)}
+        by_path: dict[tuple[str, ...], object] = {("params", name): to for name, to in self.param_references.items()}
+        by_path |= {("onlyIf",): self.only_if, ("forEach",): self.for_each, ("onEach",): self.on_each}
+        chains = {path: value.chain for path, value in by_path.items() if isinstance(value, Reference)}
+        return {path + ("default",) * at: link for path, chain in chains.items() for at, link in enumerate(chain)}
 
     @property
     def param_names(self) -> list[str]:
@@ -129,7 +129,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
         return [*given, *self.param_names[len(self.params) :]]
 
     def is_item(self, place: tuple[str, ...]) -> bool:
-        """Return whether the reference at this place stands for the item of its `forEach`."""
+        """Return whether the reference at this path refers to the item of its `forEach`."""
         return self.for_each is not None and place[0] == "params" and self.params[place[1]].get("from") == ITEM
 
     @field_validator(*_FORMS, mode="before")
@@ -190,7 +190,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
             english = "can't be a list with `reached`, which may skip the first machines; give a number or a share"
             raise BadField(("atOnce",), phrase("reference.reached-waves", english))
         if self.require_all and not self.on_each:
-            raise BadField(("requireAll",), phrase("reference.require-all", "goes with onEach; add `onEach: true`"))
+            raise BadField(("requireAll",), phrase("reference.require-all", "requires onEach; add `onEach: true`"))
         if isinstance(self.on_each, Reference) and self.on_each.task:
             english = "the agents are chosen when the run starts, so no step can return them; write {{from: PARAMETER}}"
             raise BadField(("onEach",), phrase("reference.late-agents", english))
@@ -206,7 +206,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     @model_validator(mode="after")
     def _goes_on_or_stops(self) -> Self:
         if self.allow_failure and (self.stop_after or isinstance(self.at_once, list)):
-            english = "goes on after a failure, but stopAfter and a list in atOnce stop there; remove one of them"
+            english = "continues after a failure, but stopAfter and a list in atOnce stop there; remove one of them"
             raise BadField(("allowFailure",), phrase("reference.allow-or-stop", english))
         return self
 
@@ -228,7 +228,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
                 raise BadField(("params", name), phrase("reference.twice", english))
         for name, value in self.constants.items() if self.type != CALL else ():
             if "\0" in (text := as_text(value)) or len(text.encode()) > MAX_VARIABLE:
-                english = "a variable takes at most {} bytes, and no NUL; put this value into a file"
+                english = "a variable can have at most {} bytes, and no NUL; put this value into a file"
                 raise BadField(("params", name), phrase("reference.variable", english, MAX_VARIABLE))
         self.model_copy(update=fields_with(self, self.constants))._check_size()  # noqa: SLF001
 

@@ -45,7 +45,7 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
         Unready,
         # Despite its name, the first error is the answer to any missing login.
         (
-            "ZooKeeper refuses it: it demands a login; set DTS_ZOOKEEPER_AUTH=user:password. If that is set, "
+            "ZooKeeper refuses it: it requires a login; set DTS_ZOOKEEPER_AUTH=user:password. If that is set, "
             "allow digest logins there (enforce.auth.schemes), because dts does not support SASL"
         ),
     ),
@@ -57,17 +57,17 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
     (
         (exceptions.ThrottledOpError,),
         Unready,
-        "ZooKeeper refuses it now: it has too much to do; that ends by itself",
+        "ZooKeeper refuses it now: it is overloaded; try again later",
     ),
     (
         (exceptions.NotReadOnlyCallError,),
         Unready,
-        "ZooKeeper refuses it now: the server has lost the others of its ensemble, and only answers reads; start them",
+        "ZooKeeper refuses it now: it has lost its quorum, and is read-only; start the other servers of its ensemble",
     ),
     (
         (exceptions.EphemeralOnLocalSessionError,),
         Unready,
-        "ZooKeeper refuses it: it gives out local sessions; set localSessionsUpgradingEnabled=true there",
+        "ZooKeeper refuses it: it creates local sessions; set localSessionsUpgradingEnabled=true there",
     ),
     (
         (exceptions.UnimplementedError,),

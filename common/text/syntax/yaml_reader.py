@@ -41,7 +41,7 @@ def parse_yaml(text: str) -> list[Any]:
         except yaml.scanner.ScannerError as error:
             if "unexpected ':'" not in str(error.problem):
                 raise
-            # Only the parser in Python takes `{needs:[a]}`.
+            # Only the parser in Python accepts `{needs:[a]}`.
             return _Builder(source, yaml.SafeLoader).documents()
     except yaml.MarkedYAMLError as error:
         raise source.explained(error) from None
@@ -79,11 +79,11 @@ class _Builder:
                 for line in self._unused.values():
                     raise BadSyntax(
                         line,
-                        Phrase(f"YAML takes a word with & for an anchor, which nothing uses; {QUOTE}", "yaml.anchor"),
+                        Phrase(f"YAML reads a word with & as an anchor, which nothing uses; {QUOTE}", "yaml.anchor"),
                     )
         if self._deferred_error:
             raise self._deferred_error
-        return [one for one in found if not (isinstance(one, UnquotedScalar) and one.value is None)]
+        return [document for document in found if not (isinstance(document, UnquotedScalar) and document.value is None)]
 
     def _value(self, event: Any, path: Path) -> Any:
         line = event.start_mark.line + 1
@@ -112,7 +112,7 @@ class _Builder:
     def _alias(self, anchor: str, line: int, depth: int) -> Any:
         if anchor not in self._anchors:
             advice = Phrase(
-                f"YAML takes a word with * for an alias, but no value above has that anchor; if it is text, {QUOTE}",
+                f"YAML reads a word with * as an alias, but no value above has that anchor; if it is text, {QUOTE}",
                 "yaml.alias",
             )
             raise BadSyntax(line, advice)
@@ -162,7 +162,7 @@ class _Builder:
             line, key = event.start_mark.line + 1, self._value(event, (*path, "?"))
             if not isinstance(key, str | UnquotedScalar):
                 raise BadSyntax(
-                    line, Phrase(f"YAML takes the brackets for a key; if they are text, {QUOTE}", "yaml.key")
+                    line, Phrase(f"YAML reads the brackets as a key; if they are text, {QUOTE}", "yaml.key")
                 )
             key = str(key)
             self._source.check_key(event, key, flow=flow)

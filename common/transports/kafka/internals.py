@@ -54,12 +54,12 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         pending, resetting = [*fetcher._fetch_futures], fetcher._reset_task  # noqa: SLF001
         if fetcher._completed_fetches or (resetting is not None and not resetting.is_done):  # noqa: SLF001
             return False
-        if not pending or any(one.is_done for one in pending):
+        if not pending or any(request.is_done for request in pending):
             return False
         if pending != self._pending:
             self._pending, self._answered = pending, threading.Event()
-            for one in pending:
-                one.add_both(_sets(self._answered))
+            for request in pending:
+                request.add_both(_sets(self._answered))
         return True
 
     def _poll(self, timeout_ms: int, **options: Any) -> Any:
@@ -112,7 +112,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
         super().__init__(**options)
         client = self._sender._client  # noqa: SLF001
         delay = client.connection_delay
-        # kafka-python (3.0.13) takes these seconds for milliseconds, and would check a thousand times a second.
+        # kafka-python (3.0.13) treats these seconds as milliseconds, and would check a thousand times a second.
         client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
 
     def send(self, topic: str, *message: Any) -> Any:
@@ -121,7 +121,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
             return super().send(topic, *message)
         except (RuntimeError, ValueError) as error:
             if self._closed:
-                raise KafkaConnectionError("the connection was given up") from error
+                raise KafkaConnectionError("the connection was abandoned") from error
             if self._metadata.partitions_for_topic(topic) is None:
                 raise UnknownTopicOrPartitionError(topic) from error
             raise

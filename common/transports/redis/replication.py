@@ -141,7 +141,7 @@ def run_script(client: ReplicatedClient, sha: str, text: str, keys: list[str], a
 def await_replicas(redis: Redis, key: str) -> None:
     """Wait until enough replicas have all changes so far. `key` is any key of the caller's namespace.
 
-    Call it before a read whose result tells a client that its change was made. Raises Unavailable and Unanswered.
+    Call it before a read whose result confirms to a client that its change was made. Raises Unavailable and Unanswered.
     """
     if isinstance(redis, ReplicatedClient) and redis.copies:
         with redis_errors():
@@ -172,7 +172,7 @@ def run_confirmed(client: ReplicatedClient, key: str, commands: Sequence[Sequenc
         *answers, marked, copies = pipe.execute(raise_on_error=False)
     if _all_refused(answers):
         return answers
-    refused = next((one for one in (copies, marked) if isinstance(one, ResponseError)), None)
+    refused = next((reply for reply in (copies, marked) if isinstance(reply, ResponseError)), None)
     if refused or copies < needed:
         _leave(client)
         raise Unanswered(
@@ -189,7 +189,7 @@ def _all_refused(answers: Sequence[Any]) -> bool:
 def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any], Any, Any, int]:
     """Return the answers to the pipeline's commands, to the marker and to WAIT, and how many replicas are needed.
 
-    That number is read after the change, so a new value holds for all clients from the same moment on.
+    That number is read after the change, so a new value applies to all clients from the same moment on.
     """
     with client.direct.connection() as connection:
         # WAIT must follow on the same connection.
@@ -197,7 +197,7 @@ def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any
         epoch = getattr(connection, "epoch", 0)
         pipe.eval(_COUNT_CHANGE, 0, epoch).config_get("min-replicas-to-write")
         *answers, marked, setting = pipe.execute(raise_on_error=False)
-        refused = next((one for one in (marked, setting) if isinstance(one, Exception)), None)
+        refused = next((reply for reply in (marked, setting) if isinstance(reply, Exception)), None)
         if refused or _all_refused(answers):
             return answers, refused, 0, 1
         if not (needed := int(setting["min-replicas-to-write"])):

@@ -37,7 +37,7 @@ def whoami(ctx: click.Context, as_json: bool) -> None:
             if error.status != 404 or isinstance(error, Misdirected):
                 raise
             raise NotFound(
-                f"{connection.api.urls} can't tell who you are; that needs dts 0.5.0 on the server"
+                f"{connection.api.urls} can't report who you are; that needs dts 0.5.0 on the server"
             ) from error
     if as_json:
         print_json(me)

@@ -37,7 +37,7 @@ class Fitting:
         while True:
             kept, shown = self._lines(lines), panels[: max(1, len(panels) - self.panels)]
             frame = Group(
-                *kept, Text(), draw([one.brief(self.rows) for one in shown]), *self._note(panels[len(shown) :])
+                *kept, Text(), draw([panel.brief(self.rows) for panel in shown]), *self._note(panels[len(shown) :])
             )
             if len(self.console.render_lines(frame)) <= self.room or not self._shorten(lines, panels):
                 return frame
@@ -47,7 +47,7 @@ class Fitting:
         if not self.folded:
             self.folded = True
         elif self.rows > FEW_ROWS:
-            self.rows = max(FEW_ROWS, min(self.rows, max((len(one.rows) for one in panels), default=0)) - 1)
+            self.rows = max(FEW_ROWS, min(self.rows, max((len(panel.rows) for panel in panels), default=0)) - 1)
         elif self.asides < sum(line.style == ASIDE for line in lines):
             self.asides += 1
         elif self.rows > FEW_ROWS - 1:
@@ -62,14 +62,14 @@ class Fitting:
 
     def _lines(self, lines: Sequence[Text]) -> list[Text]:
         found = self._folded(lines) if self.folded else list(lines)
-        for place in reversed([place for place, line in enumerate(found) if line.style == ASIDE][: self.asides]):
-            del found[place]
+        for index in reversed([index for index, line in enumerate(found) if line.style == ASIDE][: self.asides]):
+            del found[index]
         # The last line is the claim or the question that the demo waits for.
-        early = [place for place, line in enumerate(found[:-1]) if line.style != PROSE][: self.lines]
+        early = [index for index, line in enumerate(found[:-1]) if line.style != PROSE][: self.lines]
         if not early:
             return found
         note = Text(self.phrases("demo.earlier", count=len(early)), style="dim")
-        return [note, *(line for place, line in enumerate(found) if place not in early)]
+        return [note, *(line for index, line in enumerate(found) if index not in early)]
 
     def _folded(self, lines: Sequence[Text]) -> list[Text]:
         """Replace successive commands with the same beginning by the first one and their number."""

@@ -128,7 +128,7 @@ class HistoryChecker:
         self._terms, self._journal, self._client_log = terms, journal, client_log
         self._assignments, self._needs = Assignments(terms.holds), DependencyCheck()
         self._requests, self._ids = Requests(STUBS if terms.archived else math.inf), TaskIds()
-        self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries(terms.lookup)
+        self._limit_check, self._deliveries = ConcurrencyLimitCheck(), Deliveries(terms.lookup)
         self._rates = RateCheck(max(terms.clock_jumped, terms.rates_reset), terms.holds)
         self._crowds = AgentConcurrency(terms.agents.slots)
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
@@ -143,7 +143,7 @@ class HistoryChecker:
         self._handlers = HandlerCheck(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
-        self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
+        self._outcomes = {invariant.name: self._outcome(invariant) for invariant in INVARIANTS}
         self._seen: dict[str, float] = {}
         """When each task of `look` was created."""
 
@@ -207,14 +207,14 @@ class HistoryChecker:
         """
         confirmed = self._client_log.stored if self._client_log else ()
         journaled = self._journal if self._journal and self._terms.archived else ()
-        return [one for one in dict.fromkeys([*confirmed, *journaled]) if one not in self._seen]
+        return [task_id for task_id in dict.fromkeys([*confirmed, *journaled]) if task_id not in self._seen]
 
     def finish(self, left: Leftovers | None = None) -> Sequence[InvariantResult]:
         """Return the result for each invariant. `left` is what a system at rest still has; None if not at rest."""
         self._note(self._assignments.violations())
         self._note(self._crowds.violations())
-        # A task that was read early in the check may have left its place since.
-        self._note(self._places.violations(self._terms.now))
+        # A task that was read early in the check may have freed its slot since.
+        self._note(self._limit_check.violations(self._terms.now))
         self._note(self._rates.violations())
         self._note(self._groups.violations())
         self._note(self._rollbacks.violations())
@@ -238,7 +238,7 @@ class HistoryChecker:
             self._note(self._ids.note(life))
         self._assignments.note(life)
         self._crowds.note(life)
-        self._places.note(life)
+        self._limit_check.note(life)
         self._rates.note(life)
         self._groups.note(life)
         self._rollbacks.note(life)
@@ -246,7 +246,7 @@ class HistoryChecker:
 
     def _forget(self, before: float) -> None:
         """Finish the checks across tasks up to a time. All tasks that were created earlier have been seen."""
-        self._note(self._places.violations(before))
+        self._note(self._limit_check.violations(before))
         self._note(self._rates.violations(before))
         self._note(self._needs.violations(self._terms.now, self._terms.quiet, before))
         self._needs.forget(before - STUBS)
@@ -299,5 +299,5 @@ class HistoryChecker:
             self._outcomes[violation.invariant.name].note(violation)
 
     def _outcome(self, invariant: Invariant) -> InvariantResult:
-        lacking = next((one for one in (invariant.needs, invariant.more) if one not in self._have), "")
+        lacking = next((source for source in (invariant.needs, invariant.more) if source not in self._have), "")
         return InvariantResult(invariant, str(lacking), checked=invariant.needs in self._have)

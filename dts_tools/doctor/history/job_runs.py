@@ -93,7 +93,7 @@ def _revision(redis: Redis, keys: Keys, job_id: str, number: int) -> dict[str, A
         pipe.hget(job, "revision")
         pipe.hmget(f"{job}:revisions", str(number), f"{number}:about", f"{number + 1}:about")
         newest, (spec, about, following) = pipe.execute()
-    since, until = (json.loads(one)["updatedAt"] if one else "" for one in (about, following))
+    since, until = (json.loads(entry)["updatedAt"] if entry else "" for entry in (about, following))
     return {"newest": int(newest or number), "spec": spec and json.loads(spec), "since": since, "until": until}
 
 
@@ -178,7 +178,7 @@ def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any], late: 
         yield f"the parameter {name} is {'not declared' if name in params else 'missing'}"
     for name in sorted((params.keys() & declared.keys()) - late):
         if not _takes(declared[name], params[name]):
-            yield f"the parameter {name} has a value that it does not take"
+            yield f"the parameter {name} has a value that it does not accept"
 
 
 def _takes(rules: Mapping[str, Any], value: Any) -> bool:
@@ -195,15 +195,17 @@ def _takes(rules: Mapping[str, Any], value: Any) -> bool:
 
 
 def _drop_step_params(fields: dict[str, Any], spec: Mapping[str, Any], late: Set[str]) -> None:
-    """Remove the parameters that a step has beside those of its job, and the places of the `late` ones."""
+    """Remove the parameters that a step has beside those of its job, and the placeholders of the `late` ones."""
     names = (*late, *spec.get("params", ()), *([ITEM] if "forEach" in spec else ()))
     own = {name.partition(".")[0].upper() for name in names}
     fields["kwargs"] = {name: value for name, value in (fields["kwargs"] or {}).items() if name.upper() not in own}
     for name in own:
         fields["env"].pop(f"PARAM_{name}", None)
-    places = [{"from": name} for name in late]
-    fields["env"] = {name: text for name, text in fields["env"].items() if spec.get("env", {}).get(name) not in places}
-    if isinstance(words := spec.get("content"), list) and any(word in places for word in words):
+    placeholders = [{"from": name} for name in late]
+    fields["env"] = {
+        name: text for name, text in fields["env"].items() if spec.get("env", {}).get(name) not in placeholders
+    }
+    if isinstance(words := spec.get("content"), list) and any(word in placeholders for word in words):
         # A list parameter can become any number of words, so only those before it have a known position.
         fields["content"] = fields["content"][: next(at for at, word in enumerate(words) if isinstance(word, dict))]
 

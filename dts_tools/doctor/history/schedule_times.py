@@ -93,7 +93,7 @@ def check_schedule_times(plan: ScheduleHistory, *, now: float, quiet: FaultPerio
     found = Counter(_noted(schedule, entries))
     found.update(waiting)
     yield from _violations(name, "has no outcome", expected - found)
-    yield from _violations(name, "has an outcome too many", found - expected)
+    yield from _violations(name, "has one outcome too many", found - expected)
     if fields.get("next") and now > quiet.later(float(fields.get("looksAt") or 0) / 1000, WITHIN):
         yield Violation(I16, "", f"schedule {name}: {fields['next']} has passed without an outcome")
 
@@ -102,7 +102,7 @@ def _since_change(
     fields: Mapping[str, str], history: Sequence[Mapping[str, Any]]
 ) -> tuple[int, Sequence[Mapping[str, Any]]]:
     """Return since when the times count, and the later entries. Only the newest entries of a long history are kept."""
-    changed = max((place for place, entry in enumerate(history) if "verb" in entry), default=None)
+    changed = max((index for index, entry in enumerate(history) if "verb" in entry), default=None)
     if changed is not None:
         return parse_time(fields["since"]), history[changed + 1 :]
     nominal = [entry for entry in history if _is_nominal(entry)]

@@ -40,7 +40,7 @@ class StepWaits:
     _runs: dict[str, _Work] = field(default_factory=dict)
     _open: dict[str, tuple[StoredTask, Entry]] = field(default_factory=dict)
     _held: dict[str, tuple[str, StoredTask, float]] = field(default_factory=dict)
-    """For each group: one of its held tasks, and how many places it has."""
+    """For each group: one of its held tasks, and how many slots it has."""
 
     def note(self, life: TaskRecords) -> None:
         """Record a task."""
@@ -59,7 +59,7 @@ class StepWaits:
         if unfinished and stored.phase == OPEN:
             self._open[life.task_id] = stored, last
         if unfinished and group and stored.held and not stored.behind:
-            # The next wave waits for the last task of this one, although places are free.
+            # The next wave waits for the last task of this one, although slots are free.
             self._held.setdefault(group.step, (life.task_id, stored, 1 if group.waves else group.at_once or math.inf))
 
     def violations(self) -> Iterator[Violation]:
@@ -75,12 +75,12 @@ class StepWaits:
             missed = work and (work.uncancelled_begun or (work.uncancelled and self._overdue(last.at, work.changed)))
             if work and missed and last.flags and last.at < self.now and not stored.child:
                 yield Violation(I14, task_id, f"it was cancelled, but {work.uncancelled} items were not", (last.raw,))
-        for step, (task_id, stored, places) in self._held.items():
+        for step, (task_id, stored, slots) in self._held.items():
             # An item waits until its step is open, and other tasks until their needs have ended.
             needs = [self._tasks.get(need, _Work(self.now)) for need in ((step,) if stored.item_of else stored.needs)]
             ready, group = step in self._open or not any(need.unfinished for need in needs), self._groups[step]
-            if ready and group.placed < places and self._overdue(*(work.changed for work in (group, *needs))):
-                yield Violation(I2, task_id, f"it waits for a place in {step}, which has a free one")
+            if ready and group.placed < slots and self._overdue(*(work.changed for work in (group, *needs))):
+                yield Violation(I2, task_id, f"it waits for a slot in {step}, which has a free one")
 
     def _overdue(self, *changes: float) -> bool:
         return self.now > self.quiet.later(max(changes), LOOK_AGAIN + WITHIN)

@@ -66,10 +66,13 @@ class ClusterStarter:
             self._start_on_ports(roles)
             self._publish()
 
-    def end_nursery(self, *, shared: bool = True) -> None:
+    def stop_fork_server(self, *, shared: bool = True) -> None:
         """End the fork server of the roles. With `shared` false, keep one that later clusters can use."""
         if self._fork_server and (shared or self._fork_server is not FORK_SERVER):
             self._fork_server.close()
+
+    end_nursery = stop_fork_server
+    """The released name."""
 
     def start_again(self, name: str) -> None:
         """Start a member again on its ports, and wait until it is ready. Raises StartFailed.
@@ -83,7 +86,7 @@ class ClusterStarter:
             taken = _taken([member]) if member.state == "dead" else []
             if not taken:
                 raise
-            raise StartFailed(f"{name} can't come back: another program listens on its port {taken[0]}") from error
+            raise StartFailed(f"{name} can't restart: another program listens on its port {taken[0]}") from error
 
     def reap(self) -> None:
         """Reap children that have ended, so that they don't stay zombies."""
@@ -96,11 +99,11 @@ class ClusterStarter:
         roles = [member for member in state.members if launch.is_role(member)]
         if len(roles) > 1 or (roles and FORK_SERVER.serves(shown)):
             self._fork_server = FORK_SERVER if import_variables(shown) == import_variables(os.environ) else ForkServer()
-            self._fork_server.load(launch.preloaded(state), shown, self._home.log("nursery"))
+            self._fork_server.load(launch.preloaded(state), shown, self._home.log("fork-server"))
 
     def _await_loaded(self) -> None:
         if self._fork_server and not self._fork_server.loaded():
-            raise self._failed("the roles can't be loaded", "nursery")
+            raise self._failed("the roles can't be loaded", "fork-server")
 
     def _publish(self) -> None:
         self._home.publish(launch.addresses(self._home.read()))
@@ -207,9 +210,9 @@ def _taken(servers: Sequence[ClusterMember]) -> list[int]:
 
 def _full_disk(folder: Path) -> str:
     """Return a text for the error message if the disk of a member's data is full. Its directories may be links."""
-    for place in (folder, *folder.glob("*")):
-        if place.is_dir() and shutil.disk_usage(place).free < TOO_LITTLE:
-            return f": the disk of {place} is full"
+    for path in (folder, *folder.glob("*")):
+        if path.is_dir() and shutil.disk_usage(path).free < TOO_LITTLE:
+            return f": the disk of {path} is full"
     return ""
 
 

@@ -70,9 +70,7 @@ def accept(agent: str, as_json: bool, redis_url: str | None) -> None:
     _change("accept", agent, "", redis_url, as_json=as_json)
     print_note("It gets tasks that have `sandbox: true`, or that fit none of your own machines.")
     print_note("Its owner can read them, also their secrets.")
-    print_note(
-        "To keep a secret at home, demand a label that only your machines have: dts secret allow NAME --label L=V"
-    )
+    print_note("To withhold a secret, require a label that only your machines have: dts secret allow NAME --label L=V")
     print_note(f"To end the loan: dts agent unshare {agent}")
 
 
@@ -118,7 +116,7 @@ def loans(ctx: click.Context, as_json: bool, redis_url: str | None) -> None:
         return
     print_table(("agent", "owner", "guest", "state", "labels"), map(_row, found))
     for agent in sorted({loan["agent"] for loan in found if loan["takesGuests"] is False}):
-        print_note(f"{agent} takes no guests: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse.")
+        print_note(f"{agent} accepts no guests: it needs bubblewrap and the newest dts, without DTS_UNTRUSTED=refuse.")
 
 
 SUBCOMMANDS = {"agent": [give, share, accept, unshare, loans]}

@@ -15,7 +15,7 @@ AS_ROOT = "DTS_USERS=root and DTS_TASK_USER=root"
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The users of an agent. None stands for the agent's own user, with the agent's environment."""
+    """The users of an agent. None means the agent's own user, with the agent's environment."""
 
     default: pwd.struct_passwd | None = None
     """The user of tasks that name none."""
@@ -25,7 +25,9 @@ class Policy:
     @property
     def others(self) -> list[pwd.struct_passwd]:
         """The users that are not root, and not the agent's own."""
-        return list(dict.fromkeys(one for one in (self.default, *self.listed.values()) if one and one.pw_uid))
+        return list(
+            dict.fromkeys(account for account in (self.default, *self.listed.values()) if account and account.pw_uid)
+        )
 
 
 def read_policy(settings: Settings, *, always: bool) -> Policy:

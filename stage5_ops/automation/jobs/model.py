@@ -130,7 +130,7 @@ class Job(BaseModel):
     approval: ApprovalField = Field(None, description="a second person must approve each run")
     hook: Hook | None = Field(None, description="lets signed requests of GitHub, GitLab and others start it")
     one_at_a_time: bool | None = Field(None, description="each run waits until the earlier ones have ended")
-    any_input: bool = Field(False, description="as a step, it takes the results of any task, also of untrusted ones")
+    any_input: bool = Field(False, description="as a step, it accepts the results of any task, also of untrusted ones")
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
     )
@@ -186,7 +186,7 @@ class Job(BaseModel):
     @classmethod
     def _named(cls, params: dict[str, Parameter]) -> dict[str, Parameter]:
         check_names(params)
-        if sum(size_of(one.pattern) for one in params.values() if one.pattern) > 2 * MAX_SIZE:
+        if sum(size_of(parameter.pattern) for parameter in params.values() if parameter.pattern) > 2 * MAX_SIZE:
             raise ValueError(
                 Phrase("their patterns are too large together; write + or * instead of {n,m}", "job.patterns")
             )
@@ -208,12 +208,12 @@ class Job(BaseModel):
             )
         if self.workflow and self.workflow.workflow_id:
             raise ValueError(phrase("job.workflow-id", "workflow.workflowId: each run gets its own id"))
-        for place, task in self.tasks.items():
-            self._check_collisions(place, task)
-            with checking(*place.split(".")):
+        for path, task in self.tasks.items():
+            self._check_collisions(path, task)
+            with checking(*path.split(".")):
                 check_uses(task, self.params)
             if self.params:
-                _check_room(place, task)
+                _check_room(path, task)
         check_projects(self.tasks, self.workflow, self)
         if self.hook:
             self.hook.check_params(self.params)
@@ -233,16 +233,16 @@ class Job(BaseModel):
             vars(self).update({field: runs.model_copy(update={"notify": self.receivers}), "receivers": None})
         return self
 
-    def _check_collisions(self, place: str, task: TaskSpec) -> None:
+    def _check_collisions(self, path: str, task: TaskSpec) -> None:
         variables = {"env": task.env, **_secrets_of(task)}
         for name in self.params:
             for field, used in variables.items():
                 if variable_of(name) in used:
                     raise ValueError(
                         Phrase(
-                            f"{place}.{field}: {variable_of(name)} is the parameter {name!r}; rename one",
+                            f"{path}.{field}: {variable_of(name)} is the parameter {name!r}; rename one",
                             "job.variable",
-                            place,
+                            path,
                             field,
                             name,
                         )
@@ -250,16 +250,16 @@ class Job(BaseModel):
             if name in task.kwargs:
                 raise ValueError(
                     Phrase(
-                        f"{place}.kwargs: {name!r} is also a parameter; give the parameter a default instead",
+                        f"{path}.kwargs: {name!r} is also a parameter; give the parameter a default instead",
                         "job.kwargs",
-                        place,
+                        path,
                         name,
                     )
                 )
 
     @property
     def tasks(self) -> dict[str, TaskSpec]:
-        """Its tasks by their places in the document: `task`, or `workflow.tasks.NAME`."""
+        """Its tasks by their paths in the document: `task`, or `workflow.tasks.NAME`."""
         if self.workflow:
             return {f"workflow.tasks.{name}": task for name, task in self.workflow.tasks.items()}
         return {"task": self.task} if self.task else {}
@@ -336,7 +336,9 @@ class Job(BaseModel):
         """Return it as JSON values, without its id and without defaults. Parameters always have their type."""
         fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"job_id"})
         if self.params:
-            fields["params"] = {name: {"type": one.type} | fields["params"][name] for name, one in self.params.items()}
+            fields["params"] = {
+                name: {"type": parameter.type} | fields["params"][name] for name, parameter in self.params.items()
+            }
         if self.workflow:
             fields["workflow"] = self.workflow.document()
         if self.schedule and "paused" in self.schedule.model_fields_set:
@@ -385,7 +387,9 @@ def _with_typed_schedule(values: Mapping[str, Any]) -> Mapping[str, Any]:
     """Convert the values in a job's own schedule like defaults. The copy keeps the lines of a file."""
     match values:
         case {"params": dict(declared), "schedule": {"params": dict(given)}}:
-            job, schedule, typed = (without_keys(one, frozenset()) for one in (values, values["schedule"], given))
+            job, schedule, typed = (
+                without_keys(mapping, frozenset()) for mapping in (values, values["schedule"], given)
+            )
             for name, value in given.items():
                 if isinstance(declared.get(name), dict):
                     typed[name] = coerce_parameter(value, declared[name])
@@ -394,17 +398,17 @@ def _with_typed_schedule(values: Mapping[str, Any]) -> Mapping[str, Any]:
     return values
 
 
-def _check_room(place: str, task: TaskSpec) -> None:
+def _check_room(path: str, task: TaskSpec) -> None:
     """Raise ValueError if a run could exceed the limits of a task. Runs are not validated again."""
     size = len(to_json([task.content, task.args, task.kwargs, task.env]))
     if size > MAX_TASK_BYTES or max(len(task.env), len(task.kwargs)) > MAX_VARIABLES:
         raise ValueError(
             Phrase(
-                f"{place}: it leaves no room for the parameters; content, args and env can have "
+                f"{path}: it leaves no room for the parameters; content, args and env can have "
                 f"{MAX_TASK_BYTES:,} bytes "
                 f"and {MAX_VARIABLES} variables. {TOO_LARGE_HINT}",
                 "job.no-room",
-                place,
+                path,
                 MAX_TASK_BYTES,
                 MAX_VARIABLES,
             )

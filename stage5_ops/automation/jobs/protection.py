@@ -104,12 +104,16 @@ def current_job(store: TaskStore, job_id: str) -> StoredJob | None:
     stored = jobs.get(job_id)
     if stored is None or stored.is_decided:
         return stored
-    old = {one.job_id: one for one in jobs.read(jobs.ids()) if one and not one.is_decided}
+    old = {
+        stored_job.job_id: stored_job
+        for stored_job in jobs.read(jobs.ids())
+        if stored_job and not stored_job.is_decided
+    }
     trusted = set[str]()
-    for one in old.values():
-        if (job := _readable(one)) and (job.needs_admin or _has_allowed_receiver(store, one.job_id, job)):
-            trusted.update([one.job_id], job.workflow.jobs if job.workflow else ())
-    jobs.decide({name: one.digest if name in trusted else "" for name, one in old.items()})
+    for old_job in old.values():
+        if (job := _readable(old_job)) and (job.needs_admin or _has_allowed_receiver(store, old_job.job_id, job)):
+            trusted.update([old_job.job_id], job.workflow.jobs if job.workflow else ())
+    jobs.decide({name: stored_job.digest if name in trusted else "" for name, stored_job in old.items()})
     return jobs.get(job_id)
 
 

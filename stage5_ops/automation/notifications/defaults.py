@@ -31,7 +31,9 @@ class DefaultReceivers:
         """Return the receivers in a project's `notify`, without secrets that are missing or only for some agents."""
         if project not in self._own:
             receivers = parse_receivers(self.projects.get(project, Project(project)).notify)
-            stored = SecretStore(self._store).read([name for one in receivers if (name := secret_of(one.url))])
+            stored = SecretStore(self._store).read(
+                [name for receiver in receivers if (name := secret_of(receiver.url))]
+            )
             usable = {"", *(name for name, secret in stored.items() if not secret.record.labels)}
             # All threads must get the same objects, because the planner recognizes a default by its identity.
             self._own.setdefault(project, [receiver for receiver in receivers if secret_of(receiver.url) in usable])
@@ -44,8 +46,8 @@ class DefaultReceivers:
     def address_of(self, receiver: Notify) -> Address:
         """Identify any receiver. No secret is decrypted, so setting one again counts as a change."""
         sealed = [secret.record.sealed for secret in self._secret_of(receiver).values()]
-        places = (str(number) for number, default in enumerate(self.of_server) if default is receiver)
-        return Address(digest(ascii([receiver.url, receiver.headers, sealed])), digest(next(places, receiver.url)))
+        positions = (str(number) for number, default in enumerate(self.of_server) if default is receiver)
+        return Address(digest(ascii([receiver.url, receiver.headers, sealed])), digest(next(positions, receiver.url)))
 
     def may_use(self, receiver: Notify, job_id: str, project: str) -> bool:
         """Return whether a message about this job alone could be sent to the receiver."""

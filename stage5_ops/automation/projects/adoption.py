@@ -133,7 +133,7 @@ class Adoption:
         for key, (staying, moving) in sorted(users.items()):
             if staying and moving:
                 yield (
-                    f"the key {key!r} of `{wanted_kind}s` would no longer hold between {some_of(moving)} and "
+                    f"the key {key!r} of `{wanted_kind}s` would no longer apply between {some_of(moving)} and "
                     f"{some_of(staying)}, because it counts within a project. Give one side another key, or rename "
                     "them so that they are in one project"
                 )
@@ -150,7 +150,7 @@ class Adoption:
             if agent not in joined:
                 yield unknown_machine(agent)
             elif agent in self._taken:
-                yield f"{agent} can be taken along or borrowed, but not both"
+                yield f"{agent} can be transferred or borrowed, but not both"
             elif lease and not takes_guests(lease):
                 yield no_guests(agent)
 
@@ -162,7 +162,7 @@ class Adoption:
 
     def _stranded_schedules(self) -> Iterator[str]:
         for (project, lacking), names in self._schedules_by_lack().items():
-            remedy = "Take one along with --agent NAME" + ("" if _OWN in lacking else ", borrow one with --borrow NAME")
+            remedy = "Transfer one with --agent NAME" + ("" if _OWN in lacking else ", borrow one with --borrow NAME")
             yield (
                 f"scheduled runs of {some_of(names)} would have {lacking}. "
                 f"{remedy if project == self._project else 'Take fewer machines along'}, "
@@ -219,7 +219,7 @@ class Adoption:
                     if any(wanted <= labels for wanted in choices)
                 ):
                     yield (
-                        f"{what} of {name} will no longer reach {some_of(lost)}, because it takes only machines that "
+                        f"{what} of {name} will no longer reach {some_of(lost)}, because it uses only machines that "
                         f"{new} owns. If that work is still needed there, their owner needs a copy of {name}"
                     )
 

@@ -38,7 +38,7 @@ log = logging.getLogger("dts.webhooks")
 NOT_SIGNED = (
     "the signature or token is wrong, or there is no such hook. An operator can see the reason: dts hook deliveries JOB"
 )
-"""The one answer for all that would tell a stranger whether a job exists."""
+"""The one answer for all that would reveal to a stranger whether a job exists."""
 _FULL = phrase("hook.full", "the task queue is full; deliver it again later")
 
 
@@ -126,10 +126,10 @@ class HookReceiver:
         first = self._hooks.claim(arrival.job_id, signed, arrival.request, "", digest)
         if first.key == digest:
             return ""
-        return phrase("hook.spent", "its signature has come before, with another body. Sign it again")
+        return phrase("hook.spent", "its signature was received before, with another body. Sign it again")
 
     def _hook_of(self, job_id: str) -> tuple[Hook | None, Mapping[str, Parameter], int]:
-        # A job that can't be read is treated as missing, because its error would tell a stranger that it exists.
+        # A job that can't be read is treated as missing, because its error would reveal to a stranger that it exists.
         with suppress(InvalidJob):
             if stored := self._jobs.get(job_id):
                 return stored.job.hook, stored.job.params, stored.revision
@@ -185,7 +185,7 @@ def _why_no_run(hook: Hook, payload: Payload, claim: Claim) -> Details | None:
     """Return the answer for a signed delivery that starts nothing."""
     if payload.event != claim.event:
         # GitHub does not sign the event. So a ping or a filtered delivery could be sent again as a push.
-        english = "the same delivery has come before, with another event"
+        english = "the same delivery was received before, with another event"
         return {"outcome": Outcome.REPEATED, "reason": phrase("hook.changed-event", english)}
     if payload.event == PING:
         return {"outcome": Outcome.PING, "reason": phrase("hook.ping", "the secret is right; a ping starts nothing")}

@@ -17,10 +17,10 @@ def parse(call: Call[Q, Any], body: bytes | str) -> Q:
         details = error.errors(include_url=False)[:5]
     if details[0]["type"] == "json_invalid":
         raise Refused("NOT_JSON", details[0]["msg"])
-    problems = (f"{'.'.join(map(str, one['loc'])) or 'the body'}: {error_message(one)}" for one in details)
+    problems = (f"{'.'.join(map(str, detail['loc'])) or 'the body'}: {error_message(detail)}" for detail in details)
     raise Refused("INVALID_BODY", "; ".join(problems))
 
 
 def too_large(call: Call[Any, Any]) -> Refused:
     """Return the refusal of a body that exceeds the limit of its request."""
-    return Refused("TOO_LARGE", f"`{call.name}` takes at most {call.largest:,} bytes; send less in one request")
+    return Refused("TOO_LARGE", f"`{call.name}` accepts at most {call.largest:,} bytes; send less in one request")

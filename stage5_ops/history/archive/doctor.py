@@ -23,7 +23,7 @@ RUNBOOK = "`dts docs troubleshooting#archive-failing` says what to do"
 
 
 def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
-    """Yield the checks; none if the store has no archive. Raises Unavailable if Redis is away."""
+    """Yield the checks; none if the store has no archive. Raises Unavailable if Redis is unavailable."""
     backlog = read_backlog(store.redis, store.keys)
     if backlog is None:
         yield from _sqlite(settings)
@@ -57,7 +57,7 @@ def _sqlite(settings: Settings) -> Iterator[CheckResult]:
 def _database(archive: Archive, wanted: str) -> Iterator[CheckResult]:
     from stage5_ops.history.archive.sql.migrations import VERSIONS
 
-    place = archive.tables.connections.name
+    database = archive.tables.connections.name
     try:
         found, version = archive.tables.identify()
         if version == VERSIONS[-1]:
@@ -67,9 +67,9 @@ def _database(archive: Archive, wanted: str) -> Iterator[CheckResult]:
         return
     if not version:
         advice = "correct DTS_ARCHIVE_URL, put the database back, or restore a backup"
-        yield bad("archive database", f"there is no archive in {place}", advice)
+        yield bad("archive database", f"there is no archive in {database}", advice)
         return
-    yield ok("archive database", place)
+    yield ok("archive database", database)
     if version == VERSIONS[-1]:
         yield ok("archive schema", version)
     elif version in VERSIONS:
@@ -109,7 +109,7 @@ def _sample(archive: Archive) -> CheckResult:
     try:
         with archive.tables.reading() as connection:
             tasks = dump.sample(connection, SAMPLE)
-        for task, output in [(one, output) for one in tasks for output in one.outputs]:
+        for task, output in [(row, output) for row in tasks for output in row.outputs]:
             try:
                 # The end of the output needs the object's index and its last block.
                 read_output(archive.objects, StoredOutput(output.size, output.key, output.data), -1)

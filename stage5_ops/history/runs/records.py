@@ -34,7 +34,7 @@ class RunPage:
     trouble: str = ""
     """Why the job's own schedule can't start runs."""
     moved: Mapping[str, Sequence[int]] = field(default_factory=dict)
-    """The place and the creation (ms) of each run that was created before the clock went back."""
+    """The position and the creation (ms) of each run that was created before the clock went back."""
     missed: str = ""
     """The last time of the job's own schedule, if it was missed."""
 
@@ -46,8 +46,8 @@ class RunPage:
 
     def place(self, member: str, created_ms: int) -> IndexEntry:
         """Return the position of a run in the index of the job."""
-        place, created = self.moved.get(member, (0, None))
-        return IndexEntry(int(place) if created == created_ms else created_ms, member)
+        position, created = self.moved.get(member, (0, None))
+        return IndexEntry(int(position) if created == created_ms else created_ms, member)
 
     def place_of(self, run: Run) -> IndexEntry:
         return self.place(run.ref.member, to_ms_or_zero(run.created_at))

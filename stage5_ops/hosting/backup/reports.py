@@ -87,9 +87,9 @@ def restored_report(
         kept = "The new directory keeps that" if target.directory else "Start each new server with that option, too"
         lines.append(f"The server ran with `--untrusted {manifest.untrusted}`. {kept}.")
     if locked:
-        place = target.directory.keys / SECRET_KEYS if target.directory else "DTS_SECRET_KEYS of the task-managers"
+        location = target.directory.keys / SECRET_KEYS if target.directory else "DTS_SECRET_KEYS of the task-managers"
         lines.append(
-            f"These secrets need their key file, which belongs in {place}: {', '.join(locked)}. "
+            f"These secrets need their key file, which belongs in {location}: {', '.join(locked)}. "
             "If it is lost, set each one again: dts secret set NAME"
         )
     begun, waiting = sum(restored.counts[status] for status in IN_PROGRESS), restored.counts[Status.PENDING]
@@ -98,7 +98,7 @@ def restored_report(
         lines.append(f"Unfinished: {begun:,} with agents, {waiting:,} waiting. They may have run since then.{first}")
     else:
         lines.append("No task was unfinished.")
-    rows = [(one.task_id, one.status, one.agent, one.spec.name) for one in restored.unfinished[:SHOWN]]
+    rows = [(task.task_id, task.status, task.agent, task.spec.name) for task in restored.unfinished[:SHOWN]]
     start = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
     machines = sorted(restored.machines.items())
     notes = [

@@ -96,11 +96,13 @@ def log_archive(directory: DataDirectory, settings: Settings, store: TaskStore, 
         log.warning("the archive is in %s, so no other server can use this Redis", directory.archive)
     else:
         shared = SharedSettings(store, f"manager {settings.manager}", SettingsRecord.of_manager(settings))
-        place = directory.archive if own else "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
+        location = directory.archive if own else "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
         if (seconds := shared.retention("archive_retention")) == UNKNOWN:
-            log.warning("ended tasks are archived in %s; nothing is deleted until you set DTS_ARCHIVE_RETENTION", place)
+            log.warning(
+                "ended tasks are archived in %s; nothing is deleted until you set DTS_ARCHIVE_RETENTION", location
+            )
         else:
-            log.info("ended tasks are archived in %s for %g days", place, seconds / 86_400)
+            log.info("ended tasks are archived in %s for %g days", location, seconds / 86_400)
 
 
 def _check_own(directory: DataDirectory) -> None:
@@ -122,7 +124,7 @@ def _check_own(directory: DataDirectory) -> None:
     raise BadSetting(
         f"the archive's database {directory.archive_database} is missing. Put it back, or restore a backup into a new "
         f"directory: dts restore FILE --data NEW. "
-        f"To go on without the older history: dts archive off{directory.option}"
+        f"To continue without the older history: dts archive off{directory.option}"
     )
 
 
@@ -133,7 +135,7 @@ def _admit_external(directory: DataDirectory, settings: Settings, keys: Keys, bo
             with opened_archive(settings.model_copy(update=directory.own_archive())) as own:
                 if own.tables.identify()[0] == bound:
                     _move(own, archive, TaskStore(redis, keys))
-        # Tasks must also run while the archive is away. The task-manager checks it when it is back.
+        # Tasks must also run while the archive is unavailable. The task-manager checks it when it is back.
         with suppress(Unavailable):
             check_whole(redis, keys, archive)
             check_binding(redis, keys, archive)
@@ -163,6 +165,6 @@ def _move(own: Archive, target: Archive, store: TaskStore) -> None:
     except DtsError as error:
         raise BadSetting(
             f"can't move the archive: {error}. Nothing is lost. Remove the cause and start the server again, or remove "
-            f"the DTS_ARCHIVE_* settings to go on with {files.parent}"
+            f"the DTS_ARCHIVE_* settings to continue with {files.parent}"
         ) from None
     log.info("moved the archive in %.0f s; %s is no longer used", time.monotonic() - began, files.parent)

@@ -1,6 +1,6 @@
 """Ends the wait of a parent whose children can't start, because waiting parents hold what they need. Internal.
 
-Only a request that waits makes a task a waiting parent. Any other task is expected to end, and to free its places.
+Only a request that waits makes a task a waiting parent. Any other task is expected to end, and to free its slots.
 """
 
 from collections.abc import Iterator
@@ -53,7 +53,7 @@ class StoreDeadlocks(Operations):
                 suspects, why = _Search(self._store, task.project).deadlock(task_id)
                 wait = Wait(wait.since, now, suspects, why if suspects == wait.suspects else "")
                 if wait.refusal:
-                    # Otherwise the next parent in the queue would take the freed place, and block the children again.
+                    # Otherwise the next parent in the queue would take the freed slot, and block the children again.
                     inherit_turn(self._store, suspects.split())
             write_wait(self._store, task, wait)
         return wait.refusal
@@ -98,9 +98,9 @@ class _Search:
                     yield self._holders(requirements_of(placed), tuple(task.spec.limits.items()))
 
     def _read_holders(self, asked: Requirements, limits: tuple[tuple[str, int], ...]) -> tuple[list[str], str]:
-        for key, places in limits:
+        for key, slots in limits:
             ids = list(filter(self._since, self._survey.limit_holder_ids(stored_key(self._project, key))))
-            if len(ids) >= places:
+            if len(ids) >= slots:
                 return ids, _LIMIT.format(key)
         machines = ownerships_for_placement(self._store)
         fleet = FleetReader(self._store).read(self._store.now()).serving(self._project, machines)

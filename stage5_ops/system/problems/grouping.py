@@ -17,7 +17,7 @@ MORE = "+more"
 def grouped(found: Sequence[Problem], before: Scan, most: int) -> Iterator[Problem]:
     """Yield the problems. Where a project has more than `most` of one kind, its new ones become one problem.
 
-    Known problems stay, because their end would be sent as a repair. Free places are not filled, because each scan
+    Known problems stay, because their end would be sent as a repair. Free entries are not filled, because each scan
     sees other tasks of a long queue, and so problems would begin and end all the time.
     """
     known = {entry.problem.id for entry in before.entries}
@@ -35,7 +35,7 @@ def grouped(found: Sequence[Problem], before: Scan, most: int) -> Iterator[Probl
 
 def _as_one(problems: Sequence[Problem]) -> Problem:
     first = problems[0]
-    text = "There are too many problems of this kind to list. This one stands for at least {}, such as: {}"
+    text = "There are too many problems of this kind to list. This one represents at least {}, such as: {}"
     # A job's own receiver is found by its run.
     with_runs = [problem for at, problem in enumerate(problems) if at < MOST_RUNS or problem.jobs or problem.schedules]
     return replace(

@@ -39,7 +39,13 @@ class JoinedLeases:
         agent, boot = who.agent, request.boot
         # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
         self._store.require([JOINED_AGENTS], Rejected)
-        ended = json.dumps({one.boot: one.how for one in request.ended if not one.proof or one.proof.certain})
+        ended = json.dumps(
+            {
+                ended_boot.boot: ended_boot.how
+                for ended_boot in request.ended
+                if not ended_boot.proof or ended_boot.proof.certain
+            }
+        )
         fields = _lease_fields(who, request)
         if request.lapsed:
             # Its renewals may all have arrived. Only the agent knows that their answers came too late.
@@ -48,19 +54,19 @@ class JoinedLeases:
             fields += [StoredLease.lapsed_at_ms.name, lapsed_at]
         answer, length = yield from self._gateway.take_lease(agent, boot, seconds, ended, fields)
         if answer == Answer.STALE_STATE:
-            raise Unavailable("the agent's labels changed while it took its lease")
+            raise Unavailable("the agent's labels changed while it acquired its lease")
         if answer == Answer.TERMINAL:
-            raise Refused("BOOT_ENDED", "end all tasks of this boot, then take the lease with a new random boot id")
+            raise Refused("BOOT_ENDED", "end all tasks of this boot, then acquire the lease with a new random boot id")
         if answer == Answer.FENCED:
             raise Refused(
                 "LEASE_HELD",
-                f"another boot of agent {agent!r} holds the lease; if it has stopped, that ends within {seconds:g} s",
+                f"another boot of agent {agent!r} holds the lease; if it has stopped, it expires within {seconds:g} s",
             )
         renewal = yield from self._presence.renewal(agent, boot, length, request.unready)
         if renewal is None:
-            raise Unavailable("the lease ended while it was taken")
+            raise Unavailable("the lease expired while it was being acquired")
         if answer == Answer.OK:
-            log.info("a joined agent took its lease", extra={"agent": agent, "boot": boot})
+            log.info("a joined agent acquired its lease", extra={"agent": agent, "boot": boot})
         return protocol.LeaseAnswer(
             agent=agent,
             labels=dict(who.labels),
@@ -71,7 +77,7 @@ class JoinedLeases:
         )
 
     def renew(self, who: Identity, request: protocol.RenewRequest) -> Pipelined[protocol.RenewAnswer]:
-        """Extend the lease by the length with which it was taken, or by more around a restart or an overload.
+        """Extend the lease by the length with which it was acquired, or by more around a restart or an overload.
 
         With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
         """
@@ -121,7 +127,7 @@ class JoinedLeases:
 
 
 def _lost() -> Refused:
-    return Refused("LEASE_LOST", "the lease has expired, or another boot has it; take it again with `lease`")
+    return Refused("LEASE_LOST", "the lease has expired, or another boot has it; acquire it again with `lease`")
 
 
 def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | int | float]:
@@ -145,7 +151,7 @@ def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | i
         fields["grace"] = info.grace
     if request.spooled:
         fields["spooled"] = json.dumps(request.spooled)
-    for one in request.ended:
-        if one.proof:
-            fields |= {"before": one.boot, "proof": json.dumps(proof_from_wire(one.proof).record())}
+    for ended_boot in request.ended:
+        if ended_boot.proof:
+            fields |= {"before": ended_boot.boot, "proof": json.dumps(proof_from_wire(ended_boot.proof).record())}
     return [part for pair in fields.items() for part in pair]

@@ -1,7 +1,7 @@
 """OutageGuard: lets tasks with `onAgentLost: wait` go on while their boot has no lease. Internal.
 
     connected ── the lease is over, and the boot has `wait` attempts ──► outage: other attempts are killed, none starts
-    outage ── the lease is taken again, and the store has said which attempts still count ──► connected
+    outage ── the lease is acquired again, and the store has reported which attempts still count ──► connected
 
 The guard also decides the deadline of the fence: the lease's while other attempts run, otherwise the earliest time by
 which a `wait` attempt must be dead (common.features.stage5.run_limit).
@@ -94,7 +94,7 @@ class OutageGuard(Service):
                 else:
                     self._others.add(run)
             if waiting:
-                self._tell_fence()
+                self._notify_fence()
 
     def ended(self, run: RunningTask, result: Result) -> Result:
         """Forget an attempt whose processes are gone. Returns the result to report."""
@@ -109,7 +109,7 @@ class OutageGuard(Service):
             self._others.discard(run)
             self._lost.discard(run)
             if waiting:
-                self._tell_fence()
+                self._notify_fence()
         if lost and result.reason is Reason.FENCED:
             return replace(result, reason=Reason.AGENT_LOST, error="its agent lost its lease")
         return result
@@ -122,7 +122,7 @@ class OutageGuard(Service):
                 self._check()
             if not self._outage:
                 self._deadline = deadline
-            self._tell_fence()
+            self._notify_fence()
 
     def survives(self) -> bool:
         with self._lock:
@@ -137,7 +137,7 @@ class OutageGuard(Service):
             self._check()
             if not (self._limits or self._outage):
                 return next_tick(IDLE)
-            self._tell_fence()
+            self._notify_fence()
             overdue = [*self._lost, *self._stop_overdue()] if self._outage else []
         # A second request to stop has no effect, so an attempt may still be in the grace period of its first.
         _kill(overdue)
@@ -157,7 +157,7 @@ class OutageGuard(Service):
             self._check()
             if losses == self._losses and not given_up and not self._lost:
                 self._outage, self._deadline = False, self._process.lease_deadline()
-                self._tell_fence()
+                self._notify_fence()
                 log.warning("connected again; %d tasks still run", len(self._limits))
 
     def _check(self) -> None:
@@ -182,14 +182,14 @@ class OutageGuard(Service):
                 return False
             self._outage = True
             log.error(
-                "lease lost: %d tasks with onAgentLost: wait go on, %d others are ended, and no new one starts",
+                "lease lost: %d tasks with onAgentLost: wait keep running, %d others are ended, and no new one starts",
                 len(self._limits),
                 len(self._others),
             )
             self._lost |= self._others
             for run in sorted(self._others, key=lambda run: run.task.task_id):
                 run.cancelled.set(Reason.FENCED)
-            self._tell_fence()
+            self._notify_fence()
         self._losses += 1
         self._renewed = False
         return True
@@ -209,9 +209,9 @@ class OutageGuard(Service):
                 run.cancelled.set(Reason.TIMEOUT)
         return [run for run, limit in self._limits.items() if now >= limit]
 
-    def _tell_fence(self) -> None:
+    def _notify_fence(self) -> None:
         if self._process.lost.is_set():
-            # The boot is ending, and tells the fence itself when its tasks are gone.
+            # The boot is ending, and notifies the fence itself when its tasks are gone.
             return
         deadline = self._deadline
         if not self._others and (self._limits or self._outage):

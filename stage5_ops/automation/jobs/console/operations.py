@@ -97,7 +97,7 @@ class StoreJobYear(Operations):
     def usual_seconds(self, job_id: str, before: str) -> float | None:
         """Return how long the job's runs usually took before this time; None if that is unknown.
 
-        It is only a hint on the page of a run, which must also open while the archive is away.
+        It is only a hint on the page of a run, which must also open while the archive is unavailable.
         """
         with suppress(Unavailable):
             cursor = cursor_before(to_seconds(before))
@@ -113,7 +113,7 @@ class StoreJobYear(Operations):
 
     @reads(Role.VIEWER, project=From.NAME, fresh=5.0)
     def last_success(self, job_id: str, before: str) -> LastSuccess | None:
-        """Find the job's last successful run that was created before this time; None while the archive is away."""
+        """Find the job's last successful run that was created before this time; None while the archive is down."""
         with suppress(Unavailable):
             for limit in SEARCHED:
                 page = RunReader(self._store, scope()).page(job_id, limit, cursor_before(to_seconds(before)))
@@ -148,13 +148,15 @@ class StoreJobYear(Operations):
         return [
             {
                 "day": day.isoformat(),
-                "succeeded": one.succeeded,
-                "failed": one.failed,
-                "cancelled": one.cancelled,
-                "meanSeconds": round(one.succeeded_ms / one.succeeded / 1000, 3) if one.succeeded else None,
+                "succeeded": day_totals.succeeded,
+                "failed": day_totals.failed,
+                "cancelled": day_totals.cancelled,
+                "meanSeconds": round(day_totals.succeeded_ms / day_totals.succeeded / 1000, 3)
+                if day_totals.succeeded
+                else None,
             }
-            for day, one in zip(days, totals, strict=False)
-            if one.succeeded or one.failed or one.cancelled
+            for day, day_totals in zip(days, totals, strict=False)
+            if day_totals.succeeded or day_totals.failed or day_totals.cancelled
         ]
 
 
@@ -170,9 +172,9 @@ def cursor_before(seconds: float) -> str:
 
 def _last_run(runs: Sequence[Run]) -> JobLastRun | None:
     """Return the newest run that has ended, compared with those before it."""
-    for place, run in enumerate(runs):
+    for index, run in enumerate(runs):
         if (seconds := duration_of(run)) is not None:
-            usual = usual_duration(runs[place + 1 :])
+            usual = usual_duration(runs[index + 1 :])
             return {
                 **run.ref.document(),
                 "seconds": round(seconds, 3),

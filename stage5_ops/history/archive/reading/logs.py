@@ -15,7 +15,7 @@ _MARKS = (MarkedTask.created_at, MarkedTask.output_left, *map(text_field, STATE)
 
 
 class LogReads:
-    """Offsets are the same in both places, so a reader can go on while a log leaves Redis."""
+    """Offsets are the same in Redis and in the archive, so a reader can go on while a log leaves Redis."""
 
     def __init__(self, live: LiveStore, source: ArchiveSource) -> None:
         self._live, self._source = live, source
@@ -67,7 +67,7 @@ class ArchivedLog:
         self, source: ArchiveSource, row: ArchivedTask, attempt: int, fields: Mapping[str, str], history: Sequence[str]
     ) -> None:
         self._source, self._fields, self._history = source, fields, history
-        self._output = next((one for one in row.outputs if one.attempt == attempt), ArchivedOutput(attempt, 0))
+        self._output = next((output for output in row.outputs if output.attempt == attempt), ArchivedOutput(attempt, 0))
 
     def size(self) -> int:
         return self._output.size

@@ -58,7 +58,7 @@ class Retention:
     def __init__(self, database: ArchiveDatabase, seconds: float, batch: int = BATCH) -> None:
         self._database, self._seconds, self._batch = database, seconds, batch
         self._owners: list[str | None] = []
-        """The jobs that this pass has yet to look at, from the end. None stands for the tasks without a job."""
+        """The jobs that this pass has yet to look at, from the end. None means the tasks without a job."""
         self._after: tuple[int, str] | None = None
         self._folder = random.randrange(FOLDERS)
 
@@ -134,7 +134,11 @@ class Retention:
         self._folder = (self._folder + 1) % FOLDERS if folder is None else folder
         before = min(_before(now_ms, self._seconds), now_ms - ORPHAN_AGE_MS)
         listed = objects.list(f"{TASKS}{self._folder:03x}/")
-        old = {one.name: "/".join(one.name.split("/")[:3]) + "/" for one in listed if one.modified * 1000 < before}
+        old = {
+            stored_object.name: "/".join(stored_object.name.split("/")[:3]) + "/"
+            for stored_object in listed
+            if stored_object.modified * 1000 < before
+        }
         if not old:
             return 0
         with self._database.reading() as connection:
@@ -148,13 +152,13 @@ class Retention:
         """Return the next tasks that were created long enough ago. Tasks that stay are read once in each pass."""
         if not self._owners:
             self._owners = [*connection.scalars(sa.select(jobs.c.job)), None]
-        place = tasks.c.created_ms, tasks.c.task_id
+        position = tasks.c.created_ms, tasks.c.task_id
         for _ in range(self._batch):
             job = self._owners[-1]
             select = sa.select(tasks).where(tasks.c.job == job, tasks.c.created_ms < rule.created_before(job))
             if self._after:
-                select = select.where(sa.tuple_(*place) > self._after)
-            rows = list(connection.execute(select.order_by(tasks.c.job, *place).limit(self._batch)))
+                select = select.where(sa.tuple_(*position) > self._after)
+            rows = list(connection.execute(select.order_by(tasks.c.job, *position).limit(self._batch)))
             if len(rows) == self._batch:
                 self._after = rows[-1].created_ms, rows[-1].task_id
             else:

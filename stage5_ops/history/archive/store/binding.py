@@ -39,7 +39,7 @@ def bound_id(redis: Redis, keys: Keys) -> str:
 def check_binding(redis: Redis, keys: Keys, archive: "Archive | None") -> None:
     """Raise BadSetting if the store has another archive, or a new one would share its files.
 
-    Does nothing if a server is away.
+    Does nothing if a server is unavailable.
     """
     with suppress(Unavailable):
         if not (wanted := bound_id(redis, keys)):
@@ -123,21 +123,23 @@ def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
     processes = {str(name): json.loads(text) for name, text in announced.items()}
     return sorted(
         name
-        for name, one in processes.items()
-        if name.startswith("manager ") and one["expires"] > 1000 * seconds and ARCHIVE in one["features"].split(",")
+        for name, process in processes.items()
+        if name.startswith("manager ")
+        and process["expires"] > 1000 * seconds
+        and ARCHIVE in process["features"].split(",")
     )
 
 
 def _refuse_foreign_files(archive: "Archive") -> None:
-    """An archive deletes the files that its database does not name, so a new database needs an unused place."""
-    database, place = archive.tables.connections.path, archive.objects.place
+    """An archive deletes the files that its database does not name, so a new database needs an unused location."""
+    database, location = archive.tables.connections.path, archive.objects.place
     # The files beside a lost SQLite database, as in a data directory, are this system's own.
-    if database and database.parent == Path(place).parent:
+    if database and database.parent == Path(location).parent:
         return
     # The files are listed first, because another task-manager of this system may begin the archive meanwhile.
     if any(next(archive.objects.list(prefix), None) for prefix in LASTING) and not archive.tables.identify()[0]:
         raise OtherArchive(
-            f"DTS_ARCHIVE_FILES: {place} has the files of another archive, which this new one would delete. "
+            f"DTS_ARCHIVE_FILES: {location} has the files of another archive, which this new one would delete. "
             "Name an empty folder or prefix, or set DTS_ARCHIVE_URL to the database of those files"
         )
 

@@ -25,7 +25,7 @@ SHORTEST_IDLE = 30.0
 class StallCheck:
     """Runs after `agents`. The tasks that fit the same agents form a line.
 
-    It times the line and not its tasks, because scheduled runs expire while they wait, and new ones take their place.
+    It times the line and not its tasks, because scheduled runs expire while they wait, and new ones replace them.
     """
 
     def __init__(self, agents: AgentCheck) -> None:
@@ -87,7 +87,7 @@ class StallCheck:
             task = waiting.task
             if any(allowed_at(stored_key(task.project, key), rate) > soon for key, rate in task.spec.rates.items()):
                 continue
-            if all(taken(stored_key(task.project, key)) < places for key, places in task.spec.limits.items()):
+            if all(taken(stored_key(task.project, key)) < slots for key, slots in task.spec.limits.items()):
                 lines[ready_for(waiting.requirements)].append(waiting)
         return lines
 

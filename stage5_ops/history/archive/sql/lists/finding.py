@@ -102,17 +102,19 @@ class _Finder:
         return ListPage(found, f"{after[0]}:{after[1]}" if after else "")
 
     def _window(self, after: Place | None, size: int) -> tuple[list[ListEntry], Place | None]:
-        """Return the matches among the next tasks, and the place of the last of those tasks; None at the end."""
+        """Return the matches among the next tasks, and the position of the last of those tasks; None at the end."""
         share = max(1, size // len(self._ranges))
         ends = []
-        for one in self._ranges:
-            last = self._in_order(sa.select(*self._place(tasks)), one, after).offset(share - 1).limit(1)
+        for index_range in self._ranges:
+            last = (
+                self._in_order(sa.select(*self._position_columns(tasks)), index_range, after).offset(share - 1).limit(1)
+            )
             ends += [(row[0], row[1]) for row in self._connection.execute(last)]
         end = (min if self._query.oldest_first else max)(ends, default=None)
         found = [
             entry
-            for one in self._ranges
-            for entry in self._matching(self._in_order(sa.select(tasks), one, after).limit(share), after, end)
+            for index_range in self._ranges
+            for entry in self._matching(self._in_order(sa.select(tasks), index_range, after).limit(share), after, end)
         ]
         return sorted(found, reverse=not self._query.oldest_first), end
 
@@ -128,7 +130,9 @@ class _Finder:
 
     def _matching(self, candidates: Select, after: Place | None, end: Place | None) -> list[ListEntry]:
         rows = candidates.subquery()
-        select = sa.select(*(column.label(None) for column in self._place(rows)), rows.c.created_ms, rows.c.status)
+        select = sa.select(
+            *(column.label(None) for column in self._position_columns(rows)), rows.c.created_ms, rows.c.status
+        )
         select = select.where(*filters.conditions(self._query, rows))
         if self._also:
             select = select.where(self._also.condition(rows))
@@ -148,15 +152,15 @@ class _Finder:
             start = self._is_after(tasks, after)
         return select.where(*within, start, stop).order_by(*self._order(tasks))
 
-    def _place(self, table: sa.FromClause) -> tuple[sa.ColumnElement[Any], ...]:
+    def _position_columns(self, table: sa.FromClause) -> tuple[sa.ColumnElement[Any], ...]:
         return filters.score(self._query, table), table.c.task_id
 
     def _order(self, table: sa.FromClause) -> list[sa.ColumnElement[Any]]:
-        return [column if self._query.oldest_first else column.desc() for column in self._place(table)]
+        return [column if self._query.oldest_first else column.desc() for column in self._position_columns(table)]
 
-    def _is_after(self, table: sa.FromClause, place: Place) -> Condition:
-        own = sa.tuple_(*self._place(table))
-        return own > place if self._query.oldest_first else own < place
+    def _is_after(self, table: sa.FromClause, position: Place) -> Condition:
+        own = sa.tuple_(*self._position_columns(table))
+        return own > position if self._query.oldest_first else own < position
 
 
 def _ranges(query: Query) -> list[list[Condition]]:
@@ -199,7 +203,7 @@ def _containing(dialect: str, part: str) -> sa.Select[int] | None:
     trigrams = trigrams[:: -((len(trigrams) - 1) // MAX_TRIGRAMS + 1)]
     if dialect == "sqlite":
         index = sa.table("task_names", sa.column("rowid", sa.Integer), sa.column("task_names"))
-        words = " ".join('"{}"'.format(one.replace('"', '""')) for one in trigrams)
+        words = " ".join('"{}"'.format(trigram.replace('"', '""')) for trigram in trigrams)
         return sa.select(index.c.rowid).where(index.c.task_names.op("MATCH")(words))
     wanted = sa.literal(trigrams, sa.ARRAY(sa.Text))
     return sa.select(tasks.c.id).where(sa.func.dts_name_trigrams(tasks.c.folded).op("@>")(wanted))
