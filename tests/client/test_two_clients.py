@@ -263,6 +263,15 @@ def test_a_pause_with_an_invalid_end_is_refused(backend: ApiBackend, client: Ful
         assert [one["paused"] for one in light.schedules()] == [False]
 
 
+@pytest.mark.parametrize("name", ["alice", "Jan Smith", "Sun Li", "worker 7"])
+def test_a_name_that_has_a_word_of_a_time_still_pauses_until_the_resume(
+    backend: ApiBackend, client: FullClient, name: str
+) -> None:
+    prepared(backend)
+    client.pause_schedule("s", name)
+    assert [schedule["paused"] for schedule in client.schedules(10)[0]] == [True]
+
+
 def test_an_argument_that_is_taken_as_a_name_or_an_id_is_reported(
     backend: ApiBackend, client: FullClient, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -25,6 +25,7 @@ _TIME_WORD = re.compile(
     re.IGNORECASE | re.VERBOSE,
 )
 """A number, or an English word for a time. No time is ever read from such a word; it only makes a name ambiguous."""
+_FILLERS = {"a", "an", "one", "two", "three", "at", "on", "this", "the", "end", "of", "for", "until"}
 
 
 def until_may_come_second(pause_schedule: Method) -> Method:
@@ -61,11 +62,20 @@ def _is_until(second: object) -> bool:
     """Return whether the second argument ends the pause; the API validates it. Raises InvalidSchedule if ambiguous."""
     if not isinstance(second, str) or second.lstrip()[:1].isdigit():
         return True
-    if any(_TIME_WORD.fullmatch(word) for word in second.split()):
+    if _reads_like_a_time(second):
         raise InvalidSchedule(
             f"until: {second!r:.50} is not a time like 2027-01-07T06:00:00Z. If it is the caller's name, pass it as by="
         )
     return False
+
+
+def _reads_like_a_time(text: str) -> bool:
+    """Return whether a text has the words of a time, like "Jan 7" or "on Friday". "Jan Smith" is clearly a name."""
+    words = text.lower().split()
+    time_words = [word for word in words if _TIME_WORD.fullmatch(word)]
+    other_words = set(words) - set(time_words) - _FILLERS
+    is_date = len(time_words) > 1
+    return is_date or (bool(time_words) and not other_words)
 
 
 def check_caller(by: object, keyword: str) -> None:
