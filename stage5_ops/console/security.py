@@ -1,5 +1,6 @@
 """Checks each request: its session, the role, and that a POST comes from a page of the console."""
 
+import hmac
 import re
 from dataclasses import replace
 from functools import partial
@@ -264,7 +265,8 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
     is_of_earlier_session = g.new_session or sent_key == NEW_KEY
     if is_of_earlier_session and not visit.console.access.open:
         raise NoSession("login.ended")
-    if not sent_key or sent_key != visit.session.form_key(visit.console.seal):
+    expected_key = visit.session.form_key(visit.console.seal)
+    if not sent_key or not hmac.compare_digest(sent_key.encode(errors="replace"), expected_key.encode()):
         raise Problem(
             FORBIDDEN,
             phrase(
