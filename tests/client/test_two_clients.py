@@ -252,7 +252,17 @@ def test_the_second_argument_of_a_pause_is_its_end_or_the_caller(
     "until",
     [
         *("2099-01-07", "2099-01-07 06:00", "7.1.2099", "2h", "+2h", "6pm", "2099", "tomorrow", date(2099, 1, 7)),
-        *("Jan 7 2027", "Jan7", "January", "monday", "on Friday", "noon", "one hour", "Thu, 07 Jan 2027 06:00:00 GMT"),
+        *(
+            "Jan 7 2027",
+            "1h30m",
+            "Jan7",
+            "January",
+            "monday",
+            "on Friday",
+            "noon",
+            "one hour",
+            "Thu, 07 Jan 2027 06:00:00 GMT",
+        ),
     ],
 )
 def test_a_pause_with_an_invalid_end_is_refused(backend: ApiBackend, client: FullClient, until: Any) -> None:
@@ -263,7 +273,7 @@ def test_a_pause_with_an_invalid_end_is_refused(backend: ApiBackend, client: Ful
         assert [one["paused"] for one in light.schedules()] == [False]
 
 
-@pytest.mark.parametrize("name", ["alice", "Jan Smith", "Sun Li", "worker 7"])
+@pytest.mark.parametrize("name", ["alice", "Jan Smith", "Sun Li", "worker 7", "3scale"])
 def test_a_name_that_has_a_word_of_a_time_still_pauses_until_the_resume(
     backend: ApiBackend, client: FullClient, name: str
 ) -> None:

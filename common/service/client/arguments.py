@@ -12,9 +12,11 @@ log = logging.getLogger("dts.client")
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 
+_TIMESTAMP = re.compile(r"\s*(\d+[-/.:T]\d|\d{8})")
+"""The beginning of a date or a time, valid or not."""
 _TIME_WORD = re.compile(
     r"""
-    [+-]?\d.*
+    [+-]? ( \d[^a-z]*+ ( [smhdw] | [ap]m | st | nd | rd | th | (sec|min|hour|day|week)[a-z]* )? )+ [^a-z]*
     | ( jan(uary)? | feb(ruary)? | mar(ch)? | apr(il)? | may | june? | july? | aug(ust)? | sep(t|tember)? | oct(ober)?
       | (nov|dec)(ember)?
       | (mon|tues?|wed(nes)?|thu(rs)?|fri|sat(ur)?|sun)(day)?
@@ -60,7 +62,7 @@ def until_may_come_second(pause_schedule: Method) -> Method:
 
 def _is_until(second: object) -> bool:
     """Return whether the second argument ends the pause; the API validates it. Raises InvalidSchedule if ambiguous."""
-    if not isinstance(second, str) or second.lstrip()[:1].isdigit():
+    if not isinstance(second, str) or _TIMESTAMP.match(second):
         return True
     if _reads_like_a_time(second):
         raise InvalidSchedule(
