@@ -78,7 +78,8 @@ class NewFiles:
             return self._connection.http.ask("PUT", f"{path_of(task_id)}/files", {"bundleId": self._files.bundle_id})
         except Refused as refused:
             if refused.status == 404:
-                raise InvalidTask(f"--include needs a server of version 0.13.0 or later ({refused})") from None
+                why = "the task no longer exists, or the server is older than the 0.13.0 that --include needs"
+                raise InvalidTask(f"{why} ({refused})") from None
             raise
 
     def _check_paths(self, old_id: str, function: str) -> None:

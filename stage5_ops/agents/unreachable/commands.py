@@ -64,9 +64,16 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
 def _ask(connection: "TaskConnection", agent: str, *, declare: bool) -> Mapping[str, Any]:
     """Preview or declare it. Raises NotFound, and Refused if the agent is connected."""
     from dts_client.agents import lost_agent
+    from dts_client.http import Refused as ApiRefusal
     from stage5_ops.agents.unreachable.texts import still_connected
 
-    found = lost_agent(connection.http, agent, declare=declare)
+    try:
+        found = lost_agent(connection.http, agent, declare=declare)
+    except ApiRefusal as refusal:
+        # The agent may have come back since the preview.
+        if refusal.code == "AGENT_CONNECTED":
+            raise Refused(still_connected(agent)) from refusal
+        raise
     if found is None:
         raise NotFound(f"there has never been an agent {agent!r}; `dts agent list` shows the names")
     if found["connected"]:
