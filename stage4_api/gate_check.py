@@ -37,6 +37,7 @@ class GateCheck:
         return ""
 
     def _judge_failure(self, error: Unavailable, tried: Collection[str]) -> str | None:
+        """Return the check's result after a failure to connect to the addresses in `tried`; see `__call__`."""
         in_grace_period = self._clock.monotonic() - self._connected_at <= self._grace_period
         if tried and in_grace_period:
             # The task-managers may just have died, and still be registered.

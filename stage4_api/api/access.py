@@ -1,4 +1,8 @@
-"""Checks who may use the API, by token, role and rate limit. An API without tokens serves only this machine."""
+"""Checks who may use the API, by token, role and rate limit. An API without tokens serves only this machine.
+
+A grant is a role in one project, or on the whole server. A runner is a caller with the role runner, which may only run
+certain jobs. A task with `submits` gets a token for each attempt, with which it can submit further tasks.
+"""
 
 import codecs
 import re
@@ -260,6 +264,8 @@ class AccessControl:
         return self._require_valid(token)
 
     def _of_attempt(self, attempts: _Attempts, secret: str, route: str) -> Token:
+        """Return the token of a running attempt. Raises Problem if it is invalid, or may not use this route."""
+        # `_from_store` is used only to turn Unavailable into a Problem; the stored tokens are not needed.
         token = self._from_store(lambda _: attempts.of_attempt(secret))
         if not token:
             why = "the token of a task is valid only while its attempt runs and is not being cancelled"
@@ -292,6 +298,7 @@ class AccessControl:
     def _require_valid(self, token: Token | None) -> Token:
         """Return the token. Raises Problem if there is none, or if it has expired."""
         if token is None:
+            # The token may be in the file that can't be read, so it must not be called unknown.
             if unread := self.unread():
                 raise Problem(NOT_READY, unread)
             raise self._refusal(UNAUTHENTICATED, phrase("access.unknown", "unknown token"))
@@ -302,6 +309,7 @@ class AccessControl:
         return token
 
     def _count_request(self, caller: str, token: str) -> None:
+        """Count a request against the rate limit of `caller`. `token` is the name under which a refusal is logged."""
         try:
             self._rates.count(caller)
         except Problem:
@@ -309,6 +317,7 @@ class AccessControl:
             raise
 
     def _refusal(self, kind: ProblemType, detail: str, token: str = "", **more: Any) -> Problem:
+        """Report a refusal to `refused`, and return its Problem. `more` are further fields of the problem document."""
         self._refused(kind.code, token)
         return Problem(kind, detail, **more)
 
@@ -381,6 +390,7 @@ def bearer_token(headers: Headers) -> str:
 
 
 def _describe_caller(token: Token) -> str:
+    # A person who has logged in has a name like alice~3f9a1c0b2d4e5f60. No token's name has a "~".
     is_person = "~" in token.name
     if is_person:
         return token.name
@@ -409,6 +419,7 @@ def listen_address(settings: Settings) -> tuple[str, int]:
     except ValueError:
         host = None
         port = None
+    # urlsplit also accepts a path after the port, and a user before the host.
     if not host or port is None or parts.netloc != text or "@" in text:
         raise BadSetting(f"DTS_API_LISTEN: {text!r} is not host:port, like 127.0.0.1:8080 or [::1]:8080")
     needs_tokens = settings.api_require_token or settings.api_tokens or settings.api_token or settings.oidc_config

@@ -255,6 +255,7 @@ def _build_request(
     if not token:
         return Request(ids, query, body, headers, by=api, admin=admin)
     by = f"{api}/{token.name}" if token.name else api
+    # Only a runner's token has job patterns. None means that the caller is not limited to some jobs.
     jobs = token.jobs or None
     return Request(ids, query, body, headers, by=by, token=token.name, jobs=jobs, admin=admin, rights=token.rights)
 
@@ -281,7 +282,7 @@ def _handle(app: Api, route: Route, request: Request, context: Context, token: T
         if request.rights and request.rights.limited:
             app.refusals.note(FORBIDDEN.code, request.token)
         if token and token.task_id:
-            # A client would add the advice to get another role.
+            # The caller is a task, which can't get another role. `advised` keeps the client from suggesting that.
             raise Problem(FORBIDDEN, str(error), advised=True) from error
         raise
 
@@ -309,6 +310,7 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
         g.request_id = _choose_request_id(ids)
         request_id.set(g.request_id)
         header = request.headers.get
+        # The token is not checked yet. `_set_caller` corrects `admin` afterwards.
         who = Caller(request.remote_addr or "", admin=False)
         caller.set(who.in_trace(header("traceparent", ""), header("tracestate", "")))
         g.begun = time.perf_counter()
@@ -378,6 +380,7 @@ def _check_path(path: str) -> None:
 
 def _answer_options(origins: Collection[str]) -> Response | None:
     """Answer OPTIONS with the methods of the path. This needs no token."""
+    # No route is registered for OPTIONS, so routing has failed, and its error lists the methods of the path.
     methods = getattr(request.routing_exception, "valid_methods", None)
     if not methods:
         return None

@@ -72,6 +72,7 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
 
 def retry_tasks(context: Context, request: Request) -> Reply:
     """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused; 429: no room."""
+    # The tasks whose retry was refused although they have ended. `retry` fills this set, and `result` reads it.
     ended = set[str]()
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
@@ -86,6 +87,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
                 sent_ids = [*ids, *ids]
             answers = context.service.retry(sent_ids, request.by)[: len(ids)]
         log_outcomes("retried", request, zip(answers, ids, strict=True))
+        # STALE_STATE usually means that the task has not ended. If it has, `result` gives another reason.
         if refused := _ids_with_answer(ids, answers, Answer.STALE_STATE):
             # The other retries are stored, so this must not fail the request.
             with suppress(DtsError):
@@ -198,6 +200,7 @@ def _cancel_result(task_id: str, answer: Answer) -> BulkResult:
 
 
 def _retry_result(task_id: str, answer: Answer) -> BulkResult:
+    """Return the result for one task. `retry_response` is called only for the Problem that it may raise."""
     try:
         retry_response(task_id, answer)
     except Problem as problem:

@@ -34,6 +34,7 @@ class ServerCertificate:
         """Return the certificate in the settings, or None if the API speaks plain HTTP."""
         if settings.api_certificate and settings.api_key:
             return cls(settings.api_certificate, settings.api_key)
+        # With only one of the two settings, raise instead of silently serving plain HTTP.
         settings.tls("api").check_pair()
         return None
 

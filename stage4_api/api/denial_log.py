@@ -87,5 +87,6 @@ class DenialLog(Service):
         with self._lock:
             for entry, count in due.items():
                 kind = self._kinds[entry]
+                # Not set to 0, because more refusals may have been added during the write.
                 kind.count -= count
                 kind.due = now + PERIOD

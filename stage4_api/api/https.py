@@ -32,8 +32,11 @@ class TlsConnection:
         self._outgoing = ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=True)
         self._handshake_until = time.monotonic() + handshake_within
+        # Bytes that are decrypted, but that `recv` has not returned yet.
         self._unread = b""
+        # Whether the client has sent its first bytes. Only those show whether it speaks TLS.
         self._begun = False
+        # Whether TLS is over, after `shutdown` or because the client speaks plain HTTP.
         self._ended = False
 
     def poll(self) -> bool:
@@ -93,6 +96,7 @@ class TlsConnection:
             except ssl.SSLError as error:
                 raise _as_connection_reset(error) from error
             finally:
+                # A read can produce bytes for the client, such as the next message of the handshake.
                 self._flush()
             received = self.plain.recv(CHUNK)
             if not received:

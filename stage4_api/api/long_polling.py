@@ -46,7 +46,7 @@ def _output_is_late(task: TaskDocument) -> bool:
     """Return whether the result is only an excerpt because the rest of the output has not arrived yet."""
     if "result" not in task["truncated"]:
         return False
-    # Larger output is always shortened.
+    # Output above this size is always shortened, so waiting would not complete it.
     largest_whole = min(LARGEST_RESULT, task["outputLimit"])
     return (task["outputBytes"] or 0) <= largest_whole
 

@@ -77,6 +77,7 @@ def _operation(route: Route) -> dict[str, Any]:
             "content": {"application/json": {"schema": schema}},
         }
     if not route.role:
+        # An empty list overrides the document's default, and says that this route needs no token.
         operation["security"] = []
     return operation
 
@@ -172,6 +173,7 @@ def _header(about: str) -> dict[str, Any]:
 
 
 def _schemas(routes: Sequence[Route]) -> dict[str, Any]:
+    # The schemas of Submission and Problem are always needed, because others refer to them by name.
     request_models: set[type[BaseModel]] = {Submission}
     response_models: set[type] = {models.Problem}
     for route in routes:
@@ -181,6 +183,7 @@ def _schemas(routes: Sequence[Route]) -> dict[str, Any]:
     query_models = {route.query for route in routes if route.query is not NoQuery}
     bodies = {name: widen_schema(schema) for name, schema in _generate_schemas(request_models, "validation").items()}
     found = _generate_schemas(query_models, "validation") | _generate_schemas(response_models, "serialization") | bodies
+    # Keep each renamed schema under its old name too.
     found |= {old: found[new] | {"title": old} for old, new in RENAMED_SCHEMAS.items() if new in found}
     # Queries are lists of parameters, so only the schemas that they refer to are needed.
     query_names = {model.__name__ for model in query_models}

@@ -64,6 +64,7 @@ def plain_route(
         if not ids:
             return Reply(reply(result, ""))
         if _is_not_found(result):
+            # `route` is assigned below, before any request can arrive.
             _, what = route.ids[route.parameters[0]]
             raise Problem(NOT_FOUND, f"there is no {what} {ids[0]!r}")
         return Reply(reply(result, ids[0]))

@@ -1,4 +1,9 @@
-"""Routes for a task's output: in parts, as a whole, or as a stream of server-sent events."""
+"""Routes for a task's output: in parts, as a whole, or as a stream of server-sent events.
+
+The *head* is the first part of an attempt's output, up to half of the task's outputLimit. Once it is full, the newest
+output of a running attempt is kept as its *live tail*, and there can be a gap between the two; see LogPage. A *hint* is
+a notification from the store that a task has changed or has new output. Hints can be lost, so readers also poll.
+"""
 
 import logging
 import re
@@ -109,6 +114,7 @@ def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, s
                 return progress
             attempt_exists = 0 < attempt <= progress.attempt
             if attempt_exists:
+                # A few bytes are enough to see whether there is output. The caller reads the whole part.
                 page = read(task_id, attempt, wanted.offset, 64).read_as(wanted.encoding)
                 if page.next_offset > page.offset:
                     return progress
@@ -135,6 +141,7 @@ def raw_log(context: Context, request: Request) -> Response:
     """
     task_id = request.path["taskId"]
     attempt = _choose_attempt(context.progress(task_id), request.query.attempt)
+    # Read only the end of the stored log. That page says where the log ends, and whether a live tail follows.
     end = context.service.read_log(task_id, attempt, -1, 4)
     # The live tail is read first, because the header needs the size of its gap.
     newest = None
@@ -197,6 +204,7 @@ def stream_log(
     stream = _Stream(context, task_id, position, request.query, form or _as_text)
     events = stream.events(by_position=by_position)
     response = Response(events, content_type="text/event-stream")
+    # X-Accel-Buffering makes nginx pass on each event at once.
     response.headers.update({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
     response.call_on_close(context.streams.release)
     response.call_on_close(events.close)
@@ -215,6 +223,7 @@ def end_with_session(response: Response, logins: Logins | None, secret: str) -> 
 
 def _while_valid(events: Iterator[bytes], logins: Logins, secret: str) -> Iterator[bytes]:
     for event in events:
+        # If the session can't be checked now, the stream continues, and the next event checks it again.
         with suppress(Unavailable):
             if logins.whose(secret) is None:
                 return
@@ -282,6 +291,7 @@ class _Stream:
         With `by_position`, each attempt is read with `read_tail` from its beginning, so no page has a gap marker.
         """
         self._position = replace(self._position, in_tail=self._position.in_tail or by_position)
+        # In server-sent events, a line that begins with a colon is a comment, which clients ignore.
         yield b": output follows\n\n"
         with self._context.follower.following(self._task_id) as watch:
             yield from self._events(watch, by_position=by_position)
@@ -293,6 +303,7 @@ class _Stream:
                 # Read the task before its log: if the attempt has ended by then, the log is complete.
                 progress = self._context.progress(self._task_id)
                 had_output = False
+                # This also advances `_position` and sets `_complete`, which decide below how to continue.
                 for event in self._send_new_output():
                     had_output = True
                     yield event
@@ -327,6 +338,7 @@ class _Stream:
             service = self._context.service
             read = service.read_tail if at.in_tail else service.read_log
             page = read(self._task_id, at.attempt, at.offset, PIECE).read_as(self._encoding)
+            # None comes from older task-managers, which don't report it. Then the stream doesn't wait for more.
             self._complete = page.complete is not False
             in_tail = at.in_tail or (self._wants_tail and page.tail is not None)
             self._position = Position(at.attempt, page.next_offset, in_tail)

@@ -124,7 +124,10 @@ RETRY_AFTER = {QUEUE_FULL: 5, UNAVAILABLE: 1, UNANSWERED: 1, TOO_MANY_STREAMS: 5
 
 
 class Problem(Exception):
-    """Ends a request with an error. `more` are further fields of the problem document."""
+    """Ends a request with an error. `more` are further fields of the problem document.
+
+    One of them is `advised`: if it is true, the client prints `detail` without adding its usual advice.
+    """
 
     def __init__(self, kind: ProblemType, detail: str, *, retry_after: float | None = None, **more: Any) -> None:
         super().__init__(detail)

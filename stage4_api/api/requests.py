@@ -78,6 +78,7 @@ def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
 
 def chosen_project(given: MultiDict[str, str]) -> str:
     """Return the query parameter `project`, which every route and page takes; '' without it. Raises Problem."""
+    # A repeated parameter is refused below, because no project's id has a comma.
     project = ",".join(given.getlist("project"))
     if project and not PROJECT_ID.fullmatch(project):
         english = "project: {} is not the id of a project, which has small letters and digits"
@@ -190,6 +191,7 @@ def _check_json(raw: bytes) -> None:
     try:
         load_json(json_document(raw))
     except DuplicateKey:
+        # A body with a repeated key is still JSON, so the caller's own error applies.
         return
     except BadText as error:
         raise Problem(problems.NOT_JSON, str(error)) from None
@@ -369,9 +371,12 @@ class Batch(ApiModel):
 
         Each task stays JSON text, so that it can be parsed like the body of a single submission.
         """
+        # Both validations only check the shape of the body, because `split_json` needs valid JSON. Their results are
+        # dropped, because they hold the tasks as parsed values, and not as text.
         try:
             cls.model_validate_json(raw)
         except ValidationError:
+            # Keys that begin with "x-" are allowed, but the model refuses them. Validate again without them.
             values = load_json(raw)
             if isinstance(values, dict):
                 values = {key: value for key, value in values.items() if not key.startswith(EXTENSION)}

@@ -66,6 +66,7 @@ class Context:
     """What all handlers of a process share. Thread-safe."""
 
     service: TaskService
+    # Lets a request wait until a task changes.
     follower: HintedWatcher
     clock: Clock
     ids: IdGenerator
@@ -79,6 +80,7 @@ class Context:
     """Returns the OpenAPI document."""
     leaving: threading.Event = field(default_factory=threading.Event)
     """Set when the process will stop soon. Clients should then use another task-api."""
+    # Set when the process stops. Requests must not wait any longer.
     stopping: threading.Event = field(default_factory=threading.Event)
     project: str = ""
     """Internal. The project that the request has chosen, or the only one in which its caller can submit."""
@@ -88,6 +90,7 @@ class Context:
     """Internal. Is called with the seconds that a request has waited for `working`."""
     inherited: tuple[When, ...] = field(default=(), kw_only=True)
     """Internal. The conditions of variables that a submitting task may fulfil for its children."""
+    # Finds out whether any agent could run a task.
     placing: PlacementCheck = field(init=False)
 
     def __post_init__(self) -> None:
@@ -102,6 +105,7 @@ class Context:
 
     def warning(self, task: TaskSpec) -> str | None:
         """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
+        # TaskSpec has no field `project`; only its subclass Submission has one.
         project = vars(task).get("project") or self.project or DEFAULT_PROJECT
         if self.project not in ("", project):
             # The service lists only the machines of the chosen project.
@@ -277,6 +281,7 @@ class Route:
     body: Body | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
     """The request headers that the route uses, with their descriptions."""
+    # The operation's id in the OpenAPI document. If it is empty, the name of the handler is used.
     named: str = ""
     about: str = ""
     """The description for users. If it is empty, the docstring of the handler is used."""
@@ -314,6 +319,7 @@ hides_urls = ContextVar("hides_urls", default=False)
 """
 shows_urls_of = ContextVar[frozenset[str]]("shows_urls_of", default=frozenset())
 """Internal. The projects that are exempt from `hides_urls`, because the caller is an operator there."""
+# Finds a field `notify` that is not null, so that other documents need not be parsed again.
 _HAS_RECEIVERS = re.compile(rb'"notify":[^n]')
 
 
@@ -333,6 +339,7 @@ def _as_json(document: Any) -> bytes:
     try:
         return to_json(document)
     except PydanticSerializationError:
+        # pydantic refuses invalid Unicode. The json module accepts it, so that `encode` can replace it.
         return json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
 
 

@@ -79,6 +79,7 @@ def preview_schedule(context: Context, request: Request) -> Reply:
 def run_schedule(context: Context, request: Request) -> Reply:
     """Start an additional run now, by the same rules: the schedule's overlap applies."""
     schedule_id = request.path["scheduleId"]
+    # Read the time only once, so that a repeated call asks for the same run.
     at = context.clock.time()
     changed = retry_once(lambda: context.service.run_schedule(schedule_id, request.by, at))
     if changed.answer is Answer.CONFLICT:

@@ -63,6 +63,7 @@ class ApiServer(Service):
 
     def __init__(self, app: Api, settings: Settings) -> None:
         self._app = app
+        # Each waiting request keeps a thread, in addition to the threads of the requests that are being handled.
         self._threads = settings.api_threads * (1 + STREAMS_FOR_THREAD) + app.more_threads
         self._keepalive = settings.api_keepalive
         self._certificate = ServerCertificate.of(settings)
@@ -136,6 +137,7 @@ class Listener(socket.socket):
         if given.family != socket.AF_UNIX:
             given.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connection = Connection(given.family, given.type, given.proto, given.detach())
+        # Call the method of the base class, because Connection.setblocking does not change the socket itself.
         socket.socket.setblocking(connection, False)
         self._open.add(connection)
         return connection, address
@@ -243,6 +245,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         self._certificate = certificate
         config = Config()
         if certificate:
+            # sendfile would write a file directly to the socket, without encrypting it.
             config.set("sendfile", False)
         config.set("threads", threads)
         config.set("worker_connections", max(CONNECTIONS, 2 * threads) + getattr(app, "more_connections", 0))
@@ -251,7 +254,9 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         # files.
         config.set("umask", _umask())
         config.set("graceful_timeout", int(stop_within))
+        # The zeros are the worker's age and timeout, which only matter under gunicorn's master process.
         super().__init__(0, os.getppid(), [listener], _Served(app), 0, config, _Logger(config))
+        # Set while `accept` fails, so that this is logged only once.
         self._refused = threading.Event()
         self._ended = threading.Event()
 
@@ -341,6 +346,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         """Put TLS on a new connection, if the server has a certificate. Internal."""
         if self._certificate and not isinstance(conn.sock, TlsConnection):
             conn.sock = TlsConnection(conn.sock, self._certificate.context, RECEIVE_WITHIN)
+            # Keep gunicorn from waiting for data on the socket: TlsConnection may have read the request already.
             conn.data_ready = True
 
     def _handle_https(self, conn: Any) -> Any:
@@ -390,6 +396,7 @@ class _NoLoop:
     """
 
     def defer(self, _callback: Any, *args: Any) -> None:
+        # gunicorn passes the connection first. The call that only wakes the loop has no arguments.
         for connection in args[:1]:
             connection.close()
 
@@ -406,6 +413,7 @@ class _Served:
     def _serve(self, environ: dict[str, Any], start_response: Any) -> Any:
         prepare_environ(environ)
         body = self._app(environ, start_response)
+        # `start_response` is a bound method of gunicorn's response object, which knows the length of the body.
         response = start_response.__self__
         is_small = 0 < (response.response_length or 0) <= SMALL
         if not is_small:

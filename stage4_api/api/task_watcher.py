@@ -1,7 +1,7 @@
 """Lets requests wait for tasks.
 
-A hint from the store wakes a request when its task changes. One thread also polls all awaited tasks, in case a hint is
-lost.
+A hint is a notification from the store that a task has changed. It wakes the requests that wait for that task. One
+thread also polls all awaited tasks, in case a hint is lost.
 """
 
 import logging
@@ -204,6 +204,7 @@ class OutputWatch:
     def renew(self) -> bool:
         """Ask for the next hint. Returns whether a hint can be expected."""
         self._waiter.woken.clear()
+        # `watch` asks for the hint, and returns the task's current progress; None if no hint will come.
         self._waiter.known = self._hints.watch(self._task_id, CHANGE)
         return self._waiter.known is not None
 

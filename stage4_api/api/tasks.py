@@ -137,7 +137,8 @@ def cancel_response(context: Context, task_id: str, answer: Answer) -> tuple[int
         status = Status.CANCELLED
     else:
         status = context.progress(task_id).status
-    # If the task has ended by itself, the request is for its descendants.
+    # REQUESTED is reported as RUNNING, also if the agent has stopped the task since. But a task that has ended by
+    # itself keeps its status: then the request is for its descendants, the tasks that it has submitted.
     if answer is Answer.REQUESTED and status not in (Status.SUCCESS, Status.FAILED):
         status = Status.RUNNING
     if status is Status.CANCELLED:
@@ -156,6 +157,7 @@ def retry_response(task_id: str, answer: Answer) -> TaskChange:
 
 def log_outcomes(what: str, request: Request, answers: Iterable[tuple[Answer, str]]) -> None:
     """Log who changed which tasks. `answers` are pairs of answer and task id."""
+    # The attempt is given as 0, because these changes concern the whole task.
     log_by_outcome(log, f"{what} by {request.by}", [(answer, task_id, 0) for answer, task_id in answers])
 
 
@@ -168,9 +170,11 @@ def read_task(context: Context, task_id: str, log_bytes: int = 0) -> TaskDocumen
     logs: dict[str, Any] = {"href": href, "stream": f"{href}/stream", "attempt": task["attempt"]}
     logs |= dict.fromkeys(("text", "offset", "nextOffset"))
     if log_bytes and task["attempt"]:
+        # A negative offset counts from the end of the stored log.
         page = context.service.read_log(task_id, task["attempt"], -log_bytes, log_bytes)
         logs |= {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
         if page.tail and page.tail > page.next_offset:
+            # The running attempt has printed more than the stored log holds. Its newest bytes are read separately.
             position = max(page.next_offset, page.tail - log_bytes)
             newest = context.service.read_tail(task_id, task["attempt"], position, log_bytes)
             logs["newest"] = newest.read_as().text

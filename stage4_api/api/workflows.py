@@ -49,6 +49,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
     # If the id was created in this request, the workflow is new to the client, even if the store answers SAME.
     new = submitted.answer is Answer.OK or workflow.workflow_id is None
     document: Document = {"workflowId": workflow_id, "status": Status.PENDING}
+    # Read the workflow only if its status may not be PENDING, or if the answer needs the field `each` of `onEach`.
     if not new or any(task.on_each for task in workflow.tasks.values()):
         try:
             shown = _read_summary(context, workflow_id)
@@ -136,10 +137,12 @@ def cancel_workflow(context: Context, request: Request) -> Reply:
     workflow_id = request.path["workflowId"]
     always = request.query.always
     if always is None:
+        # A second cancel also ends the tasks with `when: always`.
         # Decide this once, before the call: a repeated call to the store must not count as a second cancel.
         cancel_all = _read_summary(context, workflow_id)["cancelled"]
     else:
         cancel_all = always == "true"
+    # The tasks whose `when` has this value are not cancelled.
     spared = "" if cancel_all else "always"
     answer = retry_once(lambda: context.service.cancel_workflow(workflow_id, request.by, spared))
     if answer is Answer.NOT_FOUND:

@@ -18,6 +18,7 @@ from common.process.settings import Settings
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 from stage4_api.manager.poller import Poller
 
+# The name of the election in which the schedulers choose their leader.
 OFFICE = "scheduler"
 GROUPS = {"schedulers": "live-schedulers", "managers": "live-managers", "apis": "live-apis"}
 MAX_AGE = 2.0

@@ -33,12 +33,13 @@ class Poller(Service, Generic[T]):
         self._every = every
         self._first = first
         self._wanted = threading.Event()
+        # Whether the poller has stopped reading, because nobody has asked for the value since the last read.
         self._resting = False
         self.wakeup: threading.Event = threading.Event()
         self._changed = threading.Condition()
         self._value: T | None = None
         self._why: str | None = None
-        """Why the last read has failed; '' if it has succeeded, and None before the first read."""
+        """Why the last read has failed; '' if it has succeeded, and None until the first read has ended."""
         self._ended_at = 0.0
         """When the last read ended, by the monotonic clock."""
         self._began_at = 0.0
@@ -76,6 +77,7 @@ class Poller(Service, Generic[T]):
         Blocks for up to `first` seconds if there is no value yet, or if the poller was resting and its value is older
         than `max_age` seconds.
         """
+        # If the value is too old, this is the time at which its read ended, which identifies that read.
         outdated_read = None
         if self._resting and self._clock.monotonic() - self._ended_at > max_age:
             outdated_read = self._ended_at
@@ -83,6 +85,7 @@ class Poller(Service, Generic[T]):
         if self._resting:
             self.wakeup.set()
         with self._changed:
+            # Wait until a read has ended (`_why` is None before that), and it is not the outdated one.
             self._changed.wait_for(lambda: self._why is not None and self._ended_at != outdated_read, self._first)
             if self._why is None:
                 return None, {"name": self._source, "ok": False, "why": "no answer", "age": None, "took": None}

@@ -65,6 +65,7 @@ def methods(service: TaskService) -> Methods:
         arguments = [codec.read(payload[name]) for name, codec in parameters]
         result = call.result.write(method(*arguments))
         if call.changes:
+            # Tests can crash the process here: the change is stored, but the caller has no answer yet.
             failpoint("call-carried-out")
         if call.result is LOG:
             return _fields_for_caller(result, payload)
@@ -100,11 +101,15 @@ class RemoteService(ServiceProxy):
 
         def ask(*given: Any, **named: Any) -> Any:
             payload = operation.payload(operation.values(given, named))
+            # Whether the client may send the call again, to another task-manager, if its answer is lost.
             again = call.repeatable(payload)
             if call.result is LOG:
+                # The result is a LogPage. These flags tell the task-manager that this caller can read all its fields;
+                # without them, it sends only those that version 0.1.0 knew.
                 payload |= {EXACT: True, WITH_TAIL: True}
             options = {}
             if call.private and call.private(payload):
+                # The call may carry a secret, so without TLS the client prefers a task-manager on this machine.
                 options["private"] = True
             try:
                 result = self._caller.call(call.name, payload, again=again, **options)

@@ -1,4 +1,8 @@
-"""The guards of stage 5 in the one admission (common.features.admission.admit). Internal."""
+"""The guards of stage 5 in the one admission (common.features.admission.admit). Internal.
+
+All work passes the admission before it is stored or runs again; `work.way` says how it has arrived. The *start gate* is
+the later check, when an agent asks whether an attempt may start. *Trusted* means that an admin is behind it.
+"""
 
 from functools import cache
 
@@ -39,7 +43,7 @@ class Admission(stage5.Admission):
     """Secrets are checked again when they are used: at the start gate, and when a notification is sent."""
 
     def __init__(self, store: BasicStore) -> None:
-        # Somebody may push a task of stage 5 to the agent of stage 1.
+        # Somebody may push a task of stage 5 to the agent of stage 1, whose store lacks the methods of these checks.
         self._store = store.extended(TaskStore)
 
     def check(self, work: Work) -> None:
@@ -47,12 +51,14 @@ class Admission(stage5.Admission):
         Borders(self._store).check(work)
         self._check_retry_of_child(work)
         # Foreign secrets are refused first, because the next answer depends on whether a secret exists.
+        # `read_for` raises for them; its result is not needed.
         SecretStore(self._store).read_for(work.project, _secrets_of_definition(work), work.refusal)
         self._check_needs_admin(work)
         _check_submits(self._store, work)
         check_agents(self._store, work)
         self._check_machines(work)
         self._require_steps_feature(work)
+        # These tasks are unrelated, and a refusal by one of the checks below would stop all of them.
         if work.way is Way.RETRY_MANY:
             return
         self._check_budget(work)
@@ -119,7 +125,7 @@ class Admission(stage5.Admission):
         else:
             trusted = caller.get().trusted
         if trusted and isinstance(work, JobChange):
-            # An admin's `dts apply` may be about to store the jobs in between.
+            # An admin's `dts apply` stores several jobs, so those that this one names may be about to change.
             return
         for job_id in _jobs_on_each(work):
             if why := why_not_on_each(self._store, job_id, trusted=trusted):
@@ -174,6 +180,7 @@ def _jobs_on_each(work: Work) -> list[str]:
 
 
 def _secrets_of_definition(work: Work) -> list[str]:
+    """Return the names of all secrets that a job or schedule uses, if the work stores one; otherwise none."""
     if work.way not in (Way.DEFINE, Way.DRAFT):
         return []
     names = [name for task in work.tasks for name in task.secret_names]
@@ -185,6 +192,7 @@ def _secrets_of_definition(work: Work) -> list[str]:
 
 
 def _job_of(task: TaskSpec, work: Work) -> str:
+    """Return the id of the job for which a task runs: its own, or else that of its workflow or of the work."""
     run = _run_of(task)
     if not run and work.around:
         run = _run_of(work.around[0])
@@ -210,7 +218,10 @@ def _is_by_task(work: Work) -> bool:
 
 
 def _check_submits(store: TaskStore, work: Work) -> None:
-    """Refuse `submits` under an approval as early as possible. The start gate finds the remaining cases."""
+    """Refuse a task that needs an approval and also has `submits`, with which it could submit further tasks.
+
+    This refuses it as early as possible. The start gate finds the remaining cases.
+    """
     if work.way in (Way.TIME, Way.RETRY_MANY):
         return
     if work.way is Way.RETRY:
@@ -236,6 +247,7 @@ def _needs_approval(task: TaskSpec, work: Work) -> bool:
     """Return whether the job that is being stored, the task itself, or its run has an approval."""
     if isinstance(work, JobChange) and work.new and work.new.approval:
         return True
+    # `vars`, because TaskSpec has no such field; only some of its subclasses do.
     if vars(task).get("approval"):
         return True
     run = _run_of(task)
@@ -249,6 +261,7 @@ def _can_submit(task: TaskSpec, work: Work, jobs: Lookup) -> bool:
     # Only for a run, because `dts apply` may be about to change the job that a definition names.
     if work.way is not Way.RUN:
         return False
+    # `vars`, because only the steps of workflows have the field `job`.
     job_id = vars(task).get("job")
     return bool(job_id and _has_submits(jobs, job_id))
 

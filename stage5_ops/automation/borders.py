@@ -50,6 +50,7 @@ class Borders:
 
     def _why_no_retry(self, work: Work) -> str:
         runs: Iterable[StoredRun] = ()
+        # The runs are needed only to detect a removed project, and the default project is never removed.
         if work.project != DEFAULT_PROJECT:
             # The tasks of such a retry belong to one run, so the first one is enough.
             ids = [task.task_id or "" for task in work.tasks[:1] if isinstance(task, Submission)]
@@ -96,6 +97,7 @@ class Borders:
         return any(run.created_at and run.created_at <= since for run in runs)
 
     def _why_not_again(self, project: str, runs: Iterable[StoredRun], jobs: Iterable[str]) -> str:
+        """Return why these runs can't be retried or copied: their project is gone, or a job has left it. Else ''."""
         if self._was_removed(project, runs):
             return phrase("project.removed", "its project {} was removed, so it can't run again", project)
         for job_id in jobs:
@@ -116,6 +118,7 @@ def _jobs_of(work: Work) -> list[str]:
     for task in work.tasks:
         if isinstance(task, MayBeRun) and task.job_run:
             jobs.add(task.job_run.job_id)
+        # `vars`, because only the steps of workflows have the field `job`.
         jobs.add(vars(task).get("job"))
     return sorted(job for job in jobs if job)
 
@@ -129,6 +132,7 @@ def _chosen_id(part: object) -> str | None:
 
 
 def _wrong_id(part: object, project: str) -> Iterator[str]:
+    """Yield a reason if the id that the caller chose for a task or workflow does not fit the project."""
     chosen = _chosen_id(part)
     if not chosen:
         return

@@ -64,8 +64,10 @@ def authorize_request(console: Console, page: PageRoute) -> PageRequest:
     visit = PageRequest(console, session, request_catalogue(request), None, console.settings.api)
     visit.messages = _messages(console)
     g.visit = visit
+    # True if the request has no cookie, or a forged or expired one. `finish_response` then sets a new cookie.
     g.new_session = existing_session is None
     if request.method == "POST" and LIVE not in request.headers:
+        # A person has sent a form, which has its own time limit for calls to task-managers.
         use_form_limit()
     _check_session(visit, page)
     if page.role and not page.server:
@@ -136,6 +138,7 @@ def origin() -> str:
 
 def safe_return_path(wanted: str) -> str:
     """Return the page to open after the login. Anything but a path of the console becomes `/`."""
+    # The lookbehind refuses two slashes in a row, because a browser reads //host as the address of another site.
     is_local_path = re.fullmatch(r"/(?:[A-Za-z0-9._~%=&?:,+/-](?<!//))*", wanted)
     if not is_local_path:
         return "/"
@@ -177,6 +180,7 @@ def _check_session(visit: PageRequest, page: PageRoute) -> None:
     if not visit.session.name:
         if role is None:
             return
+        # `g.new_session` means that no valid session was found. So if a cookie was sent, it is forged or has expired.
         has_invalid_cookie = _cookie_name(console, "session") in request.cookies and g.new_session
         if has_invalid_cookie:
             raise NoSession("login.ended")
@@ -185,7 +189,8 @@ def _check_session(visit: PageRequest, page: PageRoute) -> None:
         token = token_of_session(visit.session, console)
         logged_out = token is not None and _has_logged_out(visit.session, console)
     except Problem as problem:
-        # The store can't be asked now. The session goes on afterwards, and logging out still works.
+        # The store can't be reached, so the session can't be checked. Keep its cookie, so that it works again when
+        # the store is back. Public pages are still served, so logging out works.
         visit.unchecked = str(problem.__cause__)
         if role is not None:
             raise
@@ -194,14 +199,17 @@ def _check_session(visit: PageRequest, page: PageRoute) -> None:
 
 
 def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute, *, logged_out: bool) -> None:
+    """Give the visit its session's token and role, and check the page's role. If the session has ended, drop it."""
     console = visit.console
     role = page.role
     if token is None or logged_out:
         # A token that was removed or has expired ends its sessions, also if a new one gets the same name.
+        # The text "login.ended" asks to log in again, and "login.over" to use another token.
         if visit.session.secret or logged_out:
             why = "login.ended"
         else:
             why = "login.over"
+        # A session without a token replaces the cookie, which logs the browser out.
         log_in(visit, new_session(console.seal, console.context.clock.time()))
         if role is None:
             return
@@ -239,8 +247,10 @@ def _has_logged_out(session: Session, console: Console) -> bool:
     While the store can't be reached, its last answer is enough for a GET, but not for a POST.
     """
     try:
+        # A person's session has a secret, and is itself in the store. `token_of_session` has checked it already.
         ended = not session.secret and console.has_logged_out(console.context.service, session)
         if request.method == "POST" and not ended:
+            # `stale` says whether this request got a cached answer, because the store could not be reached.
             stale_answer = stale()
             if stale_answer:
                 raise Unavailable(stale_answer.why)
@@ -253,6 +263,7 @@ def _has_logged_out(session: Session, console: Console) -> bool:
 
 
 def _check_post(visit: PageRequest, page: PageRoute) -> None:
+    """Limit the size of a form, and refuse it unless it comes from a page of the console and of this session."""
     request.max_content_length = TALL_FORM if page.tall else FORM
     request.max_form_memory_size = request.max_content_length
     if not _is_same_origin():
@@ -289,6 +300,7 @@ def _is_same_origin() -> bool:
 
 
 def _messages(console: Console) -> list[FlashMessage]:
+    """Return the messages that the previous request has left for this page, in a signed cookie."""
     cookie = request.cookies.get(_cookie_name(console, "pending"), "")
     found = console.seal.opened("pending", cookie)
     return [FlashMessage(text_id, kind, values) for text_id, kind, values in found.get("t", ())]

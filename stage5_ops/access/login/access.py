@@ -20,6 +20,7 @@ def create_logins(
     # Imported here, so that an API without logins loads none of it.
     from stage5_ops.access.login.config import checked_config
 
+    # Before the next import, so that a missing library is reported with the command that installs it.
     checked_config(path)
     from stage5_ops.access.login.service import LoginService
 

@@ -1,4 +1,8 @@
-"""SecretGate: the part of the start gate that gives a task its secrets, or fails it. Internal."""
+"""SecretGate: the part of the start gate that gives a task its secrets, or fails it. Internal.
+
+Before an agent starts an attempt, it asks the start gate. The answer for each attempt is a Grant, with the task's
+fields.
+"""
 
 import json
 import logging
@@ -39,6 +43,7 @@ class SecretGate:
 
         An attempt that may not have its secrets is reported as FAILED, and its answer becomes TERMINAL.
         """
+        # A boot is one run of an agent's process, so all attempts have the same agent.
         agent = attempts[0].agent
         labels = self._labels(agent)
         answers = list(grants)
@@ -56,6 +61,7 @@ class SecretGate:
                 answers[at] = Grant(Answer.TERMINAL, {})
                 continue
             if values:
+                # Only the use of stored secrets is recorded, and the attempt's own token is not one of them.
                 if stored := {name: value for name, value in values.items() if name != ATTEMPT_TOKEN}:
                     given[attempt] = SecretValues(stored)
                 answers[at] = Grant(answer, fields | {GRANTED: json.dumps(dict(values), ensure_ascii=False)})
@@ -106,6 +112,7 @@ class SecretGate:
         is_automatic_retry = task.failures or task.lost
         if is_automatic_retry:
             return True
+        # A retry by hand sets `vouched`: to "1" if an admin has named the task, and otherwise to "0".
         retried_without_admin = stored.vouched == "0"
         if retried_without_admin:
             return False
@@ -117,6 +124,7 @@ class SecretGate:
         (workflow,) = self._store.workflows([task.workflow])
         if not workflow:
             return False
+        # An operator could have kept the step waiting, unless the workflow is an admin's or is the job's own run.
         return workflow.trust.trusted or workflow.job_id == task.job.job_id
 
     def _labels(self, agent: str) -> dict[str, str]:

@@ -109,6 +109,10 @@ class TokenCache(StoredTokens):
         threading.Thread(target=as_server(self._record_use), args=(token,), name="token-use", daemon=True).start()
 
     def _find(self, lookup: Callable[[_Copy], Token | None], *, refused_before: bool = False) -> Token | None:
+        """Apply `lookup` to a copy that is new enough. Blocks if there is none yet. Raises Unavailable.
+
+        A token that is known, or was `refused_before`, may use a copy up to MAX_AGE seconds old.
+        """
         with self._changed:
             arrived = self._clock.monotonic()
             if refused_before or lookup(self._copy):
@@ -160,11 +164,13 @@ class TokenCache(StoredTokens):
                 by_name={token.name: token for token in tokens},
             )
             with self._changed:
+                # A slow call must not replace the copy of a call that began after it.
                 if asked >= self._copy.asked:
                     self._copy = copy
                     self._recorded = {key: at for key, at in self._recorded.items() if key in copy.by_digest}
         except DtsError as error:
             with self._changed:
+                # Calls can end in any order. Failures compare by `asked`, so this keeps that of the newest call.
                 self._failure = max(self._failure, _Failure(asked, str(error)))
         finally:
             with self._changed:

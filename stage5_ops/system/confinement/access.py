@@ -45,12 +45,14 @@ class Rules(RunnerRules):
     def confine(self, context: Context, token: Token | None, project: str) -> Context:
         # An API without tokens treats everybody as an admin.
         rights = token.rights if token else Rights((Grant(Role.ADMIN),))
+        # The caller has roles in projects, so its requests get only a share of the API's workers and streams.
         if rights.limited:
             projects = {grant.project for grant in rights.grants if grant.project}
             working = ProjectWorkers(context.working, projects)
             streams = ProjectStreams(context.streams, projects)
             # A team that waits for its own share is no overload, and must not delay the tasks of other teams.
             context = replace(context, working=working, streams=streams, record_wait=lambda _: None)
+        # It is the token of an attempt, with which a task submits tasks and reads them. It has exactly one grant.
         if token and token.task_id:
             if project not in ("", token.grants[0].project):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
@@ -65,5 +67,6 @@ def _only_project_of_operator(rights: Rights) -> str:
     """Return the project in which the caller is an operator, if there is exactly one; otherwise ''."""
     projects = rights.projects(Role.OPERATOR)
     if projects and len(projects) == 1:
+        # `min` only takes the single element out of the set.
         return min(projects)
     return ""

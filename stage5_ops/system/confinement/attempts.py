@@ -1,4 +1,7 @@
-"""Internal. The routes and operations that the token of an attempt may use. All others are refused."""
+"""Internal. The routes and operations that the token of an attempt may use. All others are refused.
+
+A task with `submits` gets such a token for each attempt. It may submit tasks and read these descendants.
+"""
 
 import re
 from collections.abc import Callable, Sequence
@@ -71,14 +74,17 @@ class AttemptService(ServiceProxy):
         return partial(self._read, operation)
 
     def _read(self, operation: Operation, /, *given: Any, **named: Any) -> Any:
+        """Carry out one of _READS, with the ids hidden that the attempt may not read. Other operations are refused."""
         if operation.name not in _READS:
             raise NeedsAdmin(ONLY_DESCENDANTS)
+        # In all of _READS, the first argument is one id or a list of ids.
         first, *others = operation.values(given, named)
         if isinstance(first, str):
             (first,) = self._hide_foreign(operation, [first])
         else:
             first = self._hide_foreign(operation, list(first))
         found = getattr(self._service, operation.name)(first, *others)
+        # A task that waits for its descendants keeps its slot. Refuse the wait if that is a deadlock.
         if self._is_get and _is_unfinished(operation, found):
             # Task-managers before 0.16.0 lack the operation.
             with suppress(UnknownMethod):

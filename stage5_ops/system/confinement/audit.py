@@ -23,6 +23,7 @@ from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from stage5_ops.base.problems import split_id
 from stage5_ops.system.confinement.operations import StoreOwners
 
+# The kinds of things whose project follows from the prefix of their name.
 _NAMED = ("job", "schedule", "calendar", "secret")
 
 
@@ -42,6 +43,7 @@ def page_of_projects(
     for project in read_projects(store.redis, store.keys).values():
         if project.id not in projects:
             continue
+        # Entries from before the project was created belong to a removed project with the same id.
         since = max(filter(None, (query.since, project.since)), key=bound_ms, default="")
         # The default project has no index of its own: its entries are those of the whole log that have no project.
         index = "" if project.id == DEFAULT_PROJECT else project.id
@@ -50,7 +52,8 @@ def page_of_projects(
             if index or not entry["project"]:
                 entries[entry["entryId"]] = entry
         cursors.append(next_cursor)
-    # One of the projects may have unread entries before the latest cursor.
+    # Pages go from new to old. Beyond the newest cursor, one project has entries that were not read yet, so the
+    # merged page must end there.
     next_cursor = max(cursors, key=_order, default="")
     ids = [entry_id for entry_id in entries if _order(entry_id) >= _order(next_cursor)]
     ids.sort(key=_order, reverse=True)
@@ -60,6 +63,7 @@ def page_of_projects(
 
 
 def _order(entry_id: str) -> list[int]:
+    """Return the sort key of an id like 1700000000000-3. An empty cursor sorts before all ids."""
     return [int(part) for part in entry_id.split("-") if part]
 
 
@@ -71,6 +75,7 @@ class _EntryOwners:
         self._projects = read_projects(store.redis, store.keys).keys() - {DEFAULT_PROJECT}
 
     def split(self, entry: AuditEntry) -> Iterator[AuditEntry]:
+        """Yield the entry with its projects: one copy per project, if it is about tasks, workflows or schedules."""
         noun = entry.verb.partition(".")[0]
         if not entry.ids or noun not in ("task", "workflow", "schedule"):
             yield replace(entry, projects=self._existing(self._of_entry(noun, entry)))
@@ -82,6 +87,7 @@ class _EntryOwners:
             yield replace(entry, ids=ids, projects=self._existing([project]))
 
     def _of_entry(self, noun: str, entry: AuditEntry) -> Sequence[str]:
+        """Return the projects of an entry that is not split. `noun` is the first part of its verb, like `job`."""
         first = entry.ids[:1]
         others = entry.ids[1:]
         if noun == REFUSED:
@@ -91,7 +97,7 @@ class _EntryOwners:
             if project:
                 return [project]
         if noun == "agent":
-            # The entries of loans also name the guest.
+            # If a machine is lent, the entry's other ids name the project that borrows it.
             return [*self._owners(noun, first), *others]
         if noun in (*_NAMED, "project", "join-token", "token") and entry.verb != REVOKED:
             if entry.verb == USED:
@@ -102,6 +108,7 @@ class _EntryOwners:
 
     def _of_refusal(self, entry: AuditEntry) -> Sequence[str]:
         if not entry.ids:
+            # `by` has the form "api/name", where the name is that of a token or a person.
             caller_name = entry.by.partition("/")[2]
             return self._of_caller(caller_name)
         # Refused hooks name their job, and refused approvals their task.
@@ -115,6 +122,7 @@ class _EntryOwners:
         if noun == "token":
             return [project for name in ids for project in self._of_caller(name)]
         if noun == "join-token":
+            # The time 0 will do, because only ids and projects are needed.
             tokens = JoinTokens(store.redis, store.keys).all(0)
             return [token["project"] for token in tokens if token["tokenId"] in ids]
         if noun == "project":
@@ -137,4 +145,5 @@ class _EntryOwners:
         return {record["name"]: record["projects"] for record in TokenStore(self._store).records()}
 
     def _existing(self, projects: Sequence[str]) -> tuple[str, ...]:
+        """Return these projects without repetitions, and without removed ones and the default project."""
         return tuple(project for project in dict.fromkeys(projects) if project in self._projects)

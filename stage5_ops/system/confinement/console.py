@@ -22,6 +22,7 @@ _IN_PATH = {
 
 def choices(visit: PageRequest) -> list[str]:
     """Return the projects in which the visitor has a role."""
+    # None means that the visitor has the role on the whole server, and so in all projects.
     if visit.rights.projects(Role.VIEWER) is not None:
         return sorted({grant.project for grant in visit.rights.grants if grant.project})
     with suppress(DtsError):

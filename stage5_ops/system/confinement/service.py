@@ -1,6 +1,10 @@
 """Internal. The one check: every call of a runner, or of somebody with a project, passes ConfinedService.
 
 The declaration of the operation says where its project comes from; see common.features.operations.declarations.From.
+
+A thing is *foreign* if the caller may not even see it. A *runner* is a caller whose grant covers only the jobs that
+match its *patterns*. `Rights.projects(role)` returns the projects in which the caller has a role, or None if it has the
+role on the whole server.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -63,6 +67,7 @@ class ConfinedService(ServiceProxy):
         """Refuse a call, or return how to carry it out. It changes `arguments`, to hide what the caller may not see."""
         role = operation.role
         source = operation.project
+        # An operation that declares no role is refused to every confined caller.
         if role is None:
             raise refusals.only_for_server(Role.ADMIN)
         if source in _BY_ID:
@@ -116,6 +121,7 @@ class ConfinedService(ServiceProxy):
         rights = self._rights
         projects = permit.touched or [EVERYWHERE]
         admin = all(rights.allows(Role.ADMIN, project) for project in projects)
+        # Some operations take an argument `admin`, which so far is true for an admin of any project.
         if "admin" in arguments:
             arguments["admin"] = arguments["admin"] and admin
         who = caller.get()
@@ -143,6 +149,8 @@ class ConfinedService(ServiceProxy):
 
     def _hide_foreign(self, operation: Operation, role: Role, arguments: dict[str, Any]) -> set[str]:
         """Replace the foreign ids among the arguments by NOTHING. Returns the projects of the other ids."""
+        # These are the names of the parameters. An operation of _BY_ID has its ids in the first parameter, and in those
+        # named `…_ids`; see From.TASK.
         first, *others = arguments
         names_with_ids = [first] + [name for name in others if name.endswith("_ids")]
         touched: set[str] = set()
@@ -180,6 +188,7 @@ class ConfinedService(ServiceProxy):
         return projects
 
     def _check_start(self, operation: Operation, name: str) -> None:
+        """Refuse to start a job or schedule outside the chosen project. Other operations pass."""
         if operation.name in _STARTS and name != NOTHING:
             self._check_choice(Role.RUNNER, name)
 
@@ -205,6 +214,7 @@ class ConfinedService(ServiceProxy):
             scope = self._rights.projects(role)
         scope_is_empty = scope == frozenset()
         if named and not scope_is_empty:
+            # `callers_project` chooses the project for work that names none, from the scope of the current caller.
             with called_by(replace(caller.get(), scope=scope)):
                 scope = frozenset(project or callers_project() for project in named)
             if len(scope) > 1:
@@ -222,6 +232,7 @@ class ConfinedService(ServiceProxy):
 
     def _owners(self, source: From, ids: Sequence[str]) -> list[Owner]:
         if not self._rights.limited:
+            # The caller's roles are the same in all projects, so the owners need not be looked up.
             return [Owner()] * len(ids)
         unknown = [thing for thing in dict.fromkeys(ids) if (source, thing) not in self._known]
         if unknown:
@@ -238,6 +249,7 @@ def _first_argument(arguments: dict[str, Any]) -> Any:
 
 
 def _named_projects(arguments: dict[str, Any]) -> set[str]:
+    """Return the projects that new tasks or a new workflow name, with "" for those that name none."""
     if "submissions" in arguments:
         work = arguments["submissions"]
     else:
@@ -255,7 +267,7 @@ def _job_patterns(grants: Iterable[Grant], project: str) -> list[str]:
 
 
 def _lists_of_runner(rights: Rights, chosen: str) -> tuple[frozenset[str] | None, list[str]]:
-    """Return the projects and the job patterns for the lists of a runner."""
+    """Return the projects and the job patterns to which lists of jobs and runs are limited for a runner."""
     grants = sorted(grant for grant in rights.grants if grant.jobs)
     if chosen or not grants:
         return frozenset([chosen]), _job_patterns(grants, chosen)

@@ -8,6 +8,7 @@ PARTS = 4
 """A team gets one of so many parts of the workers. More would slow the others, because all share one interpreter."""
 
 _lock = threading.Lock()
+# For the workers of each task-api, the share of each set of projects.
 _shares: WeakKeyDictionary[threading.Semaphore, dict[frozenset[str], threading.Semaphore]] = WeakKeyDictionary()
 
 
@@ -36,6 +37,7 @@ class ProjectWorkers(threading.BoundedSemaphore):
             return False
         return True
 
+    # Semaphore binds `__enter__` to its own `acquire`, so `with` would bypass the method above.
     __enter__ = acquire
 
     def release(self, n: int = 1) -> None:

@@ -1,6 +1,9 @@
 """Internal. The operations that runners may use, and what they see of the answers.
 
 ConfinedService has checked the ids before, and has filled in the argument `patterns`.
+
+A runner is a caller that may only run, cancel and read the jobs that match its patterns. A job is *foreign* if it does
+not match them, although a step of the runner's workflow may run it.
 """
 
 import hashlib
@@ -66,6 +69,7 @@ class RunnerService(ServiceProxy):
     @classmethod
     def offers(cls, operation: Operation) -> bool:
         """Return whether runners may use an operation."""
+        # Each public method of this class has the name of the operation whose answer it filters.
         return operation.name in _UNCHANGED or operation.name in vars(cls)
 
     def _method(self, operation: Operation) -> Callable[..., Any]:
@@ -117,6 +121,7 @@ class RunnerService(ServiceProxy):
         page = self._runs.find_runs(_without_definition(query), self._patterns, limit, cursor)
         # The indexes of the runner's jobs have applied `jobs`.
         rest_of_query = replace(query, jobs=())
+        # The other filters are applied to what the runner sees of each task; see `_without_definition`.
         shown = [task for task in map(self._view, page.tasks) if matches_query(rest_of_query, task)]
         return Page(shown, page.next_cursor)
 
@@ -185,6 +190,7 @@ class RunnerService(ServiceProxy):
         try:
             yield
         except (InvalidJob, InvalidTask, InvalidWorkflow) as error:
+            # The error that a run would be too large is shown as it is.
             if is_about_budget(str(error)):
                 raise
             log.warning("the runner %s can't use the job %s: %s", self._name, job_id, error)
@@ -192,6 +198,7 @@ class RunnerService(ServiceProxy):
             raise type(error)(why) from None
 
     def _read_job(self, workflow_id: str) -> JobRun | None:
+        """Return the job run that a workflow is; None if the workflow is missing, or is not the run of a job."""
         try:
             workflow = self._service.workflow_steps(workflow_id)
         except UnknownMethod:
@@ -203,6 +210,7 @@ class RunnerService(ServiceProxy):
         return JobRun.of(job) if job else None
 
     def _view(self, task: Task) -> Task:
+        """Return what the runner may see of a task."""
         own_job = bool(task.job and self._owns(From.NAME, task.job.job_id))
         if not own_job:
             # A step of the runner's workflow that names a foreign job is shown as part of that workflow's run.

@@ -229,6 +229,7 @@ def _error_view(result: Result, timeout: float, *, own_workflow: bool) -> str:
     exit_code = result.exit_code or 0
     if result.reason is Reason.SIGNAL and exit_code > _SIGNALLED:
         signal_number = exit_code - _SIGNALLED
+        # `exit_result` takes a signal as a negative number, like the returncode of a subprocess.
         return exit_result(-signal_number).error
     if result.reason is Reason.TIMEOUT:
         return stopped_result(result.reason, None, timeout).error
@@ -244,12 +245,13 @@ def _error_view(result: Result, timeout: float, *, own_workflow: bool) -> str:
 def _without_notes(error: str) -> str:
     """Cut off the notes that agents and the store append after a semicolon."""
     if "; " not in error:
-        # The same object keeps its phrase id.
+        # Return the same object: it may be a Phrase, whose id is needed to translate it, and a new string has none.
         return error
     return error.partition("; ")[0]
 
 
 def _why_waiting(why: str, *, own_workflow: bool) -> str:
+    """Return the reason why a task waits if a runner may see it, and otherwise a general text."""
     phrase_id = id_of(why)
     if phrase_id in _OWN_WAITS:
         return why
