@@ -1,4 +1,9 @@
-"""The leading scheduler gives a waiting task to an agent, or stores why the task waits."""
+"""The leading scheduler gives a waiting task to an agent, or stores why the task waits.
+
+A boot is one run of an agent, from its start to its end. An epoch is the number of a leader's term: the scripts answer
+FENCED to a leader with an old one. To park a task is to move it from the queue to a line, in which all tasks wait for
+the same agents. Their digest is a hash of what they require of an agent.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -78,6 +83,7 @@ class AssignOperations(BaseWriter):
         """
         keys = [self.keys.pending, self.keys.task_prefix, *map(self.keys.task, among[:limit])]
         answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
+        # The script returns only the id if a task's key is not a hash.
         no_fields = [""] * len(BRIEF)
         tasks = []
         for task_id, *values in answers:

@@ -1,4 +1,7 @@
-"""The base classes of the store's operations: they read the hashes of tasks, and call scripts on batches of tasks."""
+"""The base classes of the store's operations: they read the hashes of tasks, and call scripts on batches of tasks.
+
+A parked task waits outside the queue, in a line with all tasks that wait for the same agents, limit or rate.
+"""
 
 import logging
 import random
@@ -145,6 +148,7 @@ class BaseReader:
             leases = pipe.execute()
         by_agent = {}
         for name, lease in zip(names, leases, strict=True):
+            # With its id, the reason why an agent is unready can be translated.
             phrases = decode_phrases(lease.pop("unreadyId", ""))
             by_agent[name] = with_phrases(lease, phrases)
         return by_agent
@@ -162,6 +166,7 @@ class BaseReader:
         hashes: list[Hash] = []
         for flat in self._scripts.call("summaries", "", keys, [LISTED]):
             if flat is None:
+                # The key is not a hash. `_hashes` gets the same error from Redis.
                 hashes.append(ResponseError("WRONGTYPE"))
             else:
                 hashes.append(dict(zip(flat[::2], flat[1::2], strict=True)))
@@ -232,6 +237,7 @@ class BaseWriter(BaseReader):
         return self._limits.run_budget
 
     def _queues(self) -> list[str]:
+        """Return the keys that a script needs to move tasks between the delayed and the ready ones."""
         return [self.keys.delayed, self.keys.pending, self.keys.bell, self.keys.task_prefix]
 
     def _batch(
@@ -317,6 +323,7 @@ def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
 def decode_hash(fields: Hash) -> Task | None:
     """Read a task from its hash; None if the task does not exist. Raises CorruptTask."""
     if isinstance(fields, Exception):
+        # `redis_errors` converts the error of the Redis client to one of dts.
         with redis_errors():
             raise fields
     # A stub is what remains of a task that is only in the archive.

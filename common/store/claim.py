@@ -1,4 +1,7 @@
-"""Shortcuts that take two steps in one script: stage 1's `claim`, and a report with the next start. Internal."""
+"""Shortcuts that take two steps in one script: stage 1's `claim`, and a report with the next start. Internal.
+
+The bell is a Redis list that gets an element when a task is ready (wakeup.py).
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -56,6 +59,7 @@ class ClaimOperations(StartOperations):
         reported: list[Any] = []
         started: list[Any] = []
         if ends and attempts:
+            # From this last argument, the script finds where the inputs of `report` end and those of `start` begin.
             attempt_count: ScriptInput = ([], [len(attempts)])
             reported, started = yield self._build_call("report_and_start", agent, [*report, *start, attempt_count])
         elif ends:
@@ -83,6 +87,7 @@ class ClaimOperations(StartOperations):
         return script_keys, [agent, boot, min(limit, BATCH)]
 
     def _decode_claimed_tasks(self, reply: list[Any], agent: str, boot: str) -> list[Task] | None:
+        """Convert the answer of `claim`; None if the boot has no lease. Invalid tasks are failed and left out."""
         answer, *flat_hashes = reply
         if answer == Answer.FENCED:
             return None

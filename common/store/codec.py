@@ -52,11 +52,13 @@ def encode_submission(submission: Submission) -> list[str]:
         flat += ["usesProgress", "1"]
     store_hooks.add_marks(submission, flat)
     given = submission.__dict__
+    # The keys of limits and rates count only within a project, so they are stored with the project as a prefix.
     for name in store_hooks.KEYED:
         if given[name]:
             stored = {store_hooks.stored_key(submission.project, key): value for key, value in given[name].items()}
             given = given | {name: stored}
     optional_values = _get_optional_values(given)
+    # One comparison saves the loop over all optional fields if none of them is set.
     if optional_values != _OPTIONAL_DEFAULTS:
         flat += _encode_optional(optional_values)
     return flat
@@ -84,6 +86,7 @@ def decode_task(fields: dict[str, str]) -> Task:
     """Read a task from its hash. Raises CorruptTask if a field is invalid; unknown fields are ignored."""
     try:
         truncated: tuple[str, ...] = ()
+        # A hash that was read for a list has its long values cut, with a mark for each.
         if not fields.keys().isdisjoint(_EXCERPTED):
             truncated = tuple(name for mark, name in _EXCERPTED.items() if mark in fields)
             fields = fields | {
@@ -100,6 +103,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             remember_trace(task_id, trace_id_of(traceparent))
         request_id = get("requestId", "")
         if get("project"):
+            # The id is stored as "<project>=<id>", so that it counts only within its project.
             _project, _, request_id = request_id.partition("=")
         has_result = status in FINAL or get("reason")
         # The arguments are in the order of Task's fields. With keyword arguments, the call would take twice as long.
@@ -140,6 +144,7 @@ _EXCERPTED = {f"truncated:{name}": name for name in ("content", "args", "kwargs"
 
 
 def _is_json(name: str, fields: dict[str, str]) -> bool:
+    """Return whether a shortened field is JSON. `content` is JSON only if it is a list, which `argv` marks."""
     return name != "content" or "argv" in fields
 
 
@@ -149,6 +154,7 @@ def _repair_excerpt(text: str, *, is_json: bool) -> str:
     if is_json:
         return compact_json(from_json(text, allow_partial="trailing-strings"))
     if not text.strip():
+        # The content of a task must not be blank.
         return "..."
     return text
 
@@ -260,6 +266,7 @@ def _decode_spec(fields: dict[str, str]) -> TaskSpec:
         if text := fields[name]:
             attribute = _OPTIONAL[name].attribute
             values[attribute] = _DECODERS[name](text)
+    # Remove the project's prefix, which `encode_submission` has added to the keys of limits and rates.
     for name in store_hooks.KEYED:
         if values[name]:
             values[name] = {store_hooks.written_limit(key): value for key, value in dict(values[name]).items()}

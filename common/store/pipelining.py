@@ -23,6 +23,7 @@ def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
     timeout.
     """
     results: dict[int, T | Exception] = {}
+    # The next value to send to each unfinished operation. The first is None, which starts a generator.
     answers: dict[int, Any] = dict.fromkeys(range(len(operations)))
     while answers:
         calls: dict[int, ScriptCall] = {}

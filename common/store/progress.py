@@ -16,6 +16,7 @@ _RELIES = re.compile(r"""\$TASK_PROGRESS\b|\$\{TASK_PROGRESS\}|environ\[\\?["']T
 def relies_on_progress(spec: TaskSpec) -> bool:
     """Return whether the command would go wrong on an agent that does not set $TASK_PROGRESS."""
     content = str(spec.content)
+    # The quick search for the name comes first, so that most commands don't need the regular expression.
     return VARIABLE in content and VARIABLE not in spec.env and bool(_RELIES.search(content))
 
 

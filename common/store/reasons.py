@@ -1,6 +1,7 @@
 """Stores and reads the ids of the reasons in the histories of tasks and schedules (common.text.phrases). Internal.
 
-An entry has `[id, *values]` beside the English text. Entries of version 0.2.0 have no ids.
+An entry has `[id, *values]` beside the English text, so that the reason can be translated. Entries of version 0.2.0
+have no ids. Parked tasks wait outside the queue, in a line with all that need the same agents, and share a reason.
 """
 
 import json
@@ -66,6 +67,7 @@ def quota_reason(encoded: str) -> str:
 
 def within_quota(answer: str | list[str]) -> str:
     """Return the answer of a script. Raises QueueFull for a quota, and InvalidTask for a retry in a stopped step."""
+    # A refusal is a list of its kind and a detail. All other answers are plain text.
     if not isinstance(answer, list):
         return answer
     refusal = answer[0]

@@ -1,4 +1,8 @@
-"""An agent reports the output and the result of an attempt. Internal."""
+"""An agent reports the output and the result of an attempt. Internal.
+
+The head of a log is the start of the output. Once the head is full, the newest output of a running attempt is stored
+in a ring, the live tail.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -90,8 +94,10 @@ class ReportOperations(BaseWriter):
         result = end.result
         exit_code = "" if result.exit_code is None else result.exit_code
         budget = _encode_budget(result)
+        # The jitter varies the wait before the next attempt, so a final result needs none.
         jitter = self._jitter() if budget else ""
         proof = to_json(result.proof.record()).decode() if result.proof else ""
+        # Without the start gate, the store may not know yet when the attempt started.
         ms_since_start = milliseconds(end.seconds) if ungated else ""
         has_artifacts = "1" if result.has_artifacts else ""
         exception = to_json(result.exception).decode() if result.exception else ""
@@ -99,6 +105,7 @@ class ReportOperations(BaseWriter):
         if result.warnings:
             warnings = store_hooks.encode_warnings(warning_documents(result.warnings))
         duration_ms = 0
+        # No attempt can run for that long, so a larger value counts as unknown.
         if 0 < end.seconds < 2 * MAX_TIMEOUT:
             duration_ms = milliseconds(end.seconds)
         keys = [
@@ -128,6 +135,9 @@ def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Statu
 
 def _encode_budget(result: Result) -> str:
     """Return the budget that this result uses up: "retries", "lost" or "none"; '' if the result is final.
+
+    A task has one budget for its own failures, and one for failures of its agents. With "none", the task runs again
+    without using either.
 
     The time of a RetryAfter follows "retries" as JSON, because an argument of its own would slow every report.
     """

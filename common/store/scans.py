@@ -72,8 +72,8 @@ class ScanOperations(ClockOperations):
     def purge(self, by: str, limit: int = BATCH) -> int:
         """Delete up to `limit` ended tasks of each status that are older than the retention. Returns how many.
 
-        A system on hold keeps its tasks, so that an old backup can be inspected. With an archive, this deletes nothing,
-        because the archiver removes the tasks.
+        After a restore, the system is on hold until `dts server resume`. It keeps its tasks in that time, so that an
+        old backup can be inspected. With an archive, this deletes nothing, because the archiver removes the tasks.
         """
         with redis_errors():
             if self._limits.archived or self._redis.exists(self.keys.hold, self.keys.archive_id):
@@ -113,6 +113,8 @@ class ScanOperations(ClockOperations):
             fields = stored if isinstance(stored, dict) else {}
             attempts = _parse_attempts(fields.get("attempt", ""))
             first = 1
+            # Each part begins with the task's hash, because the script checks there whether it may delete the keys.
+            # It deletes the hash itself only with the last part.
             while attempts - first >= MAX_KEYS_PER_CALL:
                 logs = self._log_keys(task_id, first, first + MAX_KEYS_PER_CALL)
                 yield _KeysToDelete(task_id, [self.keys.task(task_id), *logs], is_last=False)

@@ -101,6 +101,7 @@ class StartOperations(ReportOperations):
         """
         grants: list[Grant] = []
         for batch in batches(attempts, BATCH):
+            # The limit is for the whole call. Once it is reached, 0 makes the gate answer FULL for later batches too.
             last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-BATCH:])
             max_bytes = 0 if last_batch_was_full else VALUES_AT_ONCE
             grants += self._ask_gate(batch, agent, boot, max_bytes)
@@ -115,6 +116,7 @@ class StartOperations(ReportOperations):
         if self.add_run_variables:
             self.add_run_variables([grant.fields for grant in grants if grant.fields])
         if self.secret_gate and any(map(_needs_secret_gate, grants)):
+            # The gate has granted the attempts to this agent and boot, whichever ones the given attempts name.
             own_attempts = [Attempt(attempt.task_id, attempt.attempt, agent, boot) for attempt in attempts]
             return self.secret_gate(own_attempts, grants)
         return grants
@@ -127,7 +129,10 @@ class StartOperations(ReportOperations):
         return [grant.answer for grant in self._ask_gate(attempts, agent, boot)]
 
     def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str, max_bytes: int | str = "") -> list[Grant]:
-        """Run the script `start`. `max_bytes` limits the answer as VALUES_AT_ONCE describes; '' means no limit."""
+        """Run the script `start`. `max_bytes` limits the answer as VALUES_AT_ONCE describes.
+
+        With '', the script applies no limit, and the grants have no fields.
+        """
         keys, args = self._encode_start_header(agent, boot, max_bytes)
         replies = self._batch("start", agent, keys, args, map(self._encode_start, attempts))
         return decode_grants(replies)
@@ -173,6 +178,7 @@ class StartOperations(ReportOperations):
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes)
         for fields in hashes:
+            # A hash still has this field only if the values that it shares with its workflow are gone.
             if fields.get(store_hooks.SHARED):
                 # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
                 fields["kwargs"] = "gone from the store; retry the workflow"
@@ -208,6 +214,7 @@ def decode_grants(answers: Iterable[Sequence[Any]]) -> list[Grant]:
 def fields_of(flat: list[str]) -> dict[str, str]:
     """Convert a list of alternating names and values to a dict. Internal."""
     texts = iter(flat)
+    # Both arguments are the same iterator, so each pair takes two consecutive texts.
     return dict(zip(texts, texts, strict=True))
 
 
@@ -237,6 +244,7 @@ def _read_needed_results(
             continue
         exit_code = int(needed.exit_code) if needed.exit_code else None
         output = b""
+        # A task's `input` can withhold the output of needed tasks, or allow only that of trusted ones.
         may_read_output = store_hooks.gives(fields.get("input"), needed.trusted == "1")
         if may_read_output:
             output = marked_end(as_bytes(str(log_end)), log_size)

@@ -65,6 +65,7 @@ class SubmitOperations(BaseWriter):
         A waiting task is CANCELLED at once. For a running task, the answer REQUESTED means that its agent will stop it.
         """
         items = ((self.keys.own(task_id), [task_id]) for task_id in task_ids)
+        # Only a task's hash names its agent, so the script gets the prefixes of the agents' keys and channels.
         shared = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
         return decode_answers(self._batch("cancel", by, shared, [self.keys.control_prefix], items))
 

@@ -1,7 +1,7 @@
 """The tasks that a leader assigned to this agent, and the inbox that asks for permission to start them.
 
 From stage 3 on, an OrderListener adds the attempts in the leader's orders to AssignedAttempts. In stage 2,
-QueuedAssignments reads the orders itself.
+QueuedAssignments reads the orders itself. A boot is one run of an agent, and each attempt is assigned to one boot.
 """
 
 import logging
@@ -208,6 +208,7 @@ class AssignedInbox:
         postponed: list[Attempt] = []
         for attempt, (answer, fields) in zip(requested, answers, strict=True):
             log_fields = {"task_id": attempt.task_id, "attempt": attempt.attempt}
+            # The answer had no room for this task's large values, so it is requested again.
             if answer is Answer.FULL:
                 postponed.append(attempt)
                 continue
@@ -219,6 +220,7 @@ class AssignedInbox:
             except CorruptTask as error:
                 log.warning("failed, because its data is invalid: %s", error, extra=log_fields)
                 failed.append(corrupt_task_result(attempt, error))
+        # Attempts with invalid data count too: they were granted, and must not be requested again.
         started = (attempt for attempt, (answer, _) in zip(requested, answers, strict=True) if answer.done)
         self._assigned.answered(started, postponed)
         if failed:
@@ -270,6 +272,7 @@ class QueuedAssignments(AssignedAttempts):
             return
         failpoint("work-received")
         for message in messages:
+            # The queue may still have orders for an earlier boot of this agent.
             if message.body.boot == self.boot:
                 self.add(message.body.tasks)
         # If this process dies now, no task is lost: the next check of the store finds these attempts.

@@ -56,6 +56,7 @@ class AgentRegistration(Service):
         self._was_registered = False
         self.wakeup = threading.Event()
         self._stop_wakes = forward(stop, self.wakeup)
+        """Whether setting `stop` also wakes this service. If not, `step` has to wait for `stop` itself."""
 
     def step(self) -> float:
         if self._stop.is_set():
@@ -86,6 +87,7 @@ class AgentRegistration(Service):
 
         def check_registration() -> str | None:
             """Return '' once the agent has registered, None while it still has time, and otherwise the problem."""
+            # `proved_until` is 0 without a registration. Only the first one matters here, so success is remembered.
             self._was_registered = self._was_registered or self.proved_until() > 0
             if self._was_registered:
                 return ""

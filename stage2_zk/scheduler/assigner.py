@@ -74,6 +74,7 @@ class Assigner(Service):
         try:
             stored = self._store.assign(chosen, self._term.leader, self._term.epoch)
         finally:
+            # Also after an error, because the store may have made the change and only its answer may be lost.
             self._on_assigned()
         failpoint("assignment-stored")
         answers = [answer for answer, _ in stored]

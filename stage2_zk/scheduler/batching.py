@@ -1,4 +1,8 @@
-"""ReadyBatches: decides when the Assigner reads ready tasks, and how many, in order to save round trips. Internal."""
+"""ReadyBatches: decides when the Assigner reads ready tasks, and how many, in order to save round trips. Internal.
+
+The bell is a Redis list that gets an element when a task is ready. While there are no tasks, the leader is quiet: its
+scans rest until `stir` wakes them. Parked tasks wait outside the queue until an agent can take them (parking.py).
+"""
 
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
@@ -96,6 +100,7 @@ class ReadyBatches:
         self._next_read_at = 0.0
         self._poll_slots_until = 0.0
         self._lacks_slots = False
+        """Whether the last step found no free slot for any task."""
         self._empty_until = 0.0
         """The monotonic time until which the queue is assumed to be empty, unless the bell rings."""
         self._unmarked: list[_SentBatch] = []
@@ -117,6 +122,8 @@ class ReadyBatches:
         finally:
             # Stir only after the assignment, so that the first task after a quiet time doesn't wait for the scans that
             # `stir` wakes.
+            # If the step waited, the bell has rung. `_offer` sets `_empty_until` again if it leaves the queue empty, so
+            # 0 means that tasks may still wait.
             may_have_work = waits_for_bell or not self._empty_until
             if self._activity and may_have_work:
                 self._activity.stir()
@@ -127,6 +134,7 @@ class ReadyBatches:
 
     def store_reasons(self, waiting: Sequence[Deferral]) -> None:
         """Park the tasks that no agent fits. Store why the others wait, if the reason has changed."""
+        # Only a task that no agent fits has a digest, which names the line to park it in.
         unplaceable = [deferral for deferral in waiting if deferral.digest]
         self.parking.park(unplaceable)
         self._parked += len(unplaceable)
@@ -134,6 +142,7 @@ class ReadyBatches:
         to_store = []
         for deferral in others:
             has_new_reason = self._stored_reasons.get(deferral.task_id) != deferral.why
+            # With `aside`, the same call takes the task out of the queue for a while, so it can't be skipped.
             if deferral.aside or has_new_reason:
                 to_store.append(deferral)
         self._stored_reasons = {deferral.task_id: deferral.why for deferral in others}
@@ -150,10 +159,12 @@ class ReadyBatches:
         self._lacks_slots = False
 
     def _offer(self, assign: Assign) -> float:
+        """Assign ready tasks if that is worth a read of the queue. Returns the seconds to rest afterwards."""
         self._placement.look()
         now = self._clock.monotonic()
         room = self._placement.room
         self._mark_due(now)
+        # If tasks were just parked, more of their kind may follow, and parking them needs no free slot.
         has_work = room or self._parked
         if not has_work and now < self._next_read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
@@ -161,6 +172,7 @@ class ReadyBatches:
             return LOOK_AGAIN
         self._next_read_at = now + READ_EVERY
         allowed = self.start_room() if self.start_room else LIMIT
+        # Too few tasks can start soon. Wait until a larger batch can.
         if allowed < FEW:
             return 2 * LOOK_AGAIN
         return self._offer_ready(assign, room, allowed, now)
@@ -188,6 +200,7 @@ class ReadyBatches:
         is_blocked = front_still_waits and not is_whole_queue and self._placement.room > 0
         if is_blocked:
             answers = [*answers, *self._assign_later_tasks(assign, ready, allowed - len(answers))]
+        # The store also answers STALE_STATE if it parks a task for a limit or a rate.
         if self.on_held_back and Answer.STALE_STATE in answers:
             self.on_held_back()
         if not answers and not self._parked:
@@ -200,6 +213,7 @@ class ReadyBatches:
 
     def _prepare_front(self, ready: Sequence[Task], *, is_whole_queue: bool) -> Sequence[Task]:
         """Return the tasks to assign first, with all fields that the choice of their agents needs."""
+        # Some agents don't understand all fields, and `ready` was read without most fields.
         if self._placement.mixed:
             ready = self._store.in_detail(ready)
         if is_whole_queue:
@@ -225,6 +239,7 @@ class ReadyBatches:
         return 0
 
     def _mark_due(self, now: float) -> None:
+        """Mark the attempts that were sent about MARK_WITHIN seconds ago, unless they have started meanwhile."""
         if not self._unmarked or now < self._unmarked[0].mark_at:
             return
         # Marks that are due soon share this round trip.
@@ -233,6 +248,7 @@ class ReadyBatches:
         del self._unmarked[: len(due)]
 
     def _mark_early(self) -> None:
+        """Mark all sent attempts now, because no further task is ready that the write could delay."""
         if self.marks_late:
             return
         self._mark_dispatched(_attempts_of(self._unmarked))

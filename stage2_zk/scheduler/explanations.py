@@ -1,4 +1,10 @@
-"""Explains why a task got its agent, or why it waits. An explanation is JSON, which is stored with the task."""
+"""Explains why a task got its agent, or why it waits. An explanation is JSON, which is stored with the task.
+
+A Phrase is a text with an id and values, with which it can be translated. An explanation is returned as a Phrase
+without an id, whose values are the messages in the JSON, so that the store can keep their ids too.
+
+In stage 5, the project that owns an agent can lend it to other projects. Their tasks run there as guests.
+"""
 
 import json
 from collections import Counter
@@ -41,6 +47,7 @@ def explain_choice(
     """
     loads = {agent.agent: _format_load(agent) for agent in islice(fitting, SHOWN)}
     chosen_load = loads.get(candidate.agent) or _format_load(candidate)
+    # `because` is the strategy's template, with placeholders like {load} for the values of the chosen agent.
     fields = placeholders(candidate)
     values = [fields[name] for name in values_of(because)]
     reason = Phrase(because.format_map(fields), id_of(because), *values)
@@ -59,6 +66,7 @@ def explain_choice(
 def explain_failure(strategy: str, error: StrategyFailed) -> str:
     """Explain that the task waits because its strategy has raised an error."""
     english = "the strategy {} failed: {}. Correct it, and restart the schedulers"
+    # A strategy's error can have any characters, including those that UTF-8 can't encode.
     error_text = str(error).encode(errors="replace").decode()
     failure = phrase("strategy-failed", english, strategy, error_text)
     reason = Phrase(UNPLACEABLE + failure, "unplaceable", failure)
@@ -164,6 +172,7 @@ def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str] | None:
 
 
 def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
+    """Return the short and the full reason for an agent that lacks these features, which the task needs."""
     if NOT_TRUSTED in lacks:
         english = "refuses untrusted tasks; an admin can submit this one, or store its job or schedule"
         return phrase("agents.untrusted", "refuse untrusted tasks"), phrase("agent.untrusted", english)
@@ -178,8 +187,10 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
 
 
 def _why_no_room(agent: Candidate, project: str) -> tuple[str, str]:
+    """Return the short and the full reason for an agent that fits the task, but takes none of this project now."""
     if agent.shut == UNREADY:
         return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", agent.unready)
+    # `shut` is "drained" or "quarantined" here.
     if agent.shut:
         return Phrase(f"are {agent.shut}", f"agents.{agent.shut}"), Phrase(agent.shut, f"agent.{agent.shut}")
     if project != agent.ownership.owner and agent.held < agent.slots:
@@ -216,7 +227,10 @@ def _describe_count(count: int, kind: str) -> str:
 
 
 def _format_load(agent: Candidate) -> str:
-    """Return a text like "3/4", or "3/4+2 busy 50%" for an agent with a window and a measured load."""
+    """Return a text like "3/4" for 3 tasks on 4 slots.
+
+    "3/4+2 busy 50%" is for an agent that may get 2 tasks in advance (its window), and has a measured load.
+    """
     load = f"{agent.held}/{agent.slots}"
     if agent.window:
         load += f"+{agent.window}"

@@ -11,6 +11,9 @@ from common.store.tasks import TaskStore
 class ForeignEpoch(Service):
     """Runs instead of a leader's services, until the stored epoch is deleted.
 
+    An epoch is the number of a leader's term, and ZooKeeper and Redis count terms separately. So after a change of
+    the registry, the store may have an epoch that the terms of this registry don't reach.
+
     It does not delete the epoch itself, because a scheduler of the other registry may still lead.
     """
 
@@ -30,5 +33,6 @@ class ForeignEpoch(Service):
         conflict = self._store.epoch_conflict(self._term.epoch)
         if conflict and not self._term.lost.is_set():
             raise BadSetting("; ".join(conflict))
+        # This term has none of a leader's services, so end it. The next term starts them.
         self._term.end("the stored epoch has changed")
         return 1.0

@@ -1,4 +1,8 @@
-"""Leader: the services that a scheduler runs while it leads."""
+"""Leader: the services that a scheduler runs while it leads.
+
+A term lasts from a scheduler's election until it stops leading. A bell is a Redis list on which a service waits for
+work. Services without work rest until the Waker finds some in the store (common/startup/waker.py).
+"""
 
 from collections.abc import Callable, Sequence
 
@@ -79,6 +83,8 @@ class Leader:
         self._narrow = narrow(self.store) if narrow else None
         keys = resources.keys
         waker = resources.waker
+        # Three kinds of work wake the services: tasks that are ready or with an agent, tasks that no agent can run,
+        # and tasks whose time has come.
         self.activity = waker.tasks
         self._unplaceable = waker.work(keys.agent_lines, keys.unplaceable)
         self._due = waker.work(
@@ -155,6 +161,8 @@ class Leader:
         schedules.interrupt = self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
         intake = Intake(pushed_tasks(resources, self._intake_client, "leader"), store, term.leader, resources.ids)
+        # The numbers are seconds between two steps while a service has no work. For 0 see `slowed`. `alone` applies
+        # instead in a server that is the only user of its store.
         return [
             self.slowed(RedisFailoverScan(self._leases, term), 2),
             self.activity.wakes(live, 4, alone=4),

@@ -105,6 +105,7 @@ class LiveAgents(Service):
             known[name] = record, agent
         self._known = known
         live = [agent for _, agent in known.values() if agent]
+        # Callers detect a change by the identity of the list, so an equal list must not replace it.
         if set(live) != set(self._agents):
             self._agents = live
 

@@ -1,7 +1,9 @@
 """Overtaking: finds tasks for agents with room while the front of the queue waits for full agents. Internal.
 
 Without it, a backlog for one machine would keep all other machines idle. Most of a long backlog is parked, so that the
-queue stays short enough to search.
+queue stays short enough to search: those tasks leave the queue until `Parking.wake` puts them back.
+
+A line is a project's tasks with equal requirements, in the order of the queue. These lines exist only in memory.
 """
 
 from collections import defaultdict
@@ -32,6 +34,7 @@ class Overtaking:
 
     def __init__(self, store: TaskStore, choices: Placement, clock: Clock, parking: Parking | None = None) -> None:
         self._placement = choices
+        # A function from a project to its lines. The cache keeps them between calls, until `forget`.
         self._lines_of = cache(partial(_Lines, store, choices, clock, parking))
         self.is_searching = False
         """Whether the last call of `next_tasks` has left a part of the queue unread."""
@@ -89,6 +92,7 @@ class _Lines:
     ) -> None:
         self._parking = parking
         self._woken = 0
+        """The value of `Parking.woken` when the queue was last read."""
         self._store = store
         self._placement = choices
         self._clock = clock
@@ -102,6 +106,7 @@ class _Lines:
     def next_tasks(self, most: int) -> list[Task]:
         """Return the first ready tasks for which an agent has room. Raises Unavailable."""
         self._update_lines()
+        # Collect the front of each line that can start. The keys sort by position, so the earliest tasks are chosen.
         line_of = {}
         for requirements, line in self._lines.items():
             if self._placement.has_room(requirements):

@@ -1,6 +1,7 @@
 """Parking: keeps tasks that no agent can take out of the queue, and wakes as many as can start. Internal.
 
-Tasks with equal requirements wait in one line, in the order of the queue. A line is open while an agent fits it.
+Tasks with equal requirements wait in one line, in the order of the queue. To wake a task is to put it back into the
+queue. A line is open while an agent fits it.
 ParkedTaskScan finds out which lines are open, and the assigner calls `wake` before it reads the queue.
 """
 
@@ -49,6 +50,7 @@ class Parking:
         wakes = []
         for line, requirements in self._open.copy().items():
             room = self._placement.room_with(requirements)
+            # No agent fits any more. ParkedTaskScan opens the line again when one does.
             if room is None:
                 del self._open[line]
             elif room:
@@ -60,5 +62,6 @@ class Parking:
         self._term.check([result.answer for result in results])
         for wake, result in zip(wakes, results, strict=True):
             self.woken += result.joined
+            # All tasks of the line are in the queue now.
             if not result.behind:
                 del self._open[wake.line]

@@ -1,4 +1,10 @@
-"""Placement: chooses an agent for each ready task, or finds out why the task has to wait."""
+"""Placement: chooses an agent for each ready task, or finds out why the task has to wait.
+
+An agent fits a task if it meets the task's requirements, even if it is full. Its window is the number of tasks that it
+may get in advance, beyond its slots. It is shut while it is drained, quarantined or unready, and then gets no tasks.
+A task that is set aside leaves the queue for some seconds. To narrow a task is to add labels that it needs for another
+reason, such as its secrets.
+"""
 
 import hashlib
 import logging
@@ -109,6 +115,7 @@ class Placement:
     def look_at_agents(self) -> bool:
         """Like `look`, without counting tasks. Returns whether the agents have changed."""
         live = self._agents()
+        # The list stays the same object until an agent changes.
         if live is not self._live:
             self._update_live_agents(live)
         now = self._clock.monotonic()
@@ -147,6 +154,7 @@ class Placement:
                 without_slot.append(task)
             else:
                 why = self._why_unplaceable(task, note)
+                # No agent fits. The digest makes the leader park the task, with all that have the same requirements.
                 deferrals.append(Deferral(task.task_id, why, ASIDE, digest_of(ready)))
         if not assignments:
             deferrals += self._explain_no_room(without_slot[:MAX_EXPLAINED])
@@ -170,6 +178,7 @@ class Placement:
 
     def requirements(self, tasks: Sequence[Task]) -> dict[str, Requirements]:
         """Return what each task asks of its agent, by the task's id."""
+        # The narrowed copies come last, so they replace their originals in the result.
         narrowed = [task for task, _ in self._narrow(tasks).values()]
         return {task.task_id: requirements_of(task) for task in (*tasks, *narrowed)}
 
@@ -213,6 +222,7 @@ class Placement:
         unready = {agent.agent: agent.unready for agent in live if agent.unready}
         if unready != self._unready:
             self._unready = unready
+            # Unready agents are shut, so update the shut agents at once.
             self._read_shut_at = 0.0
 
     def _update_shut_agents(self) -> None:
@@ -281,6 +291,7 @@ class Placement:
         self._credits.gave(candidate)
         self.slots.count_again(candidate)
         self._aside.pop(task.task_id, None)
+        # The store checks this limit again, in case the pool's count is out of date.
         limit = candidate.held + room_for(candidate, task.project)
         return Assignment(task.task_id, candidate.agent, candidate.boot, limit, why)
 

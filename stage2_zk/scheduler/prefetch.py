@@ -71,6 +71,7 @@ class PrefetchCredits:
         if now - measurement.measured_at >= SHORTEST:
             measurement = self._measure(candidate, measurement, held, now)
             self._rates[candidate] = measurement
+        # Below this rate, even one task would be more than AHEAD seconds of work.
         if self._is_stalled(candidate, now) or measurement.rate < 1 / AHEAD:
             return 0
         return min(LARGEST, math.ceil(measurement.rate * AHEAD))
@@ -97,6 +98,7 @@ class PrefetchCredits:
         """Return how many short tasks have ended. Long tasks that end together would look like a high rate."""
         changed_at, long_tasks = self._changed.get(candidate, (now, 0))
         if now - changed_at > STALLED:
+            # No task has ended for a while, so all that are running count as long.
             long_tasks = min(held_before, candidate.slots)
         ended = max(0, held_before - held)
         if ended or not held:

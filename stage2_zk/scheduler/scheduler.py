@@ -45,6 +45,7 @@ class Scheduler(Service):
 
     def step(self) -> float:
         if self._campaign is None:
+            # The campaign runs in the background, and calls `_lead` for each term. Later steps have nothing to do.
             self._campaign = self._registry.campaign(OFFICE, self._name, self._lead)
         return 60.0
 

@@ -17,7 +17,11 @@ TURN_EVERY = 0.5
 
 
 class SlotWatch:
-    """Gets a hint from Redis when an agent's list of tasks changes (decision 33). Only one thread may use it."""
+    """Gets a hint from Redis when an agent's list of tasks changes (decision 33). Only one thread may use it.
+
+    A hint is a message that a watched key has changed. It comes only once, and then the key must be watched again.
+    Hints can be lost, so the agents also take turns in being counted without one.
+    """
 
     def __init__(self, keys: Keys, clock: Clock, hints: KeyWatch | None = None) -> None:
         self._keys = keys
@@ -37,7 +41,7 @@ class SlotWatch:
         if len(agents) <= FEW:
             return agents
         changed = self._take_changed_agents(self._hints) if self._hints else []
-        # The window of an agent shrinks even if none of its tasks ends.
+        # An agent's window, the number of tasks that it may get in advance, shrinks even if none of its tasks ends.
         with_window = [agent for agent in agents if agent.window]
         return list(dict.fromkeys([*changed, *with_window, *self._next_turn()]))
 

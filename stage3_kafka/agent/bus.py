@@ -82,11 +82,13 @@ class OrderListener(Service):
     def _carry_out(self, order: Order) -> None:
         match order:
             case Dispatch():
+                # The leader sends tasks again, so an earlier drain is over.
                 self.draining.clear()
                 if log.isEnabledFor(logging.DEBUG):
                     log.debug("assigned", extra=task_fields(order.tasks))
                 if len(self._assigned) < BOUND:
                     returned = self._assigned.add(order.tasks)
+                    # The agent has given these back before, and the leader may not know that yet.
                     if returned:
                         self._report.returned(returned)
             case Cancel():

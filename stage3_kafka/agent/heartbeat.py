@@ -46,6 +46,7 @@ class LoadMeter:
         if work_directory:
             # The work directory itself changes with each boot.
             parent = str(work_directory.parent.absolute())
+            # A path can have bytes that are not UTF-8, and the heartbeat is sent as JSON.
             self.disk_path = parent.encode(errors="replace").decode()
         self._root = root
         self._cores = psutil.cpu_count() or 1
@@ -124,6 +125,7 @@ class AgentState:
         waiting = self.assigned.waiting()
         held = self.runs.keys()
         running = self.runs.busy()
+        # Without tasks, there are no processes to search for.
         load = self.load.measure(tasks=not self.runs.quiet())
         return Heartbeat(
             agent=self.assigned.agent,

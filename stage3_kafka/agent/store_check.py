@@ -37,6 +37,7 @@ class StoreCheck:
         """
         answers = self._read(attempts)
         ready = [fields for answer, fields in answers if answer is Answer.OK]
+        # Most tasks are complete as read. Others lack the results of needed tasks, or values shared with a workflow.
         if not any(fields.get("needs") or fields.get(SHARED) for fields in ready):
             return answers
         # Reading the needed tasks takes more requests, and seconds if an answer is lost. The tasks may be cancelled in
@@ -53,6 +54,7 @@ class StoreCheck:
 
     def _read(self, attempts: Sequence[Attempt]) -> list[tuple[Answer, dict[str, str]]]:
         found = read_hashes(self._redis, [self._keys.task(attempt.task_id) for attempt in attempts])
+        # `read_hashes` returns errors in place of hashes. Raising them here converts them to errors of dts.
         with redis_errors():
             for fields in found:
                 if isinstance(fields, Exception):

@@ -25,6 +25,7 @@ class LogWriter(Service):
         # If the last step could not store its messages, they are tried again.
         if not self._unwritten:
             timeout = LONG_WAIT if self.interrupt else TAKE_WITHIN
+            # Messages with output can be large, so fewer are taken at once.
             self._unwritten = self._queue.take(MESSAGES // 10, timeout)
         if self._unwritten:
             self._store.log([message.body.chunk for message in self._unwritten], self._by)

@@ -65,6 +65,7 @@ class Manager(Service):
 
     def close(self) -> None:
         try:
+            # `ack` covers all messages that were taken, so it must be skipped if some are not stored.
             if not self._unapplied:
                 self._queue.ack()
         finally:
@@ -128,6 +129,7 @@ class Manager(Service):
             if answer is Answer.OK:
                 continue
             refused[answer] += 1
+            # A repeated update is normal after a crash, so only the other refusals are logged.
             if not answer.done:
                 log.info("update of %s refused: %s", task.agent, answer, extra=task_fields([_id_and_attempt(task)]))
 

@@ -23,7 +23,7 @@ class HeartbeatReader(Service):
     """Keeps the newest heartbeat of each agent. All methods except `step` can be called from many threads.
 
     The reader also sends heartbeats to itself. If these don't arrive, the bus is broken, and the agents are not to
-    blame for their silence.
+    blame for their silence. Such a heartbeat is an echo. In place of an agent's id, it has "~" and the leader's name.
     """
 
     name = "pulse"
@@ -51,6 +51,7 @@ class HeartbeatReader(Service):
         now = self._clock.monotonic()
         self._seen = seen
         self._read_at = now
+        # Read which updates are stored only while some agent has sent more than are known to be stored.
         if not all(self.told_all(beat) for beat, _ in self._seen.values()):
             self._applied = self._store.last_applied()
         if self._read_at >= self._echo_at:
@@ -75,6 +76,7 @@ class HeartbeatReader(Service):
 
     def fresh(self) -> dict[str, Heartbeat]:
         """Return the newest heartbeat of each agent, leaving out heartbeats that are older than FRESH seconds."""
+        # Names with "~" are not agents, but the echoes of this leader and of earlier ones.
         return {
             agent: beat
             for agent, (beat, _) in self._seen.items()
@@ -89,6 +91,7 @@ class HeartbeatReader(Service):
 
     def told_all(self, beat: Heartbeat) -> bool:
         """Return whether all updates that the agent sent before this heartbeat are stored."""
+        # Each boot numbers its updates from 1. `beat.told` is the last number sent, and `number` the last one stored.
         boot, number = self._applied.get(beat.agent, ("", 0))
         if beat.told == 0:
             return True

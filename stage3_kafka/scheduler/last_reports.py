@@ -62,6 +62,8 @@ class LastReports:
         markers = []
         for agent, boot in sorted({(task.agent, task.boot) for task in tasks}):
             wait = self._waits.setdefault((agent, boot), _Wait(self._number, since=now, send_at=now))
+            # A marker is stored under the agent's id with a prefix, so it does not replace the agent's own number. It
+            # has the sender in place of a boot, so markers of an earlier leader don't count.
             sender, number = applied.get(MARKER + agent, ("", 0))
             marker_is_stored = sender == self._sender and number >= wait.number
             if wait.over or marker_is_stored:

@@ -18,6 +18,7 @@ def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, p
     resources = leader.resources
     store = leader.store
     clock = leader.resources.clock
+    # Each term needs its own sender name, so that the markers of an earlier term don't count.
     reports = LastReports(resources.status_updates, store, f"{resources.boot}-{term.epoch}", clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
     heartbeat_rest = 1.0 if resources.settings.kafka else 3.0

@@ -103,6 +103,7 @@ class Scripts:
         while the script runs, also more than once.
         """
         script = self._get_script(name)
+        # Every script's keys begin with the status indexes, and its arguments with the final statuses and `by`.
         all_keys = [*self._indexes, *keys]
         all_args = [_FINAL, by, *args]
         with redis_errors():
@@ -122,6 +123,7 @@ class Scripts:
             return [self._answer_or_error(call) for call in calls]
         commands = [self._build_command(call) for call in calls]
         with redis_errors():
+            # `copies` is set if replicas must confirm each write.
             if self._direct and client.copies:
                 answers = run_confirmed(client, self._indexes[0], commands)
             else:
@@ -162,6 +164,7 @@ class Scripts:
         return script
 
     def _add_source_locations(self, name: str, error: ResponseError) -> None:
+        """Change the error's message to name lines of the .lua files, and not of the linked text that Redis ran."""
         if _LINE.search(str(error)):
             error.args = (_with_source_locations(str(error), link(name, self._folder)),)
 
@@ -179,6 +182,7 @@ class Scripts:
             self._redis.execute_command(*after)  # type: ignore[no-untyped-call]
         if self._direct is None:
             return script(keys=all_keys, args=all_args)
+        # Replicas must confirm each write, and `run_script` waits for them.
         if self._direct.copies and name not in self._reading:
             return run_script(self._direct, script.sha, source(name, self._folder), all_keys, all_args)
         try:

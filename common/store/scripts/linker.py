@@ -2,6 +2,9 @@
 
 Redis runs that whole text in each call, which creates all its functions again. So the modules are the branches of one
 function, and a branch runs only when its module is first used. It has only the definitions that the script can reach.
+
+A module offers the names in its final `return { … }`. The module hooks.lua, through which the core calls the features
+of stage 5, has no final `return`, and offers all its definitions.
 """
 
 import re
@@ -44,6 +47,8 @@ class File:
         text = snapshot(folder)[name.replace(".", "/")].decode().replace("\r\n", "\n")
         self.requires = dict(_REQUIRE.findall(text))
         text = _TOKEN.sub(self._resolve, _REQUIRE.sub("", text))
+        # hooks.lua defines its hooks as members of `Hooks`. As locals, they are definitions like those of any module,
+        # so a script gets only the hooks that it uses.
         text = re.sub(r"(?m)^(function )?Hooks\.", r"local \1", text)
         offered = _OFFERS.search(text)
         numbered = enumerate(text.split("\n"), 1)
@@ -55,7 +60,7 @@ class File:
             self.definitions = _definitions(self.code)
             self.offers = set(self.definitions)
         else:
-            # Another script can call a whole script.
+            # This file is a script. It offers its whole code as `run`, so that another script can call it.
             self.definitions = {"run": [Line("local function run(KEYS, ARGV)"), *self.code, Line("end")]}
             self.offers = {"run"}
 
@@ -68,9 +73,10 @@ class File:
         if token["long"]:
             bracket_length = len(token[4]) + 2  # like [[ or [==[
             content = text[bracket_length:-bracket_length].removeprefix("\n")
+            # As a string on one line, its lines can't be stripped, dropped as blank, or taken for definitions.
             escaped = "".join(f"\\{byte:03}" for byte in content.encode())
             return f"'{escaped}'{breaks}"
-        # A hook is a plain definition, with both words in its name.
+        # `Hooks.may_start.task` becomes `Hooks.may_start_task`, because the name of a definition can't have a dot.
         text = re.sub(r"^(Hooks\.\w+)\.", r"\1_", text)
         variable, dot, member = text.partition(".")
         if dot and variable in self.requires:
@@ -147,6 +153,7 @@ class _UsedModules:
                 user = module or self._script_name
                 raise LookupError(f"{user} uses {offer}, which {other} does not offer as `{offer} = {offer}`")
             self._used_offers.setdefault(other, set()).add(offer)
+        # The lines of a module also use that module's own definitions, by their bare names.
         if module:
             own_definitions = self._read(module).definitions
             references += [(module, name) for name in _VARIABLE.findall(text) if name in own_definitions]

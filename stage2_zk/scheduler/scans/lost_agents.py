@@ -1,4 +1,7 @@
-"""LostAgentScan: takes tasks back from dead agents, so that other agents run them."""
+"""LostAgentScan: takes tasks back from dead agents, so that other agents run them.
+
+A boot is one run of an agent. After a restart the agent is live again, but the tasks of its earlier boot are lost.
+"""
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
@@ -79,6 +82,7 @@ class LostAgentScan(Service):
     def step(self) -> float:
         agents = self._agents()
         live = {agent.agent: agent.boot for agent in agents}
+        # The list stays the same object until an agent changes.
         if agents is not self._live or self._clock.monotonic() >= self._read_known_at:
             self._healthy = {agent: boot for agent, boot in self._healthy.items() if live.get(agent) == boot}
             self._doubtful = [agent for agent in self._list_known_agents() if agent not in self._healthy]
@@ -106,6 +110,7 @@ class LostAgentScan(Service):
                 continue
             tasks = self._store.with_agent(agent, but=self._waiting)
             of_other_boots = [task for task in tasks if task.boot != live.get(agent)]
+            # Only a running attempt with `onAgentLost: wait` has `wait_until`.
             suspects += [task for task in of_other_boots if not task.wait_until]
             self._waiting |= {task.task_id: task for task in of_other_boots if task.wait_until}
             if not of_other_boots:

@@ -49,6 +49,7 @@ class OverdueTaskScan(Service):
         """When to read each long task next, by its id and the start of its attempt."""
 
     def step(self) -> float:
+        # While reports are delayed, a task that has ended still looks RUNNING, so the delay is not counted.
         now = self._store.now() - self._server_delay()
         long_runs = self._store.running_since(now - self._extra_time)
         self._read_at = {run: self._read_at.get(run, 0.0) for run in long_runs}

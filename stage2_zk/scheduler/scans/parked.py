@@ -1,4 +1,8 @@
-"""ParkedTaskScan: opens the lines of parked tasks that an agent fits, and updates why the other lines wait."""
+"""ParkedTaskScan: opens the lines of parked tasks that an agent fits, and updates why the other lines wait.
+
+Parked tasks wait outside the queue, in one line for each set of requirements. The assigner wakes the tasks of an open
+line, which puts them back into the queue (parking.py).
+"""
 
 from collections.abc import Callable, Sequence
 from copy import copy
@@ -42,6 +46,7 @@ class ParkedTaskScan(Service):
         self._parking = parking
         self._agents = agents
         self._clock = clock
+        # This Placement only tests which agents fit, and never chooses one, so it needs no strategies.
         self._placement = Placement(store, self._copied_agents, {}, "", clock, narrow=narrow)
         self._live: Sequence[Candidate] = ()
         self._copies: Sequence[Candidate] = ()
@@ -87,8 +92,10 @@ class ParkedTaskScan(Service):
                 self._check_at = 0.0
             elif not why:
                 self._parking.open(line.name, requirements[line.first.task_id])
+                # One task in the queue makes the assigner run, and it wakes as many more as can start.
                 wakes.append(Wake(line.name, 1))
             elif why != line.why:
+                # This wakes no task, and only stores the new reason.
                 wakes.append(Wake(line.name, 0, why))
         return wakes
 
@@ -97,6 +104,7 @@ class ParkedTaskScan(Service):
 
         The assigner reads all fields of a task only while some agents are old, so both forms of the task are tried.
         """
+        # `since` is empty if the first task has left its line. A line's name contains the digest of its tasks.
         waiting = [line for line in lines if line.since]
         samples = {line.name: line.first for line in waiting if digest_of(line.first) in line.name}
         if others := [line for line in waiting if line.name not in samples]:

@@ -1,4 +1,8 @@
-"""PinnedTaskScan: tasks that only one agent may run fail when that agent is lost."""
+"""PinnedTaskScan: tasks that only one agent may run fail when that agent is lost.
+
+While no agent can run them, such tasks are parked: they wait outside the queue, in one line for each set of
+requirements (parking.py). A rollout is a workflow that runs its steps on each of several agents.
+"""
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
@@ -57,6 +61,7 @@ class PinnedTaskScan(Service):
         self._absent_since: dict[_Absence, float] = {}
 
     def step(self) -> float:
+        # All tasks of a line need the same agent, so one task stands for its line, and the others fail with it.
         waiting = self._store.unplaceable(per_project=100, per_line=1)
         overdue = self._find_overdue(waiting)
         if not overdue:
@@ -107,6 +112,7 @@ def _missing_agent(task: Task, live: Mapping[str, Candidate]) -> str:
 
 
 def _may_use(task: Task, machine: Ownership) -> bool:
+    """Return whether the task's project may use the machine. A rollout can't use a borrowed one."""
     if task.trust.in_rollout:
         return machine.owner == task.project
     return machine.serves(task.project)

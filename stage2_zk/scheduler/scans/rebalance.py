@@ -73,6 +73,7 @@ class RebalanceScan(Service):
         overdue_ids = {task.task_id for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_ALONE, BATCH)}
         chosen = []
         for stored in late:
+            # Some tasks need more labels than they have themselves. `narrowed` has copies with those labels.
             task, _ = narrowed.get(stored.task_id) or (stored, "")
             if task.agent not in full_agents:
                 continue

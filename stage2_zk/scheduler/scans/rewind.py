@@ -22,6 +22,9 @@ log = logging.getLogger("dts.schedules")
 class Rewinder:
     """Rewinds schedules whose last time is in the future.
 
+    A schedule's last time is the scheduled time up to which everything is handled. If that is in the future, the
+    schedule would not run until the clock gets there. To rewind the schedule is to set its last time back.
+
     It checks all schedules at the start of a term, and each time the store's clock goes back.
     """
 
@@ -29,6 +32,7 @@ class Rewinder:
         self._store = store
         self._term = term
         self._last_time = math.inf
+        """The store's time at the last step. It starts at infinity, so that the first step checks all schedules."""
         self._unchecked: list[str] = []
 
     def step(self, now: float) -> bool:
@@ -58,6 +62,7 @@ class Rewinder:
         behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
         moved = False
         for stored in self._read_schedules(behind):
+            # This is the last time that the schedule had before it was rewound.
             before = stored.fields.get("rewoundFrom")
             if before and stored.due.state.last < parse_time(before) <= now:
                 with suppress(InvalidSchedule):
@@ -72,6 +77,7 @@ class Rewinder:
         return [stored for stored in self._store.schedules(schedule_ids) if stored]
 
     def _rewind(self, stored: StoredSchedule, now: float) -> None:
+        """Let the schedule continue from `now`, without repeating the scheduled times that have already run."""
         schedule = stage5.with_calendar(self._store, stored.schedule)
         due = stored.due
         last = initial_decision(schedule, due.schedule_id, now).last

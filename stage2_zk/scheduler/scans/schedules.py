@@ -60,6 +60,7 @@ class ScheduleScan(Service):
 
     def step(self) -> float:
         now, next_due_at, all_due = self._store.due_schedules(self._term.leader)
+        # After a jump of the clock, correct the schedules first. That may change which are due, so read them again.
         if self._rewinder.step(now):
             return 0
         if self._rewinder.undo(all_due, now):
@@ -73,6 +74,7 @@ class ScheduleScan(Service):
         return self._wait(now, next_due_at)
 
     def may_idle(self) -> bool:
+        """Return whether the service may rest. It must not while next times remain to be computed again."""
         return not self._unreviewed
 
     def _wait(self, now: float, next_due_at: float | None) -> float:
@@ -85,6 +87,7 @@ class ScheduleScan(Service):
             seconds_left = max(0.001, next_due_at - now)
         if self._bell is None or seconds_left <= EVERY + INEXACT:
             return min(EVERY, seconds_left)
+        # Stop waiting early, because Redis may end the wait late. The next step rests for the remaining time.
         self._bell(min(longest_wait, seconds_left - INEXACT))
         return 0
 
@@ -103,6 +106,7 @@ class ScheduleScan(Service):
             _log_result(due, change, result)
 
     def _decide(self, due: DueSchedule, now: float, project: str = "") -> ScheduleChange:
+        """Return the change to store for a due schedule, with the run that may start next, if there is one."""
         schedule = self._definitions.get((due.schedule_id, due.revisions))
         if schedule is None:
             problem = phrase("trouble.unreadable", "this scheduler can't read it: `dts schedule get` says why")
@@ -112,6 +116,7 @@ class ScheduleScan(Service):
         runs_in_line = (run for run in [*due.state.waiting, *decision.due] if run not in decision.given_up)
         next_run = next(runs_in_line, None)
         if schedule.overlap == "replace" and decision.due and not decision.late:
+            # The newest run replaces all earlier ones. Late runs are exempt, because they run one after the other.
             next_run = decision.due[-1]
         if not next_run:
             return ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, due.next, decision)
@@ -134,6 +139,7 @@ class ScheduleScan(Service):
         calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         definitions = self._store.schedules([due.schedule_id for due in new])
         for due, stored in zip(new, definitions, strict=True):
+            # The schedule may have been deleted or changed since `due` was read.
             if stored is None or stored.fields.get("revision") != due.revision:
                 continue
             try:

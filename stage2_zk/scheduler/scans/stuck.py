@@ -78,6 +78,7 @@ class StuckTaskScan(Service):
         self._dispatches.publish(orders)
         log_fields = task_fields(((task.task_id, task.attempt) for task in tasks), epoch=self._term.epoch)
         log.info("sent again: not started within %g s", self._resend_after, extra=log_fields)
+        # SCHEDULED means that no sending was recorded so far. The other tasks are DISPATCHED already.
         attempts = [Attempt.of(task) for task in tasks if task.status is Status.SCHEDULED]
         answers = self._store.dispatched(attempts, self._term.leader, self._term.epoch)
         self._term.check(answers)

@@ -50,6 +50,8 @@ class QueueJanitor(Service):
         now = self._clock.monotonic()
         live = {agent.agent for agent in self._agents()}
         leases = self._store.leases(with_queue)
+        # A name with "~" is not an agent: a leader sends heartbeats to itself under such a name (HeartbeatReader).
+        # The bus in Redis lists it here, because it lists all senders of heartbeats.
         gone = [agent for agent in with_queue if agent not in live and not leases[agent] and not agent.startswith("~")]
         self._gone_since = {agent: self._gone_since.get(agent, now) for agent in gone}
         old = [agent for agent, since in self._gone_since.items() if now - since >= self._after]

@@ -66,6 +66,7 @@ class CommandSender(Service):
         if now < self._drains_at or not self._heartbeats.fresh():
             return []
         self._drains_at = now + DRAINS_EVERY
+        # For each agent that gets no new tasks, this has the reason: "drained" or "quarantined".
         shut = self._store.shut()
         orders: list[Order] = []
         for agent, beat in self._heartbeats.fresh().items():

@@ -95,6 +95,7 @@ class ReconciliationScan(Service):
                 if task_id not in stored_ids:
                     stray[_StrayAttempt(agent, beat.boot, task_id, attempt)] = beat
         long_missing = _track_differences(self._missing, missing, now)
+        # Until all updates of its agent are stored, a missing task may have ended, with its result still on the way.
         lost = [task for task in long_missing if self._heartbeats.told_all(missing[task])]
         self._take_back(lost[:BATCH])
         long_stray = _track_differences(self._stray, stray, now)
@@ -128,6 +129,7 @@ class ReconciliationScan(Service):
         found = self._store.each([suspect.task_id for suspect in suspects])
         orders = []
         for suspect, task in zip(suspects, found, strict=True):
+            # The suspects come from the store's lists of each agent's tasks, but the task's hash decides.
             if isinstance(task, Task) and _is_current_attempt(task, suspect):
                 continue
             attempt: Attempt = (suspect.task_id, suspect.attempt)

@@ -26,6 +26,7 @@ class WorkStealing(Service):
     """Sends a drain order to each full agent at which tasks have waited too long.
 
     Fast agents get a few tasks in advance. If an agent's running tasks then take long, its other tasks have to wait.
+    The order only makes the agent return those tasks. The agent is not drained in the store, and still gets new ones.
 
     The agent has to return the tasks itself, because without a start gate only the agent knows that it won't start
     them.
