@@ -85,7 +85,8 @@ class HeartbeatReader(Service):
 
     def busy(self, one: Candidate) -> float:
         """Return the agent's load from 0 to 1, according to its heartbeat; 0 if the load is unknown."""
-        if self.age(one.agent, one.boot) >= FRESH:
+        # Not `age`: in stage 5 that also answers for joined agents, which have no entry in `_loads`.
+        if not self._has_heartbeat(one.agent, one.boot) or self._age(one.agent) >= FRESH:
             return 0.0
         return self._loads[one.agent]
 
