@@ -3,7 +3,6 @@
 A task with `submits` gets such a token for each attempt. It may submit tasks and read these descendants.
 """
 
-import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -21,6 +20,7 @@ from common.service.store_service import OPERATIONS
 from common.service.tasks import ServiceProxy, TaskService
 from dts_client.inheritance import ONLY_DESCENDANTS
 from dts_client.status import Submitted
+from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.problems import NOT_FINAL, Problem
 from stage5_ops.automation.descendants.submitting import StoreSubmitting
 from stage5_ops.automation.descendants.token_store import Proof
@@ -102,7 +102,7 @@ def _request_waits() -> bool:
     """Return whether the current request is a stream, or a long poll."""
     if request.path.endswith("/log/stream"):
         return True
-    return bool(re.search('wait="?[1-9]', request.headers.get("Prefer", "")))
+    return preferred_wait(request) > 0
 
 
 def _is_unfinished(operation: Operation, found: Any) -> bool:
