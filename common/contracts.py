@@ -2,6 +2,10 @@
 
 All implementations of an interface pass the same tests (dts_tools/testing/contracts/). All calls are synchronous, and
 every wait has a time limit. The docstrings here are not repeated in the implementations.
+
+A boot is one run of a process, with an id that no other run has. An office is a role that only one process may have at
+a time, like the leading scheduler. The start gate is the store's check that an attempt may start, which an agent must
+pass before it runs the attempt.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

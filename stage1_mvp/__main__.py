@@ -31,14 +31,19 @@ from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, Pu
 
 
 def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, fence_link: FenceLink) -> AgentProcess:
-    """Create one boot of the agent. `client` creates Redis clients and takes the options of `connect`."""
+    """Create one boot of the agent. `client` creates Redis clients and takes the options of `connect`.
+
+    A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id.
+    """
     check_retention(settings)
     name = settings.agent
     resources = Resources(settings, client, name)
     agent_process = AgentProcess(resources, signals, fence_link)
     store = BasicStore(resources.redis(), resources.keys, limits_of(settings))
+    # A claim may wait in Redis and must never be repeated, so it needs a blocking client.
     blocking_store = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
     report = StoreReport(store, name)
+    # A function that returns the attempts that this boot runs or has not reported yet.
     held = agent_process.runs.keys
     spooler, reporter = agent_process.reporting(report)
     inbox = TaskInbox(blocking_store, name, resources.boot, held=held, clock=resources.clock, reporter=reporter)

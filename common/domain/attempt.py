@@ -1,6 +1,9 @@
 """Attempt identifies one run of a task. LogChunk and FinishedAttempt are what an agent reports about that run.
 
 This module also converts them to and from JSON.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. The head is the
+first part of an attempt's output, and the tail is its last part (see common.domain.output).
 """
 
 from base64 import b64decode, b64encode
@@ -74,9 +77,11 @@ class LogChunk:
             piece = LogChunk(self.task, offset, self.text[start : start + longest])
             yield piece
             offset = piece.end
+        # A chunk with progress has no text, so the loop above has yielded nothing.
         if self.progress:
             yield self
         if self.tail:
+            # Split the tail like ordinary text, and then turn each piece back into a part of the tail.
             tail_as_chunk = LogChunk(self.task, self.tail.position, self.tail.text)
             for piece in tail_as_chunk.pieces(longest):
                 yield LogChunk(self.task, offset, "", tail=TailPart(piece.offset, piece.text))
@@ -100,7 +105,10 @@ class FinishedAttempt:
 
 
 def corrupt_task_result(own: Attempt, error: CorruptTask) -> FinishedAttempt:
-    """Return the result for an attempt whose task can't run, because another program changed its hash."""
+    """Return the result for an attempt whose task can't run, because another program changed its hash.
+
+    The hash is the Redis hash in which the task is stored. `own` is the attempt that this agent was given.
+    """
     what = f"{error}; another program changed it. Correct it with redis-cli, then retry the task"
     return FinishedAttempt(own, failure(Reason.UNREADABLE, what), LogChunk(own, 0, ""))
 

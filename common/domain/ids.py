@@ -67,6 +67,7 @@ def first_id_at(seconds: float) -> str:
 
 
 def _to_base32(value: int) -> str:
+    """Write an id as 13 pairs of letters, highest bits first. Each pair stands for ten bits."""
     pairs = [_PAIRS[(value >> shift) & _PAIR_MASK] for shift in range(120, -1, -10)]
     return "".join(pairs)
 

@@ -2,6 +2,9 @@
 
 An agent's boot receives Dispatch, Cancel and Drain, and sends StatusUpdate, LogUpdate and Heartbeat. All are JSON
 objects with a `schema` number. Unknown fields are ignored; an unknown schema is refused.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. The start gate
+is the store's check that an attempt may start, which an agent must pass before it runs the attempt.
 """
 
 import json
@@ -69,6 +72,7 @@ class Order:
         """Split the order so that each part fits into one message."""
         batches = split_batches(self.tasks, _max_attempt_size, together=10_000)
         parts: list[Order] = [replace(self, tasks=tasks) for tasks in batches]
+        # An order without tasks, like a Drain, has no batches, but must still be sent.
         return parts or [self]
 
     @classmethod
@@ -242,14 +246,17 @@ class Heartbeat:
     number: int
     """The number of this heartbeat, counted per boot."""
     told: int
-    """The number of its last StatusUpdate. Attempts missing below were reported in this update or an earlier one."""
+    """The number of its last StatusUpdate.
+
+    An attempt that has left `waiting` and `held` was reported in this update or an earlier one.
+    """
     running: int
     free: int
     """The number of free slots."""
     cpu: float
     """The CPU usage of its machine, from 0 to 1."""
     own: float
-    """The CPU usage of its own tasks, in processors."""
+    """The CPU usage of its own tasks, as a share of its machine from 0 to 1."""
     memory: float
     """The memory usage of its machine, from 0 to 1."""
     idle: float
@@ -273,7 +280,7 @@ class Heartbeat:
         return self.beside(self.cpu)
 
     def beside(self, cpu: float) -> float:
-        """Return the load from 0 to 1, if its machine has this CPU usage."""
+        """Return the agent's load from 0 to 1, with `cpu` in place of the CPU usage that it has measured itself."""
         # Both values are rounded, because small differences should not stop agents from taking turns.
         machine_usage = round(cpu * 5) / 5
         own_usage = round(self.own * 10) / 10
@@ -287,6 +294,7 @@ class Heartbeat:
             return [self]
         listed = [_ListedAttempt(attempt, is_waiting=True) for attempt in self.waiting]
         listed += [_ListedAttempt(attempt, is_waiting=False) for attempt in self.held]
+        # `together` is above the number of items, so that only the size limits a part.
         batches = list(split_batches(listed, _ListedAttempt.size, most=LARGEST, together=len(listed) + 1))
         heartbeats = []
         for number, batch in enumerate(batches, 1):
@@ -353,6 +361,7 @@ def agent_loads(beats: Collection[Heartbeat]) -> dict[str, float]:
     Agents on one machine measure its load at different moments. So similar machines count as equally busy.
     """
     loads = {}
+    # A group is machines with similar CPU usage. All get the usage of the least busy one. -1 means no group yet.
     group_cpu = -1.0
     for beat in sorted(beats, key=attrgetter("cpu")):
         starts_new_group = beat.cpu > group_cpu + CPU_TOLERANCE
@@ -364,6 +373,7 @@ def agent_loads(beats: Collection[Heartbeat]) -> dict[str, float]:
 
 def join_heartbeat(parts: Iterable[Heartbeat]) -> Heartbeat | None:
     """Join the parts of a heartbeat. Returns None if a part is missing."""
+    # A part may have been delivered twice, and must count once.
     by_part = {beat.part: beat for beat in parts}
     beats = list(by_part.values())
     if not beats or len(beats) < beats[0].parts:
@@ -414,6 +424,7 @@ def _max_attempt_size(attempt: tuple[str, int]) -> int:
     """Return the largest size of an attempt in an order or heartbeat, in bytes."""
     task_id, _ = attempt
     bytes_per_character = 1 if task_id.isascii() else WIDEST
+    # 50 bytes are enough for the keys, the punctuation and the attempt's number.
     return 50 + bytes_per_character * len(task_id)
 
 
@@ -452,7 +463,7 @@ def split_batches(
 ) -> Iterator[list[T]]:
     """Split items into lists that each fit into one message, in order. `size` returns an item's encoded size in bytes.
 
-    An item that is too large gets its own list.
+    A list has up to `most` bytes and up to `together` items. An item that is too large gets its own list.
     """
     batch: list[T] = []
     total = 0

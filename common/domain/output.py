@@ -60,7 +60,10 @@ class TaskOutput:
         self._first = bytearray()
         """The first EXCERPT_HEAD bytes."""
         self._head = bytearray()
-        """The head from `_head_offset` on: the part that was not drained, and at least the last SEARCHED bytes."""
+        """The head from `_head_offset` on: the part that was not drained, and at least the last SEARCHED bytes.
+
+        `failure_excerpt` searches those last bytes for the line that names the error, so they stay after a drain.
+        """
         self._head_offset = 0
         self._drained = 0
         """How much of the head was drained. This never splits a character."""
@@ -78,6 +81,7 @@ class TaskOutput:
             self._total += len(data)
             if self._tail is None:
                 data = self._fill_head(data)
+            # Not `else`: `_fill_head` creates the tail when the head overflows.
             if self._tail is not None:
                 self._tail.write(data)
 
@@ -120,6 +124,7 @@ class TaskOutput:
         with self._lock:
             if self._tail is None:
                 return TailPart(position, "")
+            # The position of the tail's oldest byte: after the head, and after the bytes that were overwritten.
             oldest = self._limit - self._tail.size + self._tail.lost
             start = max(oldest, position - most)
             if start >= position:
@@ -150,6 +155,7 @@ class TaskOutput:
             size = self._head_length() + len(tail)
             last = self._last_kept_bytes(EXCERPT_TAIL, tail, has_cut=cut > 0)
         if not cut and size <= EXCERPT_HEAD + EXCERPT_TAIL:
+            # The whole output fits. `first` and `last` may share bytes, which must appear only once.
             overlap = max(0, len(first) + len(last) - size)
             return (first + last[overlap:]).decode(encoding, "replace")
         first = _trim_partial_end(first)
@@ -165,6 +171,7 @@ class TaskOutput:
         excerpt = self.excerpt(encoding)
         if self._total <= EXCERPT_HEAD + EXCERPT_TAIL:
             return excerpt
+        # The search splits lines at the byte of a newline, which would cut the characters of these encodings.
         is_utf_16_or_32 = _encode_without_bom("\n", encoding) != b"\n"
         if is_utf_16_or_32:
             return excerpt
@@ -176,6 +183,7 @@ class TaskOutput:
         excerpt_has_error = len(from_error) < EXCERPT_TAIL or error_line(texts[index]) == error_line(excerpt)
         if excerpt_has_error:
             return excerpt
+        # Build: the beginning, a mark, the error's line, a mark, the end. The line takes its room from the beginning.
         position = self._total - len(from_error)
         line = _trim_partial_end(lines[index][:_ERROR_BYTES])
         room_for_first = EXCERPT_HEAD - MARK_WITHIN - len(line)
@@ -188,7 +196,10 @@ class TaskOutput:
         return b"".join([first, before.encode(), line, after.encode(), last]).decode(encoding, "replace")
 
     def _last_lines(self) -> list[bytes]:
-        """Return the whole lines in the last SEARCHED bytes that are kept, or one empty line."""
+        """Return the lines in which `failure_excerpt` searches for the error.
+
+        These are the whole lines in the last SEARCHED bytes that are kept, or one empty line.
+        """
         with self._lock:
             cut, tail = self._cut_and_tail()
             end = self._last_kept_bytes(SEARCHED, tail, has_cut=cut > 0)
@@ -213,7 +224,7 @@ class TaskOutput:
         return bytes(self._head[self._drained - self._head_offset :])
 
     def _free_drained_head(self) -> None:
-        """Free the drained part of the head, except for the bytes that an excerpt needs."""
+        """Free the drained part of the head, except for the last SEARCHED bytes, which `failure_excerpt` reads."""
         spare = min(self._drained - self._head_offset, len(self._head) - SEARCHED)
         if spare > 0:
             del self._head[:spare]
@@ -267,6 +278,7 @@ class _Ring:
         if room := self.size - len(self._bytes):
             self._bytes += view[:room]
             view = view[room:]
+        # The ring is full now, so each further byte replaces an old one.
         self.lost += len(view)
         view = view[-self.size :]
         before_end = min(self.size - self._next, len(view))

@@ -83,6 +83,7 @@ class LogPage:
         encoding = encoding or self.encoding
         if not encoding:
             return self
+        # An incomplete character at the end is not decoded. The next page then begins with it.
         text, size = decoded_part(self.data, encoding, last=bool(self.complete))
         return replace(self, text=text, next_offset=self.offset + size, raw=self.data[:size])
 
@@ -101,7 +102,7 @@ class ChangeResult:
 
     @classmethod
     def received(cls, answer: Answer, document: dict[str, Any] | None = None, created: bool = False) -> "ChangeResult":
-        """Return the result for a `sent_document`. Internal."""
+        """Return the result for a document from `sent_document`, whose `effective` is taken out again. Internal."""
         if document is None:
             return cls(answer, None, created)
         fields = dict(document)

@@ -130,14 +130,17 @@ class Result:
 
     @property
     def charged(self) -> bool:
+        """Whether this is a failure that uses up one of the task's `retries`."""
         return self.retryable and self.reason in CHARGED
 
     @property
     def handed_back(self) -> bool:
+        """Whether the task returns to PENDING without using up a retry, because its agent is the cause."""
         return self.reason in HANDED_BACK
 
     def warn(self, kind: str, message: str) -> "Result":
         """Internal. Return a copy with one more warning, which the run keeps if this is a success."""
+        # Encoding and decoding replaces lone surrogates, which can't be stored as UTF-8.
         storable_message = message[:LONGEST_WARNING].encode(errors="replace").decode()
         warnings = (*self.warnings, RunWarning(kind, storable_message))
         return replace(self, warnings=warnings[:MOST_WARNINGS])

@@ -34,7 +34,10 @@ def retry_time_of(document: object) -> RetryTime | None:
 
 
 def error_to_send(error: str, retry_after: RetryTime | None) -> str:
-    """Add a warning to an attempt's error. Only a server that does not know `retry_after` stores that warning."""
+    """Add a warning to an attempt's error. Only a server that does not know `retry_after` stores that warning.
+
+    A server that knows the field removes the warning again, in `received_error`.
+    """
     if retry_after and retry_after.document():
         return error + _IGNORED
     return error

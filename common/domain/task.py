@@ -55,6 +55,7 @@ _REQUEST_FIELDS = {"task_id", "request_id", "project"}
 
 
 def _add_description(schema: dict[str, Any], model: type) -> None:
+    """Describe TaskSpec in its JSON schema by the docstrings of all its groups of fields."""
     if model is TaskSpec:
         base_classes = reversed(AllFields.__mro__[1:])
         groups = [base for base in base_classes if issubclass(base, BaseFields)]
@@ -72,8 +73,10 @@ class TaskSpec(AllFields):
         values = self.__dict__
         # Omit later fields that have their defaults, so that the digests of older releases still match.
         unused = _LATER_FIELDS
+        # Most tasks set none of them, which one comparison shows.
         if _values_of_later_fields(values) != _LATER_DEFAULTS:
             unused = {name for name in _LATER_FIELDS if values[name] == DEFAULTS[name]}
+        # Use the serializer of TaskSpec even for a Submission, so that only the task's own fields count.
         body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=unused | _REQUEST_FIELDS)
         # The old default of 1 MiB, so that the digests of requests stored then still match.
         body = body.replace(b'"output_limit":%d' % OUTPUT_LIMIT, b'"output_limit":1048576', 1)
@@ -102,6 +105,7 @@ class Submission(RequestFields, TaskSpec):
 
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests in the same project."""
+        # `request` omits what a parent task may change between its attempts, and `suffix` names the project.
         request, suffix = self._as_digested(self.task_id)
         return TaskSpec.digest(request) + suffix
 
@@ -197,6 +201,7 @@ class Task(Stage5State):
     def as_submission(self) -> Submission:
         """Return the request for this task, with its id, project and job. Internal."""
         request_fields = {"task_id": self.task_id, "request_id": None, "project": self.project}
+        # The spec was validated when it was submitted, so its fields (`vars`) are taken without another check.
         submission = Submission.trusted(vars(self.spec) | request_fields)
         return submission.as_run(self.job)
 

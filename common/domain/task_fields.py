@@ -148,7 +148,7 @@ class BaseFields(BaseModel):
         else:
             texts += self.args
         texts += chain.from_iterable(self.env.items())
-        # Encoding all text would cost more than all other checks.
+        # Encode the texts only if they could be too large, because that costs more than all other checks.
         if MAX_CHARACTER_BYTES * sum(map(len, texts)) > MAX_CONTENT:
             size = sum(len(text.encode()) for text in texts)
             if size > MAX_CONTENT:
@@ -158,6 +158,7 @@ class BaseFields(BaseModel):
                 )
 
     def _check_type(self, name: str, types: list[str]) -> None:
+        """Raise ValueError if the field `name` is set, but the task's type is not one of `types`."""
         if getattr(self, name) and self.type not in types:
             english = "only {} tasks take it, and this task's type is {}"
             message = phrase("field.other-type", english, ", ".join(types), self.type)
@@ -165,7 +166,10 @@ class BaseFields(BaseModel):
 
     @classmethod
     def trusted(cls, fields: dict[str, Any] | None = None, /, **values: Any) -> Self:
-        """Create it from all fields, already validated. Faster than `model_construct`, and keeps `fields`."""
+        """Create it from all fields, already validated. Faster than `model_construct`.
+
+        The dict `fields` is not copied: it becomes the object's `__dict__`, so don't change it afterwards.
+        """
         values = fields or values
         spec = cls.__new__(cls)
         _set(spec, "__dict__", values)
@@ -195,7 +199,7 @@ def sorted_by_key(values: dict[str, Any]) -> dict[str, Any]:
 
 @cache
 def _all_fields(model: type[BaseModel]) -> set[str]:
-    """Return one set for all instances. They are frozen, and copies get their own."""
+    """Return the names of a model's fields. Instances can share this set: they are frozen, and copies get their own."""
     return set(model.model_fields)
 
 
@@ -208,7 +212,7 @@ def _call_json(spec: BaseFields) -> str:
         return "[[],{}]"
     try:
         text = json.dumps([spec.args, spec.kwargs], ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-        text.encode()
+        text.encode()  # raises for a lone surrogate, which `dumps` accepts
     except (TypeError, ValueError, RecursionError) as error:
         raise ValueError(f"args and kwargs must be JSON: {error}") from None
     return text

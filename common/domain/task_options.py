@@ -28,7 +28,10 @@ class PlacementFields(BaseFields):
     _sorted_labels = field_validator("labels", "tags")(sorted_by_key)
 
     def given_priority(self) -> dict[str, int]:
-        """Return the field `priority` if it was set, even to its default. Otherwise a child inherits it. Internal."""
+        """Return the field `priority` if it was set, even to its default. Internal.
+
+        Without that field, a task that another task submits inherits the priority of that task.
+        """
         if "priority" in self.model_fields_set:
             return {"priority": self.priority}
         return {}
@@ -78,7 +81,7 @@ class ProcessFields(BaseFields):
             self._check_encoding()
 
     def _check_encoding(self) -> None:
-        # Not normalized, because stored digests include the original text.
+        # This call only raises for an unknown encoding. The name stays as written, because stored digests include it.
         text_encoding(self.script_encoding)
         try:
             "".join(self.content).encode(self.script_encoding)
@@ -109,6 +112,7 @@ class NeedsFields(BaseFields):
             self._check_needs()
 
     def _check_needs(self) -> None:
+        # Without `needs`, this method is called only for `when: failure`.
         if not self.needs:
             raise ValueError(FAILURE_WITHOUT_NEEDS)
         if len(set(self.needs)) < len(self.needs):

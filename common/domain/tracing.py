@@ -106,6 +106,7 @@ def called_by(who: Caller) -> Iterator[None]:
 
 def as_caller(work: Callable[P, T], who: Caller | None = None) -> Callable[P, T]:
     """Return a function that does the work, in any thread, for `who` or else for the present caller."""
+    # A context manager from `contextmanager` is also a decorator, which enters it for each call.
     decorator = called_by(who or caller.get())
     return decorator(work)
 
@@ -145,6 +146,7 @@ def parse_tracestate(text: str) -> str:
 
 def trace_id_of(traceparent: str) -> str:
     """Return the trace id in a valid traceparent; '' for ''."""
+    # A traceparent is `version-trace_id-parent_id-flags`, with 2 digits of version and 32 of trace id.
     return traceparent[3:35]
 
 

@@ -1,4 +1,8 @@
-"""Runs a task's command in its own directory and environment. Used by all executors that start a process."""
+"""Runs a task's command in its own directory and environment. Used by all executors that start a process.
+
+`short` returns a short path to a directory, through a link. Programs create Unix sockets in TMPDIR, and the path of a
+socket can have only 107 bytes. `task.paths.files` is the directory with the attempt's copy of its `files`, or ''.
+"""
 
 import contextlib
 import os
@@ -39,6 +43,7 @@ def inherited_environment(context: ExecutorContext) -> dict[str, str]:
     """Return the variables that all tasks inherit from the agent."""
     names = {*INHERITED, *context.passthrough}
     if context.sandbox:
+        # Without it, `attempt_environment` makes the task's own directory its HOME.
         names.discard("HOME")
     inherited = {name: value for name, value in context.environ.items() if name in names or name.startswith("LC_")}
     user = _user_name()
@@ -103,6 +108,7 @@ def _with_needs_directory(command: Command, path: str) -> Command:
 
 
 def _proves_no_process_is_left(result: Result | None) -> bool:
+    """Return whether the attempt's directories are safe to reuse: no process is left that could write there."""
     if result is None or result.proof is None:
         return False
     return result.proof.certain
@@ -160,6 +166,7 @@ class CommandRunner:
                 command = _with_needs_directory(command, self.short(needs))
             if adapt:
                 command = adapt(command)
+            # `give` makes the task's user the owner of these directories, and returns a failure if it can't.
             refused = self.give(directory, needs, task.paths.files)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
             explained = with_killed_programs(result, task.spec)
@@ -176,6 +183,7 @@ class CommandRunner:
                 remove_directory(needs)
 
     def _close_progress(self, task: Task, directory: Directory | None, *, reusable: bool) -> None:
+        """Stop watching the attempt's progress file. Keep its directory for another task only if it is unchanged."""
         if directory is None:
             return
         used = not directory.untouched()
@@ -222,6 +230,7 @@ class CommandRunner:
                 return refused
             argv = [*interpreter, self.short(file), *task.spec.args]
             if self._context.sandbox:
+                # The script is outside the task's directory, so the sandbox must be given access to it.
                 script_directory = str(Path(self.short(file)).parent)
                 task = replace(task, paths=task.paths.writing(script_directory))
             return self.run(task, argv, cancelled, output, start=start)

@@ -1,4 +1,10 @@
-"""Runs a process, with all processes that it starts, to its end, and proves that none is left."""
+"""Runs a process, with all processes that it starts, to its end, and proves that none is left.
+
+An enclosure tracks all processes of one attempt, for example in a cgroup. A process has escaped if it has left its
+enclosure, as a container does. Background processes are those that outlive the main process; they get `linger` seconds
+to end. Helpers are background processes that do no work of the task, like ssh-agent. An agent is fenced if it has lost
+its lease, so that its tasks may start elsewhere. An overrun describes the limits that an attempt has reached.
+"""
 
 import logging
 import math
@@ -59,6 +65,7 @@ def run_process(
     except OSError as error:
         return spawn_failure(command, error)
     launched = _try_to_launch(command, enclosure, cancelled_fd, start)
+    # The launcher also waits for the program until it prints, so a short program may have ended already.
     if launched and launched.ended:
         return _result_of_ended_program(launched, enclosure, output)
     try:
@@ -108,6 +115,7 @@ def _result_of_ended_program(launched: LaunchedProgram, enclosure: Enclosure, ou
     terminator = None
     try:
         if code != 0:
+            # A retry may follow, which must not overlap with escaped processes. After a success they keep running.
             terminator = Terminator(enclosure)
             terminator.kill_escaped()
         if launched.output >= 0:
@@ -118,6 +126,7 @@ def _result_of_ended_program(launched: LaunchedProgram, enclosure: Enclosure, ou
         if launched.output >= 0:
             os.close(launched.output)
         certain = enclosure.release(code)
+    # There is no terminator only if the exit code is 0.
     if terminator is None:
         return _success_result(enclosure.means, certain=certain)
     proof = terminator.proof(ended_at=time.monotonic(), certain=certain)
@@ -156,6 +165,7 @@ class _Run:
         self.terminator = Terminator(self.enclosure)
 
     def wait_for_result(self, cancelled_fd: int, waited: float) -> Result:
+        """Block until all processes have ended. The process has run for `waited` seconds of its timeout already."""
         self._set_timer(self.command.timeout - waited, self._time_is_up)
         # Handlers run in this order. So if an exit and a cancellation arrive together, the exit counts.
         if self.exit_fd is not None:
@@ -178,6 +188,7 @@ class _Run:
     def _await_background(self) -> None:
         """Give silent background processes the rest of `linger`. After `kill $!`, a server needs a moment to end."""
         pause = _FIRST_PAUSE
+        # This loop ends after `linger` at the latest: `_on_exit` has set a timer, and `_step` then kills them.
         while self.stopped_for is None and not self.terminator.killed:
             self.all_ended = not self.enclosure.left()
             if self.all_ended or self._only_helpers_left():
@@ -195,6 +206,7 @@ class _Run:
         return not unfinished_programs(processes)
 
     def _kill_background(self) -> None:
+        """Kill the processes that still run after `linger`, and keep their names for the attempt's warning."""
         processes = read_processes(self.enclosure.pids())
         self.killed_programs = unfinished_programs(processes)
         self._kill()
@@ -250,6 +262,7 @@ class _Run:
             self._set_timer(self.command.grace, self._kill)
 
     def _kill_escaped(self) -> None:
+        """Kill escaped processes. A container's tools get time to remove it, unless the agent is fenced."""
         if self.cancelled.is_set() and self.cancelled.reason == Reason.FENCED:
             self.terminator.kill_escaped(patience=0.0)
         else:
@@ -262,6 +275,7 @@ class _Run:
         self._set_timer(self.kill_interval, self._kill_again)
 
     def _kill_again(self) -> None:
+        """Handle a run that has not ended after KILL: its output is still open, or its main process still lives."""
         if self.exited:
             self._warn("a process has escaped from its task, and still holds the task's output open")
             self._stop_reading()
@@ -276,7 +290,7 @@ class _Run:
         Returns the exit code, the limits reached and the proof.
         """
         if not self.exited:
-            # The output raised an error, so it is not read any more.
+            # Only an error, as from `output.write`, ends the loop of `wait_for_result` before the process exits.
             self.terminator.kill()
         elif self.stopped_for:
             # Kill escaped processes first, because the others may include the tools that remove a container.
@@ -288,6 +302,7 @@ class _Run:
             self._warn(f"{survivors} processes are still there after SIGKILL")
         # Reaped last: until then, its pid and process group can't be reused by other processes.
         code = self.process.reap()
+        # A retry may follow, which must not overlap with escaped processes. After a success they keep running.
         if code != 0 or self.stopped_for:
             self._kill_escaped()
         ended_at = time.monotonic()

@@ -42,6 +42,7 @@ class ShellExecutor:
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec = task.spec
+        # Each `watch` passes the output on and keeps the shell's first error, for a warning if the task still succeeds.
         if not isinstance(spec.content, str):
             watch = ShellErrorWatch(output, spec)
             result = self._commands.run(task, [*spec.content, *spec.args], cancelled, watch)
@@ -55,6 +56,7 @@ class ShellExecutor:
             result = self._commands.run_script(task, interpreter or [self._sh], script, cancelled, watch)
         else:
             watch = ShellErrorWatch(output, spec)
+            # The argument after the command becomes `$0`, so "sh" lets the task's arguments begin at `$1`.
             result = self._commands.run(task, [self._sh, "-c", text, "sh", *spec.args], cancelled, watch)
         result = with_shell_error(result, spec, watch.error)
         return _with_exit_code_hints(result, spec, task.paths.files)
@@ -72,6 +74,7 @@ def _with_exit_code_hints(result: Result, spec: TaskSpec, files: str) -> Result:
 
 
 def _exit_code_hints(code: int, spec: TaskSpec, files: str) -> list[str]:
+    """Return likely causes of an exit code. `files` is the directory with the task's files, or ''."""
     hints = []
     if code in _HINTS:
         hints.append(_HINTS[code])
@@ -90,6 +93,7 @@ def _exit_code_hints(code: int, spec: TaskSpec, files: str) -> list[str]:
 
 
 def _how_to_send(file: str, spec: TaskSpec) -> str:
+    """Return advice on how the missing `file` can reach the agent."""
     if not spec.files:
         return f"if {file} is on your own machine, send it with `dts submit --file {file}`"
     if spec.cwd:
@@ -98,7 +102,10 @@ def _how_to_send(file: str, spec: TaskSpec) -> str:
 
 
 def _missing_file(spec: TaskSpec, files: str) -> str:
-    """Return the script or program of a command if it is missing on this machine, or ''."""
+    """Return the script or program of a command if it is missing on this machine, or ''.
+
+    `files` is the directory with the attempt's copy of the task's files, or ''.
+    """
     match = _FILE.match(str(spec.content))
     if not match:
         return ""

@@ -86,6 +86,7 @@ class ServiceHealth:
     last_failure: float = 0.0
 
     def step_ended(self, error: Exception | None, now: float) -> None:
+        """Record the end of a step, with its error or None. A success may clear the last error."""
         self.step_began = None
         if error:
             if not self.error:
@@ -93,6 +94,7 @@ class ServiceHealth:
             self.last_failure = now
             self.error = error
             return
+        # An outage is over with the first success. An unexpected error may return after some idle steps.
         error_was_expected = isinstance(self.error, DtsError)
         if error_was_expected or now - self.last_failure >= RECOVERED_AFTER:
             self.error = None
@@ -194,6 +196,7 @@ class _Runner:
         has_more_work = seconds == 0 and not self._service.interrupt
         may_sleep_longer = idle_period > 0 and idle_period >= seconds
         if may_sleep_longer and not has_more_work:
+            # Sleep until a multiple of the period, so that idle services wake together, which costs less.
             seconds = until_tick(idle_period, self._clock.monotonic())
         if seconds <= 0:
             return
@@ -210,6 +213,7 @@ class _Runner:
 
     def _log_error(self, error: Exception) -> None:
         # Log a repeated error only once, because two lines a second would hide all others.
+        # All outages count as the same error, whatever their texts.
         problem = "away" if isinstance(error, Unavailable) else repr(error)
         if problem == self._last_error:
             return

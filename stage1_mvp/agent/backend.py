@@ -42,6 +42,7 @@ class RedisBackend:
         keys = resources.keys
         self._timing = LeaseTiming(seconds, answer_within=max(0.2, seconds / 10), renew_after=seconds / 5)
         self.leases = Leases(resources.redis(), keys)
+        # No repeats: the LeaseKeeper must know how long a request can take, and tries again itself.
         renewal_client = resources.redis(repeats=0, answer_within=self._timing.answer_within)
         self.renewals = Leases(renewal_client, keys)
         self._needed = NeededResults(resources.redis(), keys)

@@ -1,4 +1,8 @@
-"""Reporter: decides when the steps of reporter.py run, and in which thread, so that many results share one request."""
+"""Reporter: decides when the steps of reporter.py run, and in which thread, so that many results share one request.
+
+A claim is the request with which an agent takes its next tasks. On a busy agent it carries the results too, which saves
+a round trip: the inbox sets `claim_follows`, and sends the results with `deliver_by`.
+"""
 
 import logging
 import threading
@@ -94,6 +98,7 @@ class Reporter(Service):
         """
         while self._has_results():
             if self.claim_follows or not self._try_to_take_turn():
+                # The results are left to another thread. If the store is slow, at least save them to disk now.
                 last_report_is_slow = self._clock.monotonic() > self._turn_since + SLOW
                 if last_report_is_slow:
                     self._spooler.offer()
@@ -158,12 +163,14 @@ class Reporter(Service):
         finally:
             self._own_turn = False
             self.claim_follows = False
+        # Report the results that other threads have left to this one while it had the turn.
         self.deliver()
         self._send_logs(running)
         if busy:
             return LIVE_EVERY
         if self._runs.quiet(self.wakeup):
             return UNTIL_WOKEN
+        # No pause is needed, because the next step begins by waiting for an attempt.
         return 0
 
     def close(self) -> None:
@@ -171,6 +178,7 @@ class Reporter(Service):
         while self._runs.held():
             try:
                 self.step()
+                # Nobody sets this event, so the wait is a plain sleep.
                 self._clock.wait(threading.Event(), 0.01)
             except Unavailable as error:
                 time_limit = HURRIED_CLOSE_WITHIN if self._hurry.is_set() else CLOSE_WITHIN

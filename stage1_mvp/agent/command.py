@@ -71,6 +71,7 @@ def start_agent(run: Run, *, fence: bool, log_form: logs.Format = "text", **flag
         settings = Settings.load(**flags)
         # Report mistakes in the settings now, because Redis may take a while to answer.
         running.check_redis(settings)
+        # The executors are loaded only to check them. Each boot loads its own.
         load_executors(settings.executors, ExecutorContext(settings.home))
         running.setup_logging(settings, "agent", log_form=log_form)
         # From here on, this code runs in a child process, whose parent is the fence.

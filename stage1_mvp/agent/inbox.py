@@ -1,4 +1,8 @@
-"""TaskInbox: without a scheduler, the agent takes ready tasks itself."""
+"""TaskInbox: without a scheduler, the agent takes ready tasks itself.
+
+To claim is to ask Redis for ready tasks. Redis grants them: it makes them RUNNING for this boot. A boot is one run of
+an agent, from its start until it stops or loses its lease. Each boot has a new id.
+"""
 
 import logging
 import threading
@@ -66,6 +70,7 @@ class TaskInbox:
             self._requeue_lost_grants()
             self._check_at = self._clock.monotonic() + POLL_INTERVAL
         if self._queue_empty:
+            # Sleep for a moment, so that the tasks that were just claimed get the processor first.
             self._clock.wait(threading.Event(), HEAD_START)
         # One claim grants at most BATCH tasks. Ask for no more, so that a shorter answer means that the queue is empty.
         limit = min(limit, BATCH)
@@ -76,6 +81,7 @@ class TaskInbox:
             self._check_at = 0.0
             self._queue_empty = False
             raise
+        # `_claim` has updated `_queue_empty`. While tasks wait, another claim follows soon, and can carry results.
         self._let_results_wait(waiting=not self._queue_empty)
         return granted
 
@@ -85,6 +91,7 @@ class TaskInbox:
             tasks = self._reporter.deliver_by(lambda ends: self._report_and_claim(ends, limit))
             if tasks is not None:
                 return tasks
+        # This claim carries no results and may block, so report them separately first.
         self._let_results_wait(waiting=False)
         wait = timeout if self._queue_empty else 0
         granted = self._store.claim(self._agent, self._boot, limit, wait=wait)

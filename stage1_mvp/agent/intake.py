@@ -70,21 +70,27 @@ class Intake(Service):
         # A message that waited for its project's quota would hold up the messages of all other projects.
         answers = self._store.submit(submissions, f"{self._agent}/intake", self._ids, quotas=False)
         failpoint("push-stored")
+        # 0 is the number of the attempt, because none has begun.
         outcomes = [(submitted.answer, submitted.task_id, 0) for submitted in answers]
         log_by_outcome(log, "submitted from queue:tasks", outcomes)
         must_wait = []
         for message, submitted in zip(admitted, answers, strict=True):
             if submitted.answer is Answer.CONFLICT:
+                # The id has the prefix of another project, or else a task with other fields has it already.
                 why = why_id_is_foreign(self._store, submitted.task_id, message.body.project)
                 self._queue.reject(message, why or f"task {submitted.task_id!r} exists already with another body")
             elif submitted.answer is Answer.NOT_FOUND:
+                # With this answer, `task_id` is the id of the missing task.
                 self._queue.reject(message, f"it needs the task {submitted.task_id!r}, which does not exist")
             elif submitted.answer is Answer.FULL:
                 must_wait.append(message)
         return must_wait
 
     def _reject_invalid(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
-        """Move the messages whose task is not admitted to the dead-letter list. Returns the other messages."""
+        """Move the messages whose task is not admitted to the dead-letter list. Returns the other messages.
+
+        `admit` makes the checks that need the store. The message's own fields were checked when it was decoded.
+        """
         admitted = []
         for message in messages:
             try:

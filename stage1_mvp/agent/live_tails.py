@@ -1,4 +1,8 @@
-"""LiveTails: decides how much of the output beyond the head is sent while a task runs. Internal."""
+"""LiveTails: decides how much of the output beyond the head is sent while a task runs. Internal.
+
+The head is the first half of a task's `output_limit`, and is sent completely. Later output is the tail, of which only
+the newest bytes are kept. A gap is output that was left out, because the task printed too fast.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -33,6 +37,7 @@ class LiveTails:
     def read(self, running: Iterable[RunningTask], *, watched: bool) -> list[LogChunk]:
         """Return the newest output of these attempts that is not reported yet. Report it after their heads."""
         with_tail = [run for run in running if run.result is None and run.output.full_head()]
+        # Rebuilding the dict also drops the tails of attempts that have ended.
         self._tails = {run: self._tails.get(run) or _LiveTail(run) for run in with_tail}
         seconds = self._clock.monotonic() - self._read_at
         if seconds >= TAIL_EVERY:
@@ -83,6 +88,7 @@ class _LiveTail:
             spare_bytes = more_bytes - (newest.end - newest.position)
             older = self._run.output.before(self._after_gap, spare_bytes)
             pieces = list(self._as_chunk(older).pieces(OLDER_PIECE))
+            # Newest piece first, so that the output that the server has stays without a hole.
             self.waiting += reversed(pieces)
 
     def confirm_first(self) -> None:
@@ -90,6 +96,7 @@ class _LiveTail:
         part = self.waiting.pop(0).tail
         if part is None:
             return
+        # The part either follows a new gap, or fills the last gap backwards. Unbroken output now begins with it.
         if part.position != self._sent_until:
             self._after_gap = part.position
         # Bytes that were left out count too, so a task that stays too fast never saves up for a burst.

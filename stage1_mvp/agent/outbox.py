@@ -43,6 +43,8 @@ class Outbox:
         The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
         """
         with self._lock:
+            # Each attempt has its own Task object, so `id` identifies the attempt. Its last chunk overwrites the
+            # others.
             last_chunk_index = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
             for run in running:
                 if run.result is None:

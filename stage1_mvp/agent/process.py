@@ -1,4 +1,8 @@
-"""AgentProcess: holds what the parts of an agent share, publishes the agent's details, and starts and ends a boot."""
+"""AgentProcess: holds what the parts of an agent share, publishes the agent's details, and starts and ends a boot.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. The fence is
+the agent's parent process, which kills the tasks if the agent freezes or dies.
+"""
 
 import json
 import os
@@ -161,10 +165,12 @@ class AgentProcess:
         """
         resources = self.resources
         timing = self._backend.timing()
+        # Stage 5 adds this field to the lease when it enforces the setting.
         if resources.settings.untrusted != "run" and "untrusted" not in self.lease_fields:
             raise BadSetting("DTS_UNTRUSTED needs an agent of stage 5; this one runs all tasks. Start one, or unset it")
         info = dict(lease_info(resources, list(self.executors), self.fence_link))
         info["fields"] = ",".join(self.fields)
+        # A ChainMap is a live view, so a later change of `lease_fields` is part of the next request for the lease.
         holder = LeaseHolder(resources.member, resources.boot, ChainMap(self.lease_fields, info), timing.seconds)
         self._lease = LeaseKeeper(
             self._backend.renewals,
@@ -202,6 +208,7 @@ class AgentProcess:
         """Set the services that this boot runs. They are started in this order and stopped in reverse order."""
         all_services = [*services, self.readiness]
         if self._watchdog.types:
+            # It is needed only for custom executors. As the first service, it still runs while the last tasks end.
             all_services.insert(0, self._watchdog)
         self.host = ServiceHost(all_services, self.resources.clock, self.resources.health)
         return self
@@ -217,6 +224,7 @@ class AgentProcess:
             self.before_retry()
             return stopped
 
+        # This raises if another installation uses the same ZooKeeper path or Kafka topics.
         if not self.resources.check_neighbours(pause):
             return False
         if not self._lease.acquire(wait):
@@ -264,6 +272,7 @@ class AgentProcess:
         self.end_tasks()
 
     def _close_warm_interpreters(self) -> None:
+        """End the Python processes that executors keep running so that tasks start faster."""
         for call_executor in self._call_executors:
             call_executor.close()
         for script_executor in self._script_executors:

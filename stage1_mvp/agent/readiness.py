@@ -48,6 +48,7 @@ class Readiness(Service):
         self._logged_reason: str | None = None
 
     def step(self) -> float:
+        # Each result, like `reason`, is the text of a problem, '' if there is none, or None if that is not known yet.
         results = [check() for check in self.checks]
         problems = [result for result in results if result]
         if problems:
@@ -76,6 +77,7 @@ class Readiness(Service):
         log_fields = {"agent": self._agent, "boot": self._boot}
         if not reason:
             log.info("ready: %d slots", self._slots, extra=log_fields)
+        # Log only the first problem, and not each change from one problem to another.
         elif not self._logged_reason:
             log.error("can't start tasks, and gets none: %s", reason, extra=log_fields)
         self._logged_reason = reason

@@ -3,6 +3,9 @@
 This is the last `hset` of tiny_agent.py in three steps: the Spooler writes a result to disk, the ResultSender sends the
 result until that succeeds, and StoreReport writes it to Redis. batching.py calls these three classes with many results
 at once.
+
+The spool is the file with the results that are not stored yet. The outbox holds the same results in memory. A
+`failpoint` does nothing, except in tests that crash the process there.
 """
 
 import logging
@@ -56,9 +59,11 @@ class Spooler(Service):
         """Write the results of ended attempts to disk, and add them to the outbox. Thread-safe."""
         with self._lock:
             self._spool_results(self._runs.take_ended())
+        # Other threads may have left their results to this one while it held the lock.
         self.offer()
 
     def _spool_results(self, ended: Sequence[tuple[RunningTask, Result]]) -> None:
+        """Append results to the spool, and empty it when all earlier ones are stored. The caller holds the lock."""
         timeout = EMPTIED_WITHIN if self._spool.large else 0
         # Only the thread that holds the lock adds results. So if the outbox is empty now, all results in the file are
         # stored.
@@ -186,6 +191,7 @@ def stored(
         if answer is not Answer.OK:
             continue
         outcome: str = end.result.status
+        # The task's status can differ from its attempt's: a failed attempt with retries left makes it PENDING.
         if status != end.result.status:
             outcome = f"{end.result.status}, now {status}"
         outcomes.append((outcome, end.task.task_id, end.task.attempt))

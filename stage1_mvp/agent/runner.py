@@ -71,6 +71,7 @@ class TaskRunner(Service):
             return 0
         is_idle = free_slots == self._settings.slots
         timeout = TAKE_WITHIN
+        # A long wait saves wake-ups, and `interrupt` can end it when the process stops.
         if is_idle and self.interrupt:
             timeout = LONG_WAIT
         tasks = self._inbox.take(free_slots, timeout)
@@ -142,6 +143,7 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
         raised = SHORT.repr(error) + place_of(error)
         returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {raised}")
+    # An executor of another package may return any object. `total` is the number of bytes that it has written.
     returned_output = type(returned) is Result and returned.output
     if returned_output and not getattr(output, "total", 0):
         # A custom executor may return `success("text")` instead of writing its output.

@@ -1,6 +1,8 @@
 """RunningTasks: the tasks that this agent has, from the permission to start until their result is stored.
 
 Each attempt has a CancelToken, with which the agent can end it.
+
+An attempt is held until its result is stored, but it uses a slot only while it runs.
 """
 
 import logging
@@ -134,6 +136,7 @@ class RunningTasks:
             RunningTask(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding)) for task in tasks
         ]
         with self._lock:
+            # These are the first attempts of an idle agent, so wake the services that sleep.
             if runs and not self._held:
                 self._added_at = runs[0].began
                 self._some_held.notify_all()
@@ -231,6 +234,7 @@ class RunningTasks:
         """
         with self._lock:
             self._slots = slots
+            # `expect_short` was called: let those attempts end, so that one request can fill all their slots.
             if self._free_soon:
                 self._wait_until_free(self._free_soon, TOGETHER_WITHIN)
                 self._free_soon = 0
@@ -277,6 +281,7 @@ class RunningTasks:
         if self._end_reason:
             return 0
         unused_slots = self._slots - self._executing
+        # Results pile up while the store is unavailable. This limit then stops the agent from taking more tasks.
         room_for_results = 2 * self._slots - len(self._held)
         return max(0, min(unused_slots, room_for_results))
 

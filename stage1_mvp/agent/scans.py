@@ -1,6 +1,9 @@
 """Periodic duties: take back lost tasks, start delayed ones, fail those that wait too long, delete old ones.
 
 The DependencyScan starts or skips a task that needs other tasks, as soon as the needed tasks have ended.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. A bell is a
+Redis list that gets an entry when there is new work, so that a scan can wait for it instead of polling.
 """
 
 import logging
@@ -75,11 +78,13 @@ class PromotionScan(Service):
     def step(self) -> float:
         _promote_all(self._store, self._agent)
         self._steps += 1
+        # Comparing with 1 makes the first step sweep too.
         if self._steps % SWEEP_EVERY == 1:
             self._sweep()
         return 0.2
 
     def _sweep(self) -> None:
+        """Put PENDING tasks that are in no queue back. `_rank` is where to continue in the index of PENDING tasks."""
         # Check a part of the index each time, so that a million waiting tasks cost no more than a few.
         requeued, checked = self._store.enqueue(self._agent, self._rank)
         reached_end = checked != BATCH

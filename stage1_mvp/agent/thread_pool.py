@@ -32,6 +32,7 @@ class ThreadPool:
     def run(self, runs: Sequence[RunningTask]) -> None:
         """Start these runs, each in its own thread. Does not block."""
         with self._lock:
+            # Each run that waits in `_ready` has an idle thread reserved. Runs beyond the spare threads get new ones.
             spare_threads = self._idle - len(self._ready)
             self._ready.extend(runs[:spare_threads])
             self._wake_one_thread()

@@ -2,6 +2,9 @@
 
 The models are strict and have one form for each value, which is the one that is stored. `coerce` converts to that
 form, guided by a model's JSON schema. `widen_schema` adds the other forms to a schema, for the OpenAPI document.
+
+An UnquotedScalar is a YAML value like 1.10 or true that keeps both its text and its value, because only its field
+decides which one is meant. `to_plain` replaces it by its value. A step is a task in a workflow.
 """
 
 import re
@@ -44,6 +47,7 @@ def parse_json(model: type[M], text: bytes | str) -> M:
     try:
         instance = model.model_validate_json(text, by_name=False, by_alias=True)
     except ValidationError:
+        # Most texts are valid as they are, so they are coerced only if the first try fails.
         values = coerce(load_json(text), model)
         return validate_json(model, values)
     # pydantic silently keeps the last of two equal keys. A second pass finds them, but costs 4 microseconds. So it runs
@@ -51,7 +55,7 @@ def parse_json(model: type[M], text: bytes | str) -> M:
     data = text.encode() if isinstance(text, str) else text
     key_count = len(_KEY_END.findall(data))
     if key_count > len(instance.__pydantic_fields_set__):
-        parse_with_unique_keys(text)
+        parse_with_unique_keys(text)  # only for its error, DuplicateKey
     return instance
 
 
@@ -61,7 +65,10 @@ def validate_json(model: type[M], values: Any) -> M:
 
 
 def first_valid(build: Callable[[], T], build_as_meant: Callable[[], T]) -> T:
-    """Return the result of `build` or, if that is invalid, the result of `build_as_meant`. Raises ValidationError."""
+    """Return the result of `build` or, if that is invalid, the result of `build_as_meant`. Raises ValidationError.
+
+    `build` uses the values as they were written, and `build_as_meant` coerces them first.
+    """
     try:
         return build()
     except ValidationError as error:
@@ -127,10 +134,12 @@ def _convert(value: Any, schema: Schema, name: str, definitions: Schema) -> Any:
     is_text = isinstance(value, str | UnquotedScalar)
     takes_one_word = "string" in forms or "boolean" in forms
     if is_text and not takes_one_word and _is_list_of_words(forms.get("array", {}), name):
+        # A text like "a, b" stands for a list. A slash between blanks joins its neighbours into one word.
         words = str(value).strip().replace(" / ", "/")
         value = re.split(r"[\s,]+", words)
     if isinstance(value, list) and "array" in forms:
         array = forms["array"]
+        # The model refuses a longer list, so its items need no conversion.
         if len(value) <= array.get("maxItems", len(value)):
             item_schema = array.get("items", {})
             return [_convert(item, item_schema, "", definitions) for item in value]
@@ -150,6 +159,7 @@ def _convert_object(values: Mapping[Any, Any], schema: Schema, definitions: Sche
     for key, value in values.items():
         name = _alias_of(key, fields)
         if name not in fields:
+            # Keep an unknown field, so that the model refuses it by name.
             if not str(key).startswith(EXTENSION):
                 converted[key] = to_plain(value)
         elif name == "cwd" and str(value) == "~":
@@ -166,6 +176,7 @@ def _convert_map(values: Mapping[Any, Any], schema: Schema, definitions: Schema)
     """Convert the values of an object whose keys are chosen by the user, like `env`."""
     item_schema = schema.get("additionalProperties")
     if by_pattern := schema.get("patternProperties"):
+        # pydantic puts the schema of the values here if the keys must match a pattern. There is only one pattern.
         item_schema = next(iter(by_pattern.values()))
     if not isinstance(item_schema, dict):
         item_schema = {}
@@ -194,10 +205,13 @@ def _keeps_null(name: str, schema: Schema) -> bool:
 
 def _convert_field(value: Any, name: str, parent: Mapping[Any, Any], fields: Schema, definitions: Schema) -> Any:
     """Convert the value of the field `name`. The rules for some fields depend on the other values in `parent`."""
+    # The default of a job's parameter has the type that the parameter (`parent`) declares.
     if name == "default" and not _is_reference(fields):
         return coerce_parameter(value, parent)
+    # The schema allows any JSON for CALL tasks, but other tasks take only texts.
     if name == "args" and not _is_call(parent):
         return _convert(value, _LIST_OF_TEXTS, name, definitions)
+    # Only a step has `forEach`. Its command gets these values as text, in environment variables.
     becomes_variables = name in ("params", "forEach") and "forEach" in fields and _is_command(parent)
     if becomes_variables:
         value = _keep_written_digits(value)
@@ -233,6 +247,7 @@ def _convert_scalar(value: Any, forms: Mapping[str, Schema], name: str) -> Any:
     if _is_null(value):
         return None
     if isinstance(value, timedelta) and forms:
+        # Write it as a duration, which `_parse_number` accepts only in fields that take one.
         value = f"{value.total_seconds():f}s"
     if "boolean" in forms and isinstance(value, str | UnquotedScalar):
         word = str(value).lower()
@@ -268,6 +283,7 @@ def _parse_number(text: str, name: str) -> float | str:
 
 
 def _convert_text(value: Any, schema: Schema, name: str) -> Any:
+    """Convert a value for a text field. `name` is the field's alias, or '' for an item of a list or a map."""
     is_item = not name
     if isinstance(value, bool):
         return str(value).lower() if is_item else value

@@ -1,4 +1,7 @@
-"""Reads documents that people write, like schedules and workflows. Error messages name each wrong field."""
+"""Reads documents that people write, like schedules and workflows. Error messages name each wrong field.
+
+A step is a task in a workflow. A Phrase is a message with an id like "document.large", by which it is translated.
+"""
 
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, TypeVar
@@ -84,7 +87,10 @@ class DocumentReader:
     def checked(
         self, model: type[BaseModel], build: Callable[[], T], build_as_meant: Callable[[], T] | None = None
     ) -> T:
-        """Return what `build` returns. Raises the refusal instead of pydantic's errors."""
+        """Return what `build` returns. Raises the refusal instead of pydantic's errors.
+
+        If the values are invalid as they are, `build_as_meant` gets a second try, in which it coerces them.
+        """
         try:
             if build_as_meant:
                 return first_valid(build, build_as_meant)
@@ -129,11 +135,13 @@ class DocumentReader:
         return phrase("in-field", "{}: {}", where, message)
 
     def _suggestion(self, model: type[BaseModel], where: str, value: object) -> str:
+        """Return the end of the error for the unknown field at the path `where`: what to write instead, or ''."""
         path, _, name = where.rpartition(".")
         if name == "approval":
             return ONLY_JOBS
         known = self._fields_at(model, path)
         if spelling := spelling_among(name, value, known):
+            # Such a field is valid only beside another one, so "did you mean" alone would lead to the next error.
             if spelling.field in OF_GROUPS:
                 return in_step(spelling)
             return Phrase(f"; did you mean {spelling}?", "document.near", str(spelling).strip("'"))
@@ -156,6 +164,7 @@ class DocumentReader:
         if path:
             part = self._other_parts.get(keys[0], self._parts)
         known = [info.alias or field for field, info in part.model_fields.items()]
+        # The path of a step ends in `tasks.NAME`.
         is_step = keys[-2:-1] == ["tasks"]
         if is_step:
             return [*known, *_STEP_FIELDS, "params"]

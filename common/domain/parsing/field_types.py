@@ -56,11 +56,12 @@ def _parse_size_if_text(value: object) -> object:
 
 
 def text_encoding(name: str) -> str:
-    """Return the standard name of a character encoding; '' stays ''. Raises ValueError if it is unknown."""
+    """Return the standard name of a character encoding, or '' for UTF-8. Raises ValueError if it is unknown."""
     if not name:
         return ""
     try:
         standard_name = codecs.lookup(name).name
+        # Output is decoded in parts. This raises LookupError for a codec that can't do that.
         codecs.getincrementaldecoder(standard_name)
         # This also refuses codecs that convert bytes to bytes, like hex.
         b"a".decode(standard_name, "replace")

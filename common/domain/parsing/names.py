@@ -1,4 +1,8 @@
-"""Validates names and short texts in a task, with error messages in plain words instead of patterns."""
+"""Validates names and short texts in a task, with error messages in plain words instead of patterns.
+
+A Phrase is a message with an id like "field.type", by which it is translated. A `detail` is one error of pydantic; its
+`loc` is the path to the invalid value.
+"""
 
 from collections.abc import Mapping
 from typing import Annotated, Any
@@ -104,7 +108,7 @@ _SECONDS = {"d": 86_400, "h": 3600}
 def _check_printable(name: str) -> str:
     if name.isprintable() or not UNSAFE.search(name):
         return name
-    # Only these names are trimmed. Other names were always stored with a trailing blank, and must stay the same.
+    # Trim only names with a control character. Other names were always stored with their blanks, and must not change.
     name = trimmed(name)
     if not name or UNSAFE.search(name):
         raise ValueError(phrase("document.control", "must not contain control characters"))
@@ -149,6 +153,7 @@ def error_message(detail: ErrorDetails) -> str:
         message = "Input should be an object"
     context = detail.get("ctx", {})
     cause = str(context.get("error", ""))
+    # A validator of dts has raised a Phrase. Return it unchanged, so that it keeps its id.
     if id_of(cause):
         return cause
     text = message.removeprefix("Value error, ")
@@ -169,6 +174,7 @@ def limit_message(detail: ErrorDetails) -> str:
         return phrase(
             "field.timeout", "must be more than 0: every task has a time limit, 1h by default and 30d at most"
         )
+    # The limit's key depends on the kind of error (`le`, `max_length` …), so take the value that is left.
     limit = next(value for name, value in context.items() if name not in ("field_type", "actual_length"))
     if kind in _BOUNDS:
         units = _SECONDS if SIZES.isdisjoint(detail["loc"]) else _BYTES

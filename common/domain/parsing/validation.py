@@ -1,4 +1,7 @@
-"""What the models of all documents share. Internal."""
+"""What the models of all documents share. Internal.
+
+A step is a task in a workflow. A Spelling is the way to write something in dts, as an error message suggests it.
+"""
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
@@ -57,6 +60,7 @@ def similar_fields(name: str, known: list[str]) -> list[str]:
     """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
     if spelling := spelling_among(name, "", known):
         return [spelling.field]
+    # A field of another tool is not a typing error, so a field that only looks similar would be bad advice.
     if is_foreign(name):
         return []
 

@@ -8,6 +8,8 @@ its tasks and exits.
 
 The fence loads all modules of the agent, and then forks the agent. So the two processes share the memory of these
 modules, and a new boot starts at once.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id.
 """
 
 import contextlib
@@ -157,6 +159,7 @@ class Fence:
         set_process_name(AGENT)
         # In its own process group, the agent gets Ctrl-C only from the fence, and not also from the terminal.
         os.setpgid(0, 0)
+        # Undo the fence's signal handling, which the fork has copied.
         signal.set_wakeup_fd(-1)
         for number, handler in self._original_handlers.items():
             signal.signal(number, handler)
@@ -245,9 +248,10 @@ def _timeout_until(deadline: float) -> float | None:
 def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
     """Kill all descendants of this process until none is left. Blocks for up to GONE_WITHIN seconds.
 
-    `known` are the ids of children to kill first. The proof that no descendant is left comes from the kernel, which
-    reports that this process, the subreaper, has no child. /proc would not prove that, because it can hide processes
-    (hidepid).
+    `known` are the ids of children to kill first, before the slower search of /proc.
+
+    The proof that no descendant is left comes from the kernel, which reports that this process, the subreaper, has no
+    child. /proc would not prove that, because it can hide processes (hidepid).
     """
     killed: set[int] = set()
     began = time.monotonic()

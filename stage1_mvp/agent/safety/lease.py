@@ -1,4 +1,8 @@
-"""LeaseKeeper: renews the lease, which proves that this boot is alive."""
+"""LeaseKeeper: renews the lease, which proves that this boot is alive.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. A boot with a
+Survivor (stage 5) goes on without its lease.
+"""
 
 import logging
 from collections.abc import Callable, Mapping
@@ -149,10 +153,12 @@ class LeaseKeeper(Service):
 
     def step(self) -> float:
         if self._gave_up:
+            # The boot is ending. This service only idles until it is stopped.
             return 1.0
         sent_at = self._clock.monotonic()
         deadline = self._announce_deadline()
         latest_answer_at = sent_at + self._timing().answer_within
+        # Give up before a request that could still be waiting at the deadline, so that the tasks end in time.
         too_late = latest_answer_at > deadline
         if too_late and not self._survives():
             self._give_up("it could not be renewed in time")
@@ -229,6 +235,7 @@ class LeaseKeeper(Service):
     def _log_server_change(self) -> None:
         """Log if Redis was restarted or replaced since the last call."""
         try:
+            # This id of the Redis server changes with each restart and failover.
             server = self._leases.server()
         except Unavailable:
             return

@@ -23,6 +23,7 @@ SHORT.maxother = LONGEST_ERROR
 def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
     """Return a result that the store accepts, with the right reason if the attempt was stopped."""
     if type(returned) is Result and returned.decorator_options:
+        # Warn if the function's decorator has options, like a timeout, that the task was submitted without.
         returned = with_lost_options(returned, task.spec)
     if _is_plain_success(returned):
         return returned
@@ -31,6 +32,7 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
         result = _with_stop_reason(result, task, cancelled)
     if type(returned) is not Result:
         return result
+    # `_with_valid_fields` has kept only the basic fields.
     return _with_details(result, returned, task)
 
 
@@ -45,6 +47,7 @@ def _with_details(result: Result, returned: Result, task: Task) -> Result:
         result = replace(result, retry_after=returned.retry_after)
     if task.spec.returns:
         result = replace(result, returned_json=returned.returned_json, retryable=returned.retryable)
+    # Only a result with a proof comes from a process that dts has run, so only its other fields are trusted.
     if not isinstance(returned.proof, TerminationProof):
         return result
     return replace(
@@ -110,6 +113,7 @@ def _with_stop_reason(result: Result, task: Task, cancelled: Cancellation) -> Re
     if result.reason is stop_reason:
         return result
     is_cancelled = result.status is Status.CANCELLED
+    # An executor that is asked to stop may raise an error, or its process may die from the signal.
     was_aborted = is_cancelled or result.reason in {Reason.EXECUTOR_ERROR, Reason.SIGNAL}
     if stop_reason and was_aborted:
         return stopped_result(stop_reason, result.exit_code, task.spec.timeout)

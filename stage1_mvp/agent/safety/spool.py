@@ -3,6 +3,9 @@
 Each boot has a file, `<spool>/<boot>`, with one result per line. An empty line means that all results before it are
 stored. If an agent is killed while Redis is away, its next boot first reports the results in that file, and only then
 requeues the tasks of the killed boot.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. "Stored" means
+that the result is in Redis, or on its way there on the bus, and not only in this file.
 """
 
 import errno
@@ -51,6 +54,7 @@ class Spool:
         """
         lines = b"".join(to_json(encode_finished(end)) + b"\n" for end in ends)
         if self._all_stored and self._size:
+            # Write the mark that `settle` has put off, so that a later boot skips the older results.
             lines = STORED + lines
         self._all_stored = False
         try:

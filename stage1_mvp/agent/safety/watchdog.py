@@ -76,10 +76,12 @@ class Watchdog(Service):
         self._calls[run] = call
         try:
             result = execute()
+            # Not in a `finally`: Interrupted can be raised until this call has returned, and must still be caught.
             self._stop_watching(run, call)
         except Interrupted:
             result = _stop_result(run)
             self._stop_watching(run, call)
+        # An attempt that has passed its time limit has timed out, whatever its executor returns afterwards.
         if run.cancelled.reason == Reason.TIMEOUT and result.reason is not Reason.TIMEOUT:
             result = replace(_stop_result(run), proof=result.proof, has_artifacts=result.has_artifacts)
         return result
@@ -89,6 +91,7 @@ class Watchdog(Service):
             if run.seconds >= run.task.spec.timeout:
                 run.cancelled.set(Reason.TIMEOUT)
             with call.lock:
+                # Check `_calls` again, because the executor may have returned since the copy was made.
                 if run.cancelled.is_set() and run in self._calls:
                     self._escalate(run, call, time.monotonic())
         if self._runs.quiet(self.wakeup):

@@ -1,4 +1,7 @@
-"""WorkDirectory: the directory of one boot's tasks. BootRecovery clears the directories of dead boots."""
+"""WorkDirectory: the directory of one boot's tasks. BootRecovery clears the directories of dead boots.
+
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id.
+"""
 
 import contextlib
 import os
@@ -41,6 +44,7 @@ class WorkDirectory:
         """Return why no task can run in the directory, or '' if tasks can run. A deleted directory is created again."""
         try:
             if not self._exists_and_is_locked():
+                # Release the lock of a deleted directory first.
                 self.leave()
                 self.path.mkdir(0o700, parents=True, exist_ok=True)
                 self._lock = lock_directory(self.path)
@@ -70,6 +74,7 @@ class WorkDirectory:
             except OSError:
                 # The directory's boot still runs, or has just deleted the directory.
                 continue
+            # Find the processes in two ways: by the boot's control groups, and by its id in their environment.
             kill_recorded_groups(directory)
             kill_marked({"DTS_BOOT": directory.name}, spare=os.getpid())
             ShortPathLink(directory.absolute()).remove()
