@@ -182,7 +182,7 @@ class BaseReader:
         return hashes
 
     def _add_line_reasons(self, hashes: Sequence[Hash]) -> None:
-        """Copy the reason why a line of parked tasks waits to its tasks, unless a task has a newer reason itself."""
+        """Give each parked task the reason of its line, unless it has a reason of its own in the field `waiting`."""
         parked = [task for task in hashes if isinstance(task, dict) and "parkedIn" in task and "waiting" not in task]
         if not parked:
             return

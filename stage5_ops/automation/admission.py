@@ -117,7 +117,7 @@ class Admission(stage5.Admission):
     def _check_machines(self, work: Work) -> None:
         """Check the jobs that steps with `onEach` run.
 
-        A definition is checked for its writer, and again for each run, because its jobs can change.
+        A definition is checked when somebody saves it, and again for each run, because its jobs can change.
         """
         run = _enclosing_workflow(work)
         if run is not None and run.trust:

@@ -16,7 +16,7 @@ log = logging.getLogger("dts.scans")
 EVERY = 1.0
 """Seconds between two checks."""
 EVICT_AFTER = 15.0
-"""After how many seconds without heartbeats to evict an agent."""
+"""An agent is silent if its last heartbeat is older than so many seconds. It is evicted after as many more."""
 
 
 class SilentAgentScan(Service):
@@ -50,7 +50,7 @@ class SilentAgentScan(Service):
             for agent in self._agents()
             if self._heartbeats.works() and self._heartbeats.age(agent.agent, agent.boot) > EVICT_AFTER
         }
-        # For an agent without any heartbeat, the time counts from the first check.
+        # The second wait counts from the first check, so a new agent has time for its first heartbeat.
         self._silent_since = {agent_boot: self._silent_since.get(agent_boot, now) for agent_boot in silent}
         for (agent, boot), since in self._silent_since.items():
             if now - since <= EVICT_AFTER:

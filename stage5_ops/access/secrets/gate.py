@@ -68,7 +68,7 @@ class SecretGate:
         if failed:
             self._store.report(failed, self.keyring.manager)
         if given:
-            # Before the answer: if this can't be written, no value leaves, and the agent asks again.
+            # Record each use before answering. If that fails, the agent gets no secret, and asks again.
             uses = [((attempt.task_id, f"attempt:{attempt.attempt}"), values) for attempt, values in given.items()]
             self._vault.record(uses, f"{self.keyring.manager}/{agent}")
         return answers

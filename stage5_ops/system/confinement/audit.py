@@ -37,7 +37,7 @@ def with_projects(redis: Redis, keys: Keys, entries: Sequence[AuditEntry]) -> li
 def page_of_projects(
     store: TaskStore, projects: Collection[str], query: AuditQuery, limit: int, cursor: str
 ) -> tuple[list[AuditDocument], str]:
-    """Like TaskStore.audit_page, for the entries of some projects. Those of the server count as default's."""
+    """Like TaskStore.audit_page, for some projects. An entry without a project belongs to the project `default`."""
     entries: dict[str, AuditDocument] = {}
     cursors: list[str] = []
     for project in read_projects(store.redis, store.keys).values():
