@@ -173,7 +173,7 @@ def env(as_json: bool) -> None:
 
     The password of Redis is in DTS_REDIS_URL, and in REDISCLI_AUTH, where redis-cli finds it. Don't put the URL on a
     command line: all users of this machine can read those. If you have an HTTP proxy, 127.0.0.1 is added to no_proxy,
-    so that curl doesn't send the token there.
+    so that curl doesn't send the token there. Addresses and secrets of another cluster in your shell are emptied.
 
     \b
       eval "$(dts env)"
@@ -184,6 +184,7 @@ def env(as_json: bool) -> None:
     from dts_tools.cli.connection import local_cluster_env
     from dts_tools.lab.home import Home, export
     from dts_tools.lab.http import proxy_exception
+    from dts_tools.lab.shell_variables import emptied
 
     home = Home(_home())
     with translating_errors():
@@ -192,7 +193,7 @@ def env(as_json: bool) -> None:
     if as_json:
         print_json(addresses)
     else:
-        click.echo(export(addresses | proxy_exception(os.environ)), nl=False)
+        click.echo(export(addresses | emptied(os.environ, addresses) | proxy_exception(os.environ)), nl=False)
 
 
 @click.command(short_help="Stop what `dts up` started, and delete its data.")

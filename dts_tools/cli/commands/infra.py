@@ -1,5 +1,6 @@
 """`dts infra`: runs real Redis, ZooKeeper and Kafka servers on this machine, without a stage."""
 
+import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -260,8 +261,13 @@ def down(keep_data: bool, delete_data: bool) -> None:
 
 def _print_addresses(cluster: "Cluster") -> None:
     from dts_tools.lab.home import export
+    from dts_tools.lab.shell_variables import changes_store, emptied
 
-    click.echo(export(cluster.environment), nl=False)
+    addresses = cluster.environment
+    # Otherwise these servers are added to the system that the shell uses.
+    if changes_store(os.environ, addresses):
+        addresses |= emptied(os.environ, addresses)
+    click.echo(export(addresses), nl=False)
 
 
 def _home() -> Path:

@@ -386,3 +386,22 @@ def client_at(home: Path) -> Iterator[QueueClient]:
 
 def submitted(dts: Dts, content: str) -> str:
     return str(json.loads(dts("submit", "--json", content).stdout)["taskId"])
+
+
+@pytest.mark.long
+def test_the_addresses_replace_all_those_of_another_cluster(running: Dts) -> None:
+    other = {
+        "DTS_API_URL": "http://127.0.0.1:1",
+        "DTS_API_TOKEN": "other",
+        "DTS_KAFKA": "127.0.0.1:1",
+        "DTS_BUS": "kafka",
+        "DTS_SECRET_KEYS": "/other/cluster.data/keys",
+    }
+    own = {"DTS_ARCHIVE_URL": "sqlite:///own.db"}
+    lines = running("env", **other, **own).stdout
+    assert all(line.startswith("export ") for line in lines.splitlines())
+    shell = subprocess.check_output(["sh", "-c", f"{lines}env"], env=other | own, text=True)
+    left = dict(line.split("=", 1) for line in shell.splitlines())
+    assert {name: left[name] for name in other | own if left[name]} == own
+    assert running("list", **{name: left[name] for name in other}).returncode == ExitCode.OK
+    assert running("env", "--json", **other).stdout == running("env", "--json").stdout

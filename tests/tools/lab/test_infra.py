@@ -240,3 +240,12 @@ def test_a_server_that_does_not_start_is_reported_with_its_taken_port_or_its_log
     assert done.returncode == ExitCode.FAILED
     assert "version-2" in done.stderr
     assert "zookeeper ended as soon as it was started" in done.stderr
+
+
+def test_another_redis_ends_the_use_of_the_previous_api(running: tuple[Path, dict[str, str]]) -> None:
+    home, printed = running
+    api = {"DTS_API_URL": "http://127.0.0.1:1"}
+    other = run_dts(home, "infra", "env", DTS_REDIS_URL="redis://127.0.0.1:1/0", **api)
+    assert "export DTS_API_URL=''" in other.stdout
+    same = run_dts(home, "infra", "env", DTS_REDIS_URL=printed["DTS_REDIS_URL"], **api)
+    assert "DTS_API_URL" not in same.stdout
