@@ -1,6 +1,6 @@
 """Internal. Breaks a long command into lines that a shell still reads as that command."""
 
-from rich.cells import cell_len
+from rich.cells import cell_len, chop_cells
 
 INDENT = "    "
 NARROWEST = 20
@@ -8,9 +8,17 @@ NARROWEST = 20
 
 
 def continued(command: str, width: int) -> str:
-    """Return the command in lines of at most `width` columns, joined by backslashes."""
+    """Return the command in lines of at most `width` columns, joined by backslashes.
+
+    A backslash does not continue a comment, so a comment that doesn't fit gets its own lines.
+    """
     width = max(width, NARROWEST)
     places = _break_places(command)
+    comment = next((index for index in places if _begins_comment(command, index, places)), None)
+    if comment is not None and cell_len(command) > width:
+        code = command[:comment].rstrip()
+        lines = [continued(code, width)] if code else []
+        return "\n".join([*lines, *_comment_lines(command[comment + 1 :], width)])
     lines = []
     start = 0
     prefix = ""
@@ -24,6 +32,22 @@ def continued(command: str, width: int) -> str:
         prefix = places[end]
         start = end
     return "\n".join([*lines, prefix + command[start:]])
+
+
+def _begins_comment(command: str, index: int, places: dict[int, str]) -> bool:
+    begins_word = index == 0 or places[index] == INDENT
+    return begins_word and command[index] == "#"
+
+
+def _comment_lines(text: str, width: int) -> list[str]:
+    start = f"{INDENT}#"
+    lines = [start]
+    for word in text.split():
+        for piece in chop_cells(word, width - len(f"{start} ")):
+            if cell_len(f"{lines[-1]} {piece}") > width:
+                lines.append(start)
+            lines[-1] += f" {piece}"
+    return lines
 
 
 def _break_places(command: str) -> dict[int, str]:
