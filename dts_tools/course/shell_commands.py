@@ -5,6 +5,8 @@ import shlex
 
 from dts_tools.lab.clients.kafka_commands import produce
 
+LONGEST = 500
+"""Longer commands are abridged in the report of a mistake."""
 _REDIS_CLI = re.compile(r"(^|[|;] )redis-cli (?!-[pu] )")
 _ZK_CLI = re.compile(r"(^|[|;] )zkCli\.sh (?!-server )")
 _PROGRAM = re.compile(r"\$\(([a-z]+-\d+)\)")
@@ -19,6 +21,13 @@ def runnable(command: str) -> str:
         return "# " + _PROGRAM.sub(r"\1", command)
     command = _REDIS_CLI.sub(r"\1redis-cli -p $REDISCLI_PORT ", command)
     return _ZK_CLI.sub(r"\1zkCli.sh -server $DTS_ZOOKEEPER ", command)
+
+
+def abridged(command: str) -> str:
+    """Return a command, or its beginning if it would fill the screen. That is a comment, because it can't be run."""
+    if len(command) <= LONGEST:
+        return command
+    return f"# {command[: LONGEST // 2]}…"
 
 
 def send_command(topic: str, message: bytes) -> str:

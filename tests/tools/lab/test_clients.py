@@ -16,10 +16,10 @@ from werkzeug.serving import make_server
 
 from common.store.keys import Keys
 from dts_tools.course.check_run import push_command
-from dts_tools.course.shell_commands import runnable, send_command
+from dts_tools.course.shell_commands import abridged, runnable, send_command
 from dts_tools.demo.engine.api_actions import curl
 from dts_tools.demo.engine.names import ScenarioNames
-from dts_tools.lab.clients.kafka_commands import consume
+from dts_tools.lab.clients.kafka_commands import QUIET_MS, consume, consume_next
 from dts_tools.lab.clients.launchers import write_launchers
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
@@ -98,9 +98,23 @@ def test_the_consumer_of_kafka_ends_without_an_error_and_commits_nothing(paste: 
     paste(f"kafka-configs.sh {options} --alter --add-config retention.ms=600000", **kafka.environment)
     paste(send_command(topic, rb"it's\n"), **kafka.environment)
     # If the machine stalls, a consumer ends before it has joined its group.
-    attempts = (paste(consume(topic), **kafka.environment) for _ in range(3))
+    impatient = consume(topic).replace(f"--timeout-ms {QUIET_MS}", "--timeout-ms 5000")
+    attempts = (paste(impatient, **kafka.environment) for _ in range(3))
     assert "it's\\n\nProcessed a total of 1 messages\n" in attempts
     groups = paste("kafka-consumer-groups.sh --bootstrap-server $DTS_KAFKA --list", **kafka.environment).split()
     consoles = [group for group in groups if group.startswith("console-consumer")]
     with closing(KafkaAdminClient(bootstrap_servers=kafka.environment["DTS_KAFKA"])) as admin:
         assert not any(admin.list_group_offsets(consoles).values())
+
+
+def test_the_printed_consumers_allow_for_a_slow_machine() -> None:
+    assert consume("reports").endswith("--timeout-ms 30000")
+    assert consume_next("beats").endswith("--partition 0 --max-messages 3 --timeout-ms 60000")
+
+
+def test_a_command_that_would_fill_the_screen_becomes_a_short_comment() -> None:
+    short = send_command("reports", b"x" * 100)
+    assert abridged(short) == short
+    long = abridged(send_command("reports", b"x" * 2000))
+    assert long.startswith("# kafka-console-producer.sh")
+    assert len(long) < 300
