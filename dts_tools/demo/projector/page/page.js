@@ -64,12 +64,19 @@ function show(next, instant = false) {
 const failed = (now) => now.waits === "over" && now.lines.at(-1)?.verdict === "false";
 const summarised = (now) => now.waits === "over" && !failed(now);
 
+/** The claims for the headline of a pause. The list beside the picture may have no room for them. */
+function claimsOfPause(all) {
+  // A claim often continues the one before it: "The task was assigned. It has not started."
+  const newest = all.slice(-2).filter((one) => one.text);
+  const gaps = all.slice(0, -2).filter((one) => one.verdict === "gap");
+  return [...gaps, ...newest];
+}
+
 function headline(now, title) {
   if (now.waits === "over") return say(failed(now) ? "page.failed" : "page.over");
   if (now.waits === "guess") return say("page.guess", { title });
   if (now.waits === "fault") return say("page.interrupted");
-  // A claim often continues the one before it: "The task was assigned. It has not started."
-  if (now.waits === "pause") return now.lines.slice(-2).filter((one) => one.text).map((one) => say(one.text, one.about)).join(language === "en" ? " " : "");
+  if (now.waits === "pause") return claimsOfPause(now.lines).map((one) => say(one.text, one.about)).join(language === "en" ? " " : "");
   return !now.step ? capital(say("title")) : now.told ? say(`key.${now.beat}`) : title;
 }
 

@@ -92,6 +92,7 @@ def test_the_picture_of_the_bus_shows_a_backlog_that_nobody_reads(dts: Dts) -> N
         assert chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status][data-to=manager-2]")
         _click(chrome, "#next")
         _shows(chrome, "#next:enabled", "Continue")
+        _shows(chrome, "#key", "No task should run before the store has granted it")
         _shows(chrome, ".topic.status.backlog", "nobody reads")
         assert not chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status]")
         _click(chrome, "#notes")
