@@ -17,6 +17,8 @@ def format_value(value: Any, phrases: Callable[[str], str] | None = None) -> str
     """
     if isinstance(value, Mapping):
         text = "  ".join(f"{name}={_word(item, phrases)}" for name, item in value.items())
+    elif isinstance(value, list) and any(isinstance(item, Mapping) for item in value):
+        text = "; ".join(format_value(item, phrases) for item in value)
     elif isinstance(value, list):
         text = " → ".join(map(str, value)) or "–"
     else:

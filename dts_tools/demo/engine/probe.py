@@ -46,6 +46,8 @@ class Probe:
     """Whether it needs the number of messages on the bus, which a custom bus may not know."""
     resized: "Callable[[SystemSize], Probe] | None" = field(default=None, kw_only=True)
     """Returns the probe for a system of another size than the demo's; None if the size does not matter."""
+    label: str = field(default="", kw_only=True)
+    """What its value means. `all_of` shows it, because a bare yes or no can't be understood among other values."""
 
     def seen(self, picture: SystemSnapshot) -> Any:
         """Return the value. If it can't be read, return the reason, which never equals an expected value."""
@@ -64,12 +66,16 @@ def all_of(*probes: Probe) -> Probe:
     """Return a probe that passes if all these pass at the same moment."""
     at_least_one(probes)
     return Probe(
-        lambda picture: [probe.see(picture) for probe in probes],
-        [probe.expect for probe in probes],
+        lambda picture: [_labelled(probe, probe.see(picture)) for probe in probes],
+        [_labelled(probe, probe.expect) for probe in probes],
         lambda names: " ; ".join(probe.ask(names) for probe in probes),
         local=all(probe.local for probe in probes),
         nearby=any(probe.nearby for probe in probes),
     )
+
+
+def _labelled(probe: Probe, value: Any) -> Any:
+    return {probe.label: value} if probe.label else value
 
 
 def at_least_one(subjects: Subjects) -> Subjects:

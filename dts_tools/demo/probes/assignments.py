@@ -45,7 +45,7 @@ def moved(task: str) -> Probe:
         first, second = picture.task(task).agent_of(1), picture.task(task).agent_of(2)
         return bool(first and second and first != second)
 
-    return Probe(see, True, lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1))
+    return Probe(see, True, lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1), label="moved")
 
 
 def avoided(task: str, *others: str) -> Probe:
@@ -70,6 +70,7 @@ def later_term(before: str, after: str) -> Probe:
         see,
         True,
         lambda names: " ; ".join(names.redis_cli("LRANGE", names.history(task), 0, -1) for task in (before, after)),
+        label="later_term",
     )
 
 

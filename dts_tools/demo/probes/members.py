@@ -60,6 +60,7 @@ def lease(agent: str, *, held: bool) -> Probe:
         lambda picture: bool(picture.leases[agent].fields) if agent in picture.leases else "no such agent",
         held,
         lambda names: names.redis_cli("EXISTS", names.keys.agent(agent)),
+        label="lease",
     )
 
 
@@ -69,6 +70,7 @@ def lease_lasts(agent: str, seconds: float) -> Probe:
         lambda picture: agent in picture.leases and picture.leases[agent].left > seconds,
         True,
         lambda names: names.redis_cli("PTTL", names.keys.agent(agent)),
+        label=f"lease>{seconds:g}s",
     )
 
 

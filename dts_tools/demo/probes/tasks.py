@@ -79,6 +79,7 @@ def all_ended(status: str, *tasks: str) -> Probe:
         lambda picture: sum(picture.task(task).status == status for task in tasks),
         len(at_least_one(tasks)),
         lambda names: _each(names, tasks, "status"),
+        label=status,
     )
 
 

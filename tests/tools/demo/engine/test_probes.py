@@ -282,3 +282,8 @@ def test_no_claim_or_gap_of_a_demo_holds_on_an_empty_system(number: str) -> None
     assert scenario
     steps = [step for beat in scenario() for step in (*beat.claims, *beat.gaps)]
     assert [one.id for one in steps if (one.probe if isinstance(one, Claim) else one.when).passes(picture())] == []
+
+
+def test_a_yes_or_no_among_several_values_has_a_name() -> None:
+    both = all_of(members.lease("agent-1", held=False), tasks.fields("a", status="RUNNING"))
+    assert both.expect == [{"lease": False}, {"status": "RUNNING"}]

@@ -43,6 +43,7 @@ def test_no_word_of_a_lesson_is_lost() -> None:
 def test_values_are_formatted_as_one_escaped_line() -> None:
     assert format_value({"status": "FAILED", "result": "a\x1b[2Jb\n"}) == r"status=FAILED  result='a\x1b[2Jb\n'"
     assert format_value(["PENDING", "RUNNING"]) == "PENDING → RUNNING"
+    assert format_value([{"lease": False}, {"status": "RUNNING"}]) == "lease=no; status=RUNNING"
     assert format_value([]) == "–"
     assert format_value(True) == "yes"
     assert format_value({"alive": False}, load("dts_tools.demo.terminal.phrases", "zh-CN")) == "alive=否"
