@@ -373,7 +373,7 @@ def _logs(picture: SystemSnapshot) -> Panel:
         for place, line in enumerate(lines[-LOG_LINES:])
     ]
     commands = [f"tail {_log(picture.names.home, agent)}" for agent in picture.said]
-    return Panel(LOGS, commands, ("agent", "log"), rows)
+    return Panel(LOGS, commands, ("process", "log"), rows)
 
 
 def _log(home: Path, agent: str) -> Path:
