@@ -35,6 +35,8 @@ LOCAL_ADVICE = (
     "This cluster was started by `dts up`: `dts ps` shows its processes, `dts fault start NAME` restarts a dead one, "
     "and `dts fault thaw NAME` resumes a frozen one."
 )
+PROCESS_PROBLEMS = ("store-down", "server-down", "no-leader", "agent-lost", "queue-stalled", "steps-stuck")
+"""The kinds whose remedy is to restart a process. Their own advice is for `dts server` and for machines."""
 
 
 @click.command(short_help="Show what is wrong, and what to do.")
@@ -69,6 +71,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         found = _ask(place.api, advice) if place.api else _operations(place).problems().document()
         failing = _read_failing(place)
         now = place.clock.time()
+    found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
     if as_json:
         print_json({**found, "failing": failing})
@@ -84,9 +87,9 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         _note_failing(failing, now)
     if not as_json:
         _note_silences(found)
-    if is_local and problems and not as_json:
-        print_note(LOCAL_ADVICE)
-    note_no_receiver(found)
+        _note_local_advice(problems if is_local else ())
+    if not is_local:
+        note_no_receiver(found)
     ctx.exit(ExitCode.FAILED if problems else ExitCode.OK)
 
 
@@ -155,6 +158,15 @@ def _ask(api: "Http", advice: str) -> Any:
         note.cancel()
 
 
+def _with_local_advice(found: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the list of problems with advice for a cluster of `dts up`."""
+    problems = []
+    for problem in found["problems"]:
+        advice = LOCAL_ADVICE if problem["kind"] in PROCESS_PROBLEMS else problem["advice"]
+        problems.append({**problem, "advice": advice})
+    return {**found, "problems": problems}
+
+
 def _read_failing(place: "TaskConnection") -> list[Mapping[str, str]] | None:
     """Return None if they can't be read. That must not hide the problems, which may be the reason."""
     from dts_client.errors import DtsError
@@ -171,6 +183,11 @@ def _read_failing(place: "TaskConnection") -> list[Mapping[str, str]] | None:
             return []
         print_note(f"warning: the failing jobs can't be listed: {error}")
         return None
+
+
+def _note_local_advice(problems: Sequence[Mapping[str, Any]]) -> None:
+    if problems and not any(problem["kind"] in PROCESS_PROBLEMS for problem in problems):
+        print_note(LOCAL_ADVICE)
 
 
 def _note_silences(found: Mapping[str, Any]) -> None:
