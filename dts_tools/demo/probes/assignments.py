@@ -82,7 +82,8 @@ def runs_in_later_term(before: str, schedule: str, count: int) -> Probe:
         runs = [task for task in picture.tasks.values() if task.id.startswith(picture.names.id(schedule))]
         return min(count, sum(bool(former and run.epochs and run.epochs[0] > former[-1]) for run in runs))
 
-    return Probe(see, count, lambda names: f"dts schedule get {names.id(schedule)}")
+    # Unlike `dts schedule get`, this still works after the step has deleted the schedule.
+    return Probe(see, count, lambda names: f"dts list --tag schedule={names.id(schedule)}")
 
 
 def leader_replaced(since: str = "") -> Probe:

@@ -287,3 +287,8 @@ def test_no_claim_or_gap_of_a_demo_holds_on_an_empty_system(number: str) -> None
 def test_a_yes_or_no_among_several_values_has_a_name() -> None:
     both = all_of(members.lease("agent-1", held=False), tasks.fields("a", status="RUNNING"))
     assert both.expect == [{"lease": False}, {"status": "RUNNING"}]
+
+
+def test_the_command_for_the_runs_of_a_schedule_does_not_need_the_schedule() -> None:
+    probe = assignments.runs_in_later_term("a", "s", 1)
+    assert probe.ask(ScenarioNames(Keys())) == "dts list --tag schedule=s"
