@@ -3,6 +3,8 @@
 import re
 from collections.abc import Callable
 
+from werkzeug.datastructures import Headers
+
 from common.domain.responses import LARGEST_RESULT
 from common.domain.status import Status
 from common.features.queries.answers import TaskDocument
@@ -33,9 +35,14 @@ def awaited_task(
 
 def preferred_wait(request: Request) -> int:
     """Return how many seconds the client wants to wait (RFC 7240); 0 if the header is missing or invalid."""
-    if "Prefer" not in request.headers:
+    return wait_in_headers(request.headers)
+
+
+def wait_in_headers(headers: Headers) -> int:
+    """Like `preferred_wait`, for code that has only the headers of a request. Internal."""
+    if "Prefer" not in headers:
         return 0
-    header = ",".join(request.headers.getlist("Prefer"))
+    header = ",".join(headers.getlist("Prefer"))
     found = re.search(r'(?:^|[,;]\s*)wait\s*=\s*"?(\d{1,9})"?\s*(?:$|[,;])', header)
     if not found:
         return 0

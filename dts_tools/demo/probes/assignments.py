@@ -45,7 +45,7 @@ def moved(task: str) -> Probe:
         first, second = picture.task(task).agent_of(1), picture.task(task).agent_of(2)
         return bool(first and second and first != second)
 
-    return Probe(see, True, lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1))
+    return Probe(see, True, lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1), label="moved")
 
 
 def avoided(task: str, *others: str) -> Probe:
@@ -70,6 +70,7 @@ def later_term(before: str, after: str) -> Probe:
         see,
         True,
         lambda names: " ; ".join(names.redis_cli("LRANGE", names.history(task), 0, -1) for task in (before, after)),
+        label="later_term",
     )
 
 
@@ -81,7 +82,8 @@ def runs_in_later_term(before: str, schedule: str, count: int) -> Probe:
         runs = [task for task in picture.tasks.values() if task.id.startswith(picture.names.id(schedule))]
         return min(count, sum(bool(former and run.epochs and run.epochs[0] > former[-1]) for run in runs))
 
-    return Probe(see, count, lambda names: f"dts schedule get {names.id(schedule)}")
+    # Unlike `dts schedule get`, this still works after the step has deleted the schedule.
+    return Probe(see, count, lambda names: f"dts list --tag schedule={names.id(schedule)}")
 
 
 def leader_replaced(since: str = "") -> Probe:

@@ -19,7 +19,6 @@ from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.target_option import has_server
 
 if TYPE_CHECKING:
-    from dts_client.http import Http
     from dts_tools.cli.connection import TaskConnection
 
 COLUMNS = ("problemId", "since", "silencedUntil", "summary", "advice")
@@ -35,6 +34,8 @@ LOCAL_ADVICE = (
     "This cluster was started by `dts up`: `dts ps` shows its processes, `dts fault start NAME` restarts a dead one, "
     "and `dts fault thaw NAME` resumes a frozen one."
 )
+PROCESS_PROBLEMS = ("store-down", "server-down", "no-leader", "agent-lost", "queue-stalled", "steps-stuck")
+"""The kinds whose remedy is to restart a process. Their own advice is for `dts server` and for machines."""
 
 
 @click.command(short_help="Show what is wrong, and what to do.")
@@ -65,10 +66,11 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
 
     with _open(ctx, redis_url, data) as connection:
         is_local = not data and local_stage(connection, redis_url)
-        advice = LOCAL_ADVICE if is_local else NO_ANSWER
-        found = _ask(connection.http, advice)
+        found = _read_problems(connection, LOCAL_ADVICE if is_local else NO_ANSWER)
         failing = _read_failing(connection)
         now = connection.clock.time()
+    if is_local:
+        found = _with_local_advice(found)
     problems = found["problems"]
     if as_json:
         print_json({**found, "failing": failing})
@@ -84,9 +86,9 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         _note_failing(failing, now)
     if not as_json:
         _note_silences(found)
-    if is_local and problems and not as_json:
-        print_note(LOCAL_ADVICE)
-    note_no_receiver(found)
+        _note_local_advice(problems if is_local else ())
+    if not is_local:
+        note_no_receiver(found)
     ctx.exit(ExitCode.FAILED if problems else ExitCode.OK)
 
 
@@ -134,21 +136,33 @@ def silence(
         print_note(f"Silenced. To undo this, run `dts silence {shlex.quote(problem_id)} --end`.")
 
 
-def _ask(api: "Http", advice: str) -> Any:
+def _read_problems(connection: "TaskConnection", advice: str) -> Any:
     """Return the list of problems. If the server can't give it, raise an error with this advice."""
     from dts_client.errors import NotConnected, Unavailable, Unready, Untrusted
     from dts_client.problems import PATH
 
+    if not connection.api:
+        # The advice is about a server that does not answer.
+        return connection.http.ask("GET", PATH)
     note = threading.Timer(SLOW, print_note, [f"The server has not answered yet. {advice}"])
     note.start()
     try:
-        return api.ask("GET", PATH)
+        return connection.http.ask("GET", PATH)
     except (NotConnected, Unready, Untrusted):
         raise
     except Unavailable as error:
         raise Unreachable(f"the server can't list its problems: {str(error).rstrip('.')}. {advice}") from error
     finally:
         note.cancel()
+
+
+def _with_local_advice(found: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the list of problems with advice for a cluster of `dts up`."""
+    problems = []
+    for problem in found["problems"]:
+        advice = LOCAL_ADVICE if problem["kind"] in PROCESS_PROBLEMS else problem["advice"]
+        problems.append({**problem, "advice": advice})
+    return {**found, "problems": problems}
 
 
 def _read_failing(connection: "TaskConnection") -> list[Mapping[str, str]] | None:
@@ -165,6 +179,11 @@ def _read_failing(connection: "TaskConnection") -> list[Mapping[str, str]] | Non
             return []
         print_note(f"warning: the failing jobs can't be listed: {error}")
         return None
+
+
+def _note_local_advice(problems: Sequence[Mapping[str, Any]]) -> None:
+    if problems and not any(problem["kind"] in PROCESS_PROBLEMS for problem in problems):
+        print_note(LOCAL_ADVICE)
 
 
 def _note_silences(found: Mapping[str, Any]) -> None:
