@@ -1,6 +1,6 @@
 """The main menu: pages for daily work are in front, the others in groups under "More". Internal."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from dataclasses import dataclass
 from typing import get_args
 
@@ -10,24 +10,24 @@ from stage5_ops.console.page_request import MenuGroup, PageRoute
 
 @dataclass(frozen=True, slots=True)
 class MenuEntry:
-    """A link with the text `nav.<name>`, for users who have at least `role`."""
+    """A link with the text `nav.<name>`, for users who have at least `role`. Without a role, it is for all."""
 
     path: str
     name: str
     group: MenuGroup
-    role: Role = Role.VIEWER
+    role: Role | None = Role.VIEWER
     server: bool = False
 
 
 _FIRST = (
-    MenuEntry("/jobs", "jobs", "daily", Role.RUNNER),
-    MenuEntry("/runs", "runs", "daily", Role.RUNNER),
+    MenuEntry("/jobs", "jobs", "daily"),
+    MenuEntry("/runs", "runs", "daily"),
     MenuEntry("/system", "system", "cluster", server=True),
     MenuEntry("/dead-letters", "letters", "cluster", server=True),
 )
 _LAST = (
     MenuEntry("/agents", "agents", "daily"),
-    MenuEntry("/docs", "docs", "cluster"),
+    MenuEntry("/docs", "docs", "cluster", None),
     MenuEntry("/audit", "audit", "access", Role.ADMIN),
 )
 
@@ -35,12 +35,10 @@ _LAST = (
 class Menu:
     """The console's own entries, with those of the plug-ins' pages between them."""
 
-    def __init__(self, pages: Iterable[PageRoute]) -> None:
-        added = [
-            MenuEntry(one.path, one.menu, one.menu_group, one.role or Role.VIEWER, one.server)
-            for one in pages
-            if one.menu
-        ]
+    def __init__(self, pages: Iterable[PageRoute], runner_pages: Container[str] = ()) -> None:
+        """`runner_pages` are those that runners may open too, like "GET /jobs"."""
+        self._runner_pages = runner_pages
+        added = [MenuEntry(one.path, one.menu, one.menu_group, one.role, one.server) for one in pages if one.menu]
         self._entries = [*_FIRST, *added, *_LAST]
 
     def groups(self, may: Callable[..., bool], *, projects: bool = False) -> dict[MenuGroup, list[MenuEntry]]:
@@ -48,8 +46,13 @@ class Menu:
 
         `may` is PageRequest.may_open. `projects` says whether the user knows of projects.
         """
-        allowed = [entry for entry in self._entries if may(entry.role, server=entry.server)]
+        allowed = [entry for entry in self._entries if self._is_allowed(entry, may)]
         if not projects:
             allowed = [entry for entry in allowed if entry.name != "projects"]
         groups = {group: [entry for entry in allowed if entry.group == group] for group in get_args(MenuGroup)}
         return {group: entries for group, entries in groups.items() if entries}
+
+    def _is_allowed(self, entry: MenuEntry, may: Callable[..., bool]) -> bool:
+        if entry.role is None or may(entry.role, server=entry.server):
+            return True
+        return f"GET {entry.path}" in self._runner_pages and may(Role.RUNNER, server=entry.server)

@@ -103,6 +103,7 @@ from stage5_ops.system.pages import (
     workflows,
 )
 from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
+from stage5_ops.system.runners.rules import PAGES as RUNNER_PAGES
 
 log = logging.getLogger("dts.console")
 
@@ -248,7 +249,7 @@ def _templates() -> Environment:
     }
     pages.globals |= {
         "languages": LANGUAGES,
-        "main_menu": Menu(PAGES),
+        "main_menu": Menu(PAGES, RUNNER_PAGES),
         "asset": assets.path_of,
         "here": _current_url,
         "origin": origin,

@@ -1,12 +1,14 @@
 """The menu has daily work in front, and the other pages one click away."""
 
+import re
+
 import pytest
 from selenium.webdriver import Chrome, Keys
 
-from common.process.tokens import Role
+from common.process.tokens import Role, append_token, new_token
 from stage5_ops.console.menu import Menu
 from stage5_ops.console.page_request import PageRoute, redirect_to
-from tests.stage5.console.conftest import MakeApi
+from tests.stage5.console.conftest import Browser, MakeApi, Tokens
 from tests.stage5.console.page import Page
 
 VISIBLE = """
@@ -31,7 +33,26 @@ def test_a_plugin_chooses_its_group_and_users_see_only_groups_with_a_page_for_th
     assert names(menu, Role.ADMIN)["access"] == ["keys", "audit"]
     assert names(menu, Role.VIEWER)["setup"] == ["reports"]
     assert list(names(menu, Role.VIEWER)) == ["daily", "setup", "cluster"]
-    assert names(menu, Role.RUNNER) == {"daily": ["jobs", "runs"]}
+    assert names(menu, Role.RUNNER) == {"cluster": ["docs"]}
+
+
+def paths_in_menu(browser: Browser) -> list[str]:
+    menu = browser.get("/jobs").text.partition('<nav id="menu"')[2].partition("</nav>")[0]
+    return re.findall('href="([^"]+)"', menu)
+
+
+@pytest.mark.parametrize("role", Role)
+def test_the_menu_has_exactly_the_pages_that_a_role_can_open(make_api: MakeApi, tokens: Tokens, role: Role) -> None:
+    secret, token = new_token("mia", role, jobs=["report"] if role is Role.RUNNER else [])
+    append_token(tokens.path, token)
+    api = make_api(api_tokens=tokens.path, rpc_secret="shared")
+    admin = api.browser()
+    admin.log_in(tokens.admin)
+    user = api.browser()
+    user.log_in(secret)
+    allowed = [path for path in paths_in_menu(admin) if user.get(path).status != 403]
+    assert allowed[:2] == ["/jobs", "/runs"]
+    assert paths_in_menu(user) == allowed
 
 
 def test_an_unknown_group_is_refused() -> None:
