@@ -5,7 +5,7 @@ from click.testing import CliRunner
 from common.features.schedules.schedule import Schedule
 from dts_tools.cli.root import root
 from stage5_ops.console.security import NEW_KEY
-from tests.stage5.console.conftest import ConsoleBackend, MakeApi, Tokens
+from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.support.servers import SharedDatabase
 
 
@@ -42,3 +42,12 @@ def test_a_connected_agent_is_not_declared_lost(make_api: MakeApi, redis_at: Sha
     done = CliRunner().invoke(root, ["agent", "lost", "agent-1", "--yes", "--redis-url", redis_at.url])
     assert done.exit_code == 4, done.output
     assert "nothing was released" in done.stderr
+
+
+def test_a_page_that_stays_refused_offers_no_second_try(guarded: ConsoleApp, tokens: Tokens) -> None:
+    browser = guarded.browser()
+    browser.log_in(tokens.viewer)
+    assert "ask an admin for another role" in browser.get("/tokens").text
+    for path, status in (("/tokens", 403), ("/jobs/none", 404), ("/tasks?limit=many", 400)):
+        page = browser.get(path)
+        assert (page.status, "Try again" in page.text) == (status, False)
