@@ -120,12 +120,22 @@
     paint();
     markLines();
     if (refused) form.querySelector("[data-line]")?.click();
-    // After Back, the browser restores what was typed, without an input event.
-    addEventListener("pageshow", () => setTimeout(() => area.value === area.defaultValue || area.dispatchEvent(new Event("input", { bubbles: true }))));
   } else if (refused) form.querySelector(`[aria-describedby="${firstError()?.parentElement.id}"]`)?.focus();
   else if (!form.elements.timezone.value) {
-    form.elements.timezone.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
+    form.elements.timezone.defaultValue = Intl.DateTimeFormat().resolvedOptions().timeZone;
     // A link has filled in the times, and their preview is still in UTC.
     if (form.elements.repeat.value) check();
   }
+
+  // After Back, the browser restores what was typed, without an input event.
+  const isChanged = (field) => {
+    if (field.options) return field.selectedIndex !== Math.max(0, [...field.options].findIndex((option) => option.defaultSelected));
+    if (field.type === "checkbox") return field.checked !== field.defaultChecked;
+    return field.value !== field.defaultValue;
+  };
+  const announceRestored = () => {
+    const changed = [...form.querySelectorAll("input, select, textarea")].find(isChanged);
+    changed?.dispatchEvent(new Event("input", { bubbles: true }));
+  };
+  addEventListener("pageshow", () => setTimeout(announceRestored));
 })();

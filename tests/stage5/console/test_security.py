@@ -3,6 +3,7 @@
 import html
 import re
 import time
+from pathlib import Path
 
 import pytest
 
@@ -258,3 +259,11 @@ def test_a_signature_is_valid_only_for_its_kind() -> None:
     signer = Signer("")
     sealed = signer.sealed("pending", {"name": "ann"})
     assert (signer.opened("pending", sealed), signer.opened("session", sealed)) == ({"name": "ann"}, {})
+
+
+def test_only_fields_for_secrets_are_emptied_by_going_back() -> None:
+    """A browser restores the other fields of a form, so one that it resets is easily overlooked."""
+    templates = (Path(__file__).parents[3] / "stage5_ops").rglob("*.html")
+    tags = [tag for path in templates for tag in re.findall('<[^<]*autocomplete="off"', path.read_text())]
+    names = sorted(re.findall('(?:name|action)="([^"]+)"', tag)[0] for tag in tags)
+    assert names == ["/secrets", "header", "lines", "link", "url"]
