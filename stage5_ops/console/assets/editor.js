@@ -111,6 +111,8 @@
     timer = setTimeout(check, PAUSE);
   });
   const refused = "refused" in form.dataset;
+  // A stored job with dates would get other days from a new zone.
+  const keepsZone = form.elements.name?.readOnly && form.querySelector(".parameter [value=date]:checked");
   if (area) {
     backdrop.setAttribute("aria-hidden", "true");
     area.before(backdrop);
@@ -121,7 +123,7 @@
     markLines();
     if (refused) form.querySelector("[data-line]")?.click();
   } else if (refused) form.querySelector(`[aria-describedby="${firstError()?.parentElement.id}"]`)?.focus();
-  else if (!form.elements.timezone.value) {
+  else if (!form.elements.timezone.value && !keepsZone) {
     form.elements.timezone.defaultValue = Intl.DateTimeFormat().resolvedOptions().timeZone;
     // A link has filled in the times, and their preview is still in UTC.
     if (form.elements.repeat.value) check();

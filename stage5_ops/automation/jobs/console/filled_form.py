@@ -66,7 +66,10 @@ def _texts(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     yield "retries", as_text(task.get("retries"))
     yield "secrets", "\n".join(map("=".join, task.get("secrets", {}).items()))
     yield from _placement(task).items()
-    yield from texts_of_times(job["schedule"]).items() if "schedule" in job else ()
+    if "schedule" in job:
+        yield from texts_of_times(job["schedule"]).items()
+    else:
+        yield "timezone", job.get("timezone", "")
     for row, (name, parameter) in enumerate(job.get("params", {}).items()):
         yield f"name-{row}", name
         yield f"type-{row}", parameter["type"] if parameter["type"] in TYPES else "text"

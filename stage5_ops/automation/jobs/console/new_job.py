@@ -32,7 +32,7 @@ class JobForm:
         self.sent, self._words = {**sent, "name": job_id} if job_id else sent, words
         self.errors: dict[str, str] = {}
         self.machines = [name.removeprefix(TICKED) for name in sent if name.startswith(TICKED)]
-        self._sections = {"jobId": "name", "schedule": "times"}
+        self._sections = {"jobId": "name", "schedule": "times", "timezone": "times"}
         self._sections |= {name: name for name in ("title", "description", "params")}
         self.document = self._document()
         self.draft = Draft(yaml_text([self.document]), job_id, revision)
@@ -72,6 +72,9 @@ class JobForm:
             kind: task if kind == "task" else {"tasks": {step: task}},
             "schedule": self._schedule(),
         }
+        has_dates = any(parameter["type"] == "date" for parameter in job["params"].values())
+        if has_dates and not job["schedule"]:
+            job["timezone"] = self._text("timezone")
         if urls := self._text("notify").split():
             # The receivers of a schedule also get its missed times, and the runs that people start.
             owner = "schedule" if job["schedule"] else kind

@@ -156,3 +156,41 @@ def test_the_forms_for_schedules_know_the_zone_of_the_browser(
         page.shows("#findings", "your browser has Asia/Shanghai")
     finally:
         chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
+
+
+def test_going_back_to_the_form_keeps_all_typing(page: Page, chrome: Chrome) -> None:
+    typed = {"title": "Backup", "description": "Shop", "command": "true", "time": "04:10", "timeout": "5m"}
+    typed |= {"timezone": "Asia/Tokyo", "notify": "mailto:ops@example.com"}
+    page.open("/new-job")
+    page.click("[name=repeat] [value=daily]")
+    for name, text in typed.items():
+        page.type(f".new-job [name={name}]", Keys.CONTROL, "a", Keys.NULL, text)
+    page.open("/jobs")
+    chrome.back()
+    page.shows("#preview", "04:10")
+    shown = page.run("return Object.fromEntries(new FormData(document.querySelector('.new-job')))")
+    assert {name: shown[name] for name in typed} == typed
+
+
+def test_a_new_job_with_a_date_gets_the_zone_shown_and_an_old_one_keeps_its_own(
+    page: Page, chrome: Chrome, backend: ConsoleBackend
+) -> None:
+    dated = {"params": {"day": {"type": "date", "default": "today"}}, "task": {"content": "true"}}
+    put(backend, "plain", dated)
+    put(backend, "tokyo", dated | {"timezone": "Asia/Tokyo"})
+    chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
+    try:
+        page.open("/new-job")
+        page.type("[name=title]", "Sales")
+        page.type("[name=command]", "true")
+        assert "Time zone" not in page.text(".repeats")
+        page.type("[name=name-0]", "day", Keys.TAB, "Date", Keys.TAB, "today")
+        page.shows(".repeats", "Time zone")
+        page.click("#save")
+        page.shows("#run", "time zone Asia/Shanghai")
+        for job_id in ("plain", "tokyo"):
+            page.open(f"/jobs/{job_id}/edit")
+            page.click(".new-job #save")
+            page.shows(".messages", "No changes.")
+    finally:
+        chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
