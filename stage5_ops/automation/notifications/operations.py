@@ -19,6 +19,7 @@ from common.features.upgrades.versions import features_used
 from common.process.tokens import Role
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
+from dts_client.run_names import RunName
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, StoredNotification, notification
 from stage5_ops.automation.notifications.streaks import TEST, webhook_body
@@ -180,8 +181,18 @@ def notification_document(fields: Mapping[str, str]) -> Document:
         "to": redact_url(stored.url) + (f" ({stored.default + 1})" if stored.default else ""),
         "tries": stored.tries,
         "project": stored.project,
+        "run": _run_name(stored),
         **{name: fields.get(name) or None for name in _SHOWN},
     }
+
+
+def _run_name(stored: StoredNotification) -> str | None:
+    """Return a name like `report#42` if the message is about a run of a job. A damaged message has none."""
+    try:
+        name = RunName.parse(stored.body["data"]["run"])
+    except (KeyError, TypeError, ValueError):
+        return None
+    return str(name) if name else None
 
 
 def redact_url(url: str) -> str:

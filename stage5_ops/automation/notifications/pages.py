@@ -4,6 +4,7 @@ from flask import Response, request
 
 from common.domain.errors import Rejected
 from common.features.operations.declarations import role_of
+from dts_client.run_names import RunName
 from stage4_api.api.routes import retry_once
 from stage5_ops.access.secrets.transport import is_confidential
 from stage5_ops.automation.notifications.chat_pages import CHAT_PAGES, chat_state
@@ -19,7 +20,10 @@ def list_notifications(visit: PageRequest) -> Response:
     found, cursor = service.notifications(SHOWN, request.args.get("cursor", "")[:100])
     test = next((shown for shown in found if shown["notificationId"] == request.args.get("test")), None)
     chat = {"state": chat_state(visit), "test": test, "confidential": is_confidential(request.environ)}
-    return visit.page("notifications.html", live=True, notifications=found, cursor=cursor, chat=chat)
+    run_names = {shown["notificationId"]: RunName.parse(shown.get("run") or "") for shown in found}
+    return visit.page(
+        "notifications.html", live=True, notifications=found, run_names=run_names, cursor=cursor, chat=chat
+    )
 
 
 def send_test(visit: PageRequest) -> Response:

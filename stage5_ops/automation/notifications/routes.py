@@ -39,6 +39,8 @@ class NotificationShown(ApiModel):
     """Like task.failed, workflow.recovered, schedule.missed, or test."""
     about: str | None
     """The id of the task, workflow or schedule."""
+    run: str | None = None
+    """For a run of a job, its name, like report#42."""
     to: str
     state: Literal["waiting", "sent", "failed"] | None
     """Waiting for a first or another try; accepted by the receiver; given up after a day."""
