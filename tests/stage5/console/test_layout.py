@@ -58,7 +58,7 @@ def fill(backend: ConsoleBackend) -> list[str]:
     put(backend, LONG, REPORT | {"title": "W" * 100, "description": LONG * 9})
     (of_job,) = play(backend, LONG, "-", day="today", note=LONG * 9)
     return [
-        *("/jobs", f"/jobs/{LONG}", f"/jobs/{LONG}/definition", f"/tasks/{of_job}"),
+        *("/jobs", "/jobs?search=nightly", f"/jobs/{LONG}", f"/jobs/{LONG}/definition", f"/tasks/{of_job}"),
         *("/", "/tasks", "/tasks/new", f"/tasks/{runs[LONG]['taskId']}", f"/jobs?name={LONG}"),
         *("/schedules", f"/schedules/{LONG}", "/schedules/nightly-etl", f"/schedules/{LONG}/edit"),
         *("/workflows", f"/workflows/{runs['nightly-etl']['workflowId']}", "/notifications"),
