@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from common.process.catalogue import read_catalogue
 from common.text.phrases import Phrase
+from stage5_ops.base.stored_errors import with_phrase_id
 from stage5_ops.console.names import with_known_names, with_known_rejecter
 
 if TYPE_CHECKING:
@@ -18,6 +19,8 @@ def translated(text: str, words: "Catalogue") -> str:
     if not text:
         # Templates also pass missing fields.
         return text
+    if not isinstance(text, Phrase):
+        text = with_phrase_id(str(text))
     shown = with_known_names(in_language(str(text), words.language), text)
     if isinstance(text, Phrase):
         return Phrase(shown, text.id, *text.values)

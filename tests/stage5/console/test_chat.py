@@ -19,6 +19,7 @@ from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.settings.sync import SettingsSync
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.test_problems import finds
@@ -146,3 +147,36 @@ def test_a_test_says_that_it_waits_for_a_hold(browser: Browser, backend: Console
     finds(backend, Problem(ProblemKind.ON_HOLD, "", "On hold.", "Resume it."))
     Manager(backend)
     assert "The test waits" in browser.followed(browser.post(PAGE, url=chat.url)).text
+
+
+def test_the_list_names_a_run_by_its_job_and_marks_a_combined_message(
+    backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver
+) -> None:
+    browser.post(PAGE, url=chat.url)
+    manager = Manager(backend)
+    put(backend, "shop", PLAIN | {"title": "Shop report"})
+    play(backend, "shop", "-")
+    manager.send()
+    page = browser.get("/notifications").text
+    assert (">Shop report #1</a>" in page, "as part of another message" in page) == (True, False)
+    newest = backend.service.notifications(1)[0][0]
+    backend.redis.hset(backend.keys.notification(newest["notificationId"]), "tries", 0)
+    assert "as part of another message" in browser.get("/notifications?project=").text
+
+
+def test_a_private_address_is_explained_in_the_words_of_the_console(
+    backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver
+) -> None:
+    manager = Manager(backend, notify_networks=())
+    browser.post(PAGE, url=chat.url)
+    fail(backend, "report")
+    manager.send()
+    backend.service.find_problems(backend.store).scan()
+    for language, restart, name in (("en", "restart the server", "to the team&#39;s chat"), ("zh", "重启", "发往团队")):
+        banner, _, rest = browser.get("/notifications", **{"Accept-Language": language}).text.partition("<main")
+        for part in (banner, rest):
+            assert restart in part
+            assert "DTS_NOTIFY_NETWORKS=10.1.0.0/16" in part
+            assert "/manual/notifications#private-addresses" in part
+        assert name in banner
+        assert "dts notify test" not in banner

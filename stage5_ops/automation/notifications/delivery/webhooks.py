@@ -17,6 +17,7 @@ from dts_client.proxy import ascii_host
 from dts_client.tls import trusting
 from stage5_ops.automation.notifications.delivery.addresses import Network, is_address, is_allowed_address, is_loopback
 from stage5_ops.automation.notifications.delivery.proxies import Proxies, Proxy
+from stage5_ops.base.stored_errors import private_address_error
 
 ANSWER_READ = 65_536
 """How many bytes of an answer are read."""
@@ -133,7 +134,7 @@ class WebhookClient:
             one for one in dict.fromkeys(str(entry[4][0]) for entry in known) if is_allowed_address(one, self._allowed)
         ]
         if not public:
-            raise NotSent(f"{host} has a private address; DTS_NOTIFY_NETWORKS can allow it")
+            raise NotSent(private_address_error(host))
         # A proxy gets only the first, and many proxies have no IPv6.
         return proxy, sorted(public, key=lambda address: ":" in address) if proxy else public
 

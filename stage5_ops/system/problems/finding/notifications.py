@@ -14,6 +14,7 @@ from stage5_ops.automation.notifications.streaks import TEST
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.settings.chat import CHAT
 from stage5_ops.base.settings.store import SharedSettings
+from stage5_ops.base.stored_errors import with_phrase_id
 from stage5_ops.system.problems.finding.store import Delivery, SurveyStore
 from stage5_ops.system.problems.finding.survey import DAY, Survey, in_project
 
@@ -49,6 +50,19 @@ def _is_set(survey: Survey, default: str) -> bool:
     return not removed and f"{ProblemKind.SETTING_MISSING}:DTS_NOTIFY_URL" not in survey.found
 
 
+def _chat_problem(error: str) -> Problem:
+    summary = phrase("found.chat", "Notifications to the team's chat are not delivered: {}.", error)
+    advice = phrase("found.chat-do", "When that is corrected, an admin can test the chat on the page Notifications.")
+    return Problem(ProblemKind.NOTIFICATIONS_FAILING, CHAT.url, summary, advice, page="/notifications")
+
+
+def _receiver_problem(name: str, error: str, command: str) -> Problem:
+    summary = phrase("found.notify", "Notifications to {} are not delivered: {}.", name, error)
+    text = "Repair the receiver, then run `{}`. For an old address, this ends a day after the last try."
+    advice = phrase("found.notify-do", text, command)
+    return Problem(ProblemKind.NOTIFICATIONS_FAILING, name, summary, advice, page="/notifications")
+
+
 class NotificationCheck:
     """A receiver fails until it accepts a message, or nothing was sent to it for a day."""
 
@@ -69,14 +83,11 @@ class NotificationCheck:
                 receiver.explained_at = survey.now
             created, error = receiver.refused
             if created > max(receiver.accepted_at, receiver.explained_at) and (url or _is_set(survey, default)):
-                name = receiver.name
                 if not url and SharedSettings(survey.store).uses_chat:
-                    name = CHAT.url
-                summary = phrase("found.notify", "Notifications to {} are not delivered: {}.", name, error)
-                text = "Repair the receiver, then run `{}`. For an old address, this ends a day after the last try."
-                command = in_project("dts notify test URL" if url else "dts notify test", project)
-                advice = phrase("found.notify-do", text, command)
-                yield Problem(ProblemKind.NOTIFICATIONS_FAILING, name, summary, advice, page="/notifications")
+                    yield _chat_problem(with_phrase_id(error))
+                else:
+                    command = in_project("dts notify test URL" if url else "dts notify test", project)
+                    yield _receiver_problem(receiver.name, with_phrase_id(error), command)
 
     def _read(self) -> None:
         ids = self._store.notification_ids(NEWEST)
