@@ -133,6 +133,7 @@ def test_a_job_from_a_file_is_marked_and_stays_as_it_is(browser: Browser, backen
     for path in ("/jobs", "/jobs/tidy", "/jobs/tidy/definition"):
         page = browser.get(path).text
         assert ("From a file: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
+    assert "change the file and run dts apply" in browser.get("/jobs/tidy").text
     refused = browser.get("/jobs/tidy/edit")
     assert (refused.status, "another role" in refused.text, "Try again" in refused.text) == (403, False, False)
     text = "jobId: tidy\ntask: {content: mine}"
