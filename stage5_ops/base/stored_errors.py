@@ -15,5 +15,12 @@ def private_address_error(host: str) -> Phrase:
 def with_phrase_id(error: str) -> str:
     """Return the phrase that has exactly this text; without one, the text itself."""
     host = error.partition(" ")[0]
-    known = (private_address_error(host),)
+    seconds = error.removesuffix(" s").rpartition(" ")[2]
+    known = (
+        private_address_error(host),
+        phrase("stored.cancelled", "cancelled while it ran"),
+        phrase("stored.agent-stopped", "the agent was stopped while it ran"),
+        phrase("stored.fenced", "its agent could not renew its lease in time"),
+        phrase("stored.timeout", "stopped at its time limit of {} s", seconds),
+    )
     return next((candidate for candidate in known if candidate == error), error)

@@ -32,6 +32,8 @@ def translated(text: str, words: "Catalogue") -> str:
 
 def translated_error(error: str, words: "Catalogue") -> str:
     """Like `translated`, for the error of a task. A plain one may be the task's own text, so it stays. Internal."""
+    if error and not isinstance(error, Phrase):
+        error = with_phrase_id(error)
     if isinstance(error, Phrase) and error.id == "nested.failed" and error.values:
         # Pages link to the child run, so they need no command with its id.
         return words("runpage.child-failed", steps=in_language(error.values[0], words.language))

@@ -6,12 +6,15 @@ import re
 import pytest
 
 from common.clock import SystemClock
+from common.domain.result import Reason, stopped_result
 from common.domain.term import Term
 from common.features.schedules.schedule import Schedule
 from common.features.upgrades.versions import STAGE_5_FEATURES
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.console.catalogue import load_catalogue
+from stage5_ops.console.translation import translated_error
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 
 CHINESE = {"Accept-Language": "zh"}
@@ -71,3 +74,10 @@ def test_the_trouble_of_a_schedule_is_explained(browser: Browser, backend: Conso
     for path in ("/", "/jobs/nightly", "/schedules"):
         assert "tasks.a：作业 'step' 不存在" in html.unescape(browser.get(path, **CHINESE).text), path
         assert "tasks.a: there is no job 'step'" in html.unescape(browser.get(path).text)
+
+
+@pytest.mark.parametrize("reason", [Reason.CANCELLED, Reason.AGENT_STOPPED, Reason.FENCED, Reason.TIMEOUT])
+def test_why_a_task_was_stopped_is_explained(reason: Reason) -> None:
+    error = stopped_result(reason, None, 0.5).error
+    assert not re.search("[a-z]", translated_error(error, load_catalogue("zh-CN")))
+    assert translated_error(error, load_catalogue("en")) == error
