@@ -155,13 +155,13 @@ def test_a_damaged_foreign_task_is_not_found(world: World, runner: Visitor) -> N
     assert [runner.call(f"/api/v1/tasks/damaged{part}").status for part in ("", "/log", "/history")] == [404] * 3
 
 
-def test_the_console_of_a_runner_has_only_jobs_and_runs_and_no_alarms(world: World, runner: Visitor) -> None:
+def test_the_console_of_a_runner_has_only_its_pages_and_no_alarms(world: World, runner: Visitor) -> None:
     world.service.around = {"leader": None, "schedulers": []}
     world.service.find_problems(world.store)
     assert 'class="alarm"><strong>No scheduler' in Visitor(world, "viewer").page("/").text
     page = runner.page("/").text
     assert [text for text in ("No scheduler", "/problems", "DTS_NOTIFY_URL") if text in page] == []
-    assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 2
+    assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 5
 
 
 def test_an_open_page_follows_a_run_without_the_shared_marks(
