@@ -99,3 +99,18 @@ def test_an_admin_copies_the_command_and_revokes_the_agent(
     page.click('form[action="/agents/db1/revoke"] button')
     page.shows(".messages", "db1")
     assert (page.run(FAULTS), page.complaints()) == ([], [])
+
+
+@pytest.mark.long
+def test_the_buttons_of_a_machine_do_not_touch(
+    chrome: Chrome, api: ConsoleApp, admin: str, backend: ConsoleBackend
+) -> None:
+    join(api, re.findall(r"dts_join_[^<]+", logged_in(api, admin).post("/join", **FORM).text)[0])
+    backend.leases.take("db1", "b", 600, {"joined": 1, "slots": 4})
+    backend.service.drain("db1", "tester")
+    page = log_in(chrome, api, admin)
+    page.resize(1400)
+    page.open("/agents")
+    boxes = "return [...document.querySelectorAll('td.buttons button')].map((one) => one.getBoundingClientRect())"
+    resume, revoke = page.run(boxes)
+    assert revoke["left"] - resume["right"] > 2
