@@ -111,6 +111,8 @@
     timer = setTimeout(check, PAUSE);
   });
   const refused = "refused" in form.dataset;
+  // A stored job with dates would get other days from a new zone.
+  const keepsZone = form.elements.name?.readOnly && form.querySelector(".parameter [value=date]:checked");
   if (area) {
     backdrop.setAttribute("aria-hidden", "true");
     area.before(backdrop);
@@ -120,12 +122,22 @@
     paint();
     markLines();
     if (refused) form.querySelector("[data-line]")?.click();
-    // After Back, the browser restores what was typed, without an input event.
-    addEventListener("pageshow", () => setTimeout(() => area.value === area.defaultValue || area.dispatchEvent(new Event("input", { bubbles: true }))));
   } else if (refused) form.querySelector(`[aria-describedby="${firstError()?.parentElement.id}"]`)?.focus();
-  else if (!form.elements.timezone.value) {
-    form.elements.timezone.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  else if (!form.elements.timezone.value && !keepsZone) {
+    form.elements.timezone.defaultValue = Intl.DateTimeFormat().resolvedOptions().timeZone;
     // A link has filled in the times, and their preview is still in UTC.
     if (form.elements.repeat.value) check();
   }
+
+  // After Back, the browser restores what was typed, without an input event.
+  const isChanged = (field) => {
+    if (field.options) return field.selectedIndex !== Math.max(0, [...field.options].findIndex((option) => option.defaultSelected));
+    if (field.type === "checkbox") return field.checked !== field.defaultChecked;
+    return field.value !== field.defaultValue;
+  };
+  const announceRestored = () => {
+    const changed = [...form.querySelectorAll("input, select, textarea")].find(isChanged);
+    changed?.dispatchEvent(new Event("input", { bubbles: true }));
+  };
+  addEventListener("pageshow", () => setTimeout(announceRestored));
 })();

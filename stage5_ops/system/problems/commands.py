@@ -69,8 +69,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         found = _read_problems(connection, LOCAL_ADVICE if is_local else NO_ANSWER)
         failing = _read_failing(connection)
         now = connection.clock.time()
-    if is_local:
-        found = _with_local_advice(found)
+    found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
     if as_json:
         print_json({**found, "failing": failing})
