@@ -85,7 +85,7 @@ def _count(words: list[str]) -> str:
             words[0][:20],
         )
     if len(words) > len(FIELDS):
-        return unsupported_day(words[3].upper()) or _out_of_range(words) or _other_seconds(words) or _surplus(words)
+        return unsupported_day(words[3].upper()) or _out_of_range(words) or _surplus(words)
     return Phrase(
         f"{len(words)} field{'' if len(words) == 1 else 's'}; {FIVE}, like `30 2 * * *`", "cron.few", len(words)
     )
@@ -102,19 +102,6 @@ def _out_of_range(words: list[str]) -> str:
     except ValueError as error:
         return str(error)
     return ""
-
-
-def _other_seconds(words: list[str]) -> str:
-    """Return the error message for an expression of Quartz that only its seconds keep from being converted; else ''."""
-    is_quartz = "?" in (words[3], words[5])
-    if not is_quartz or from_quartz(" ".join(words)):
-        return ""
-    nearest = from_quartz(" ".join(["0", *words[1:]])).get("cron")
-    if not nearest:
-        return ""
-    return phrase(
-        "cron.no-seconds", "dts has no seconds in cron expressions. For the nearest times, write `{}`", nearest
-    )
 
 
 def _surplus(words: list[str]) -> str:

@@ -56,8 +56,6 @@ HINTS = {
     "0 12 ? * MON-FRI *": "if the last is a year, write `0 12 * * MON-FRI`",
     "0 0 12 ? * 2": "`0 12 * * MON` (from Quartz or XXL-JOB, where 1 is Sunday) or `0 12 * * TUE` (from Spring)",
     "0 */5 * * * ?": "`*/5 * * * *`; in YAML, put the expression in quotes",
-    "30 0 2 * * ?": "dts has no seconds in cron expressions. For the nearest times, write `0 2 * * *`",
-    "15,45 0 2 ? * MON *": "dts has no seconds in cron expressions. For the nearest times, write `0 2 * * MON`",
     "0 0 12 15W * ?": "nearest working day",
     "*/90 9-17 * * *": "list the times",
     "0, 30 * * * *": "blanks within a field",
