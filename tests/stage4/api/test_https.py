@@ -186,7 +186,7 @@ def test_wrong_files_are_refused_at_the_start(api: ApiClient, files: Certificate
         (files.certificate, locked, "has a password; write a copy without one"),
         (old, old, "expired on .* renew it"),
         (early, early, "is not valid before .* clock"),
-        (files.certificate, None, "goes with DTS_API_KEY, which is not set"),
+        (files.certificate, None, "requires DTS_API_KEY, which is not set"),
     ):
         with pytest.raises(BadSetting, match=f"DTS_API_CERTIFICATE: .*{message}"):
             server.ApiServer(api.app, Settings(api_listen="127.0.0.1:0", api_certificate=certificate, api_key=key))

@@ -179,7 +179,7 @@ def test_output_beyond_the_first_page_of_a_fan_out_is_printed_once(
 ) -> None:
     monkeypatch.setattr("common.features.workflows.steps.PAGE", 1)
     if older_api:
-        monkeypatch.setattr("dts_tools.cli.steps.PATH", "/api/v1/no-such-route")
+        monkeypatch.setattr("common.features.workflows.requests.PATH", "/api/v1/no-such-route")
     tasks = {"a": {**BUILD, "shards": 3}, "b": {**BUILD, "needs": ["a"]}}
     client.put_job("sums", workflow={"tasks": tasks})
     dts.clock.acts.extend([lambda: agent.takes() and agent.succeeds("done\n")] * 4)

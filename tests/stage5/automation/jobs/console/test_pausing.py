@@ -45,7 +45,7 @@ def test_a_switch_changes_only_its_row_and_warns_of_its_runs(browser: Browser, b
     backend.service.run_schedule("audit", "ann")
     page = browser.followed(browser.post("/jobs/pause", one="audit", schedule=["line"])).text
     assert "The schedule of 每日对账 &lt;b&gt; is paused." in page
-    assert "unfinished runs of audit go on" in page
+    assert "unfinished runs of audit continue" in page
     assert "<b>" not in page
     assert listed(browser.get("/jobs?paused=1").text) == ["audit"]
 

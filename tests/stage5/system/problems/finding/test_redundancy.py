@@ -214,7 +214,7 @@ def test_the_loss_of_a_machine_is_one_message_and_its_return_one_more(group: Sen
         second.kill()
         replica.freeze()
         sentinel.freeze()
-        away = "away: two.", f":{replica.port}.", f":{sentinel.port}."
+        away = "unreachable: two.", f":{replica.port}.", f":{sentinel.port}."
         # After a stall, a Sentinel marks no server as down for 30 seconds.
         until(lambda: messages() and all(name in summary() for name in away), within=120, every=0.5)
         for shown in (first.succeeds("status", "--data", first.data, code=1), first.run("doctor").stdout):
