@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -63,17 +63,10 @@ class BenchServer:
         for done in [*range(STEP, count, STEP), count]:
             self._await_success(task_ids[done - 1])
             progress(done, count)
-        # Tasks may end in any order.
-        own_ids = set(task_ids)
-        while task_id := self._find_unsuccessful(own_ids):
-            self._await_success(task_id)
-
-    def _find_unsuccessful(self, task_ids: Container[str]) -> str:
-        """Return one of these tasks that has not succeeded yet, or ''. Earlier measurements may have left others."""
-        for task in self.client.tasks(*(set(Status) - {Status.SUCCESS})):
-            if task.task_id in task_ids:
-                return task.task_id
-        return ""
+        # Tasks may end in any order. A cancelled one is from an earlier measurement, like that of a long task.
+        unfinished_or_failed = set(Status) - {Status.SUCCESS, Status.CANCELLED}
+        while other := next(self.client.tasks(*unfinished_or_failed), None):
+            self._await_success(other.task_id)
 
     def _await_success(self, task_id: str) -> None:
         task = self.client.wait(task_id, STALLED)
