@@ -128,7 +128,8 @@ class Company:
         print(f"{len(runs)} rollouts reached both agents once, {len(fired)} of them on the minute")
 
     def assert_no_other_message(self) -> None:
-        assert self.messages() == self._expected, self._receiver.said
+        # pytest would shorten a list, and the last messages matter most.
+        assert self.messages() == self._expected, "\n".join(map(str, self._receiver.said))
 
     def _ask_store(self, server: str, command: str) -> str:
         login = f"REDISCLI_AUTH=$(cat {DATA}/keys/store-password)"

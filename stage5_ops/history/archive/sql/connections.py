@@ -15,6 +15,13 @@ from common.domain.errors import BadSetting, Unready
 
 WRITERS_LOCK = 0x647473
 """The advisory lock that writers take in PostgreSQL: "dts". SQLite has one writer anyway."""
+_END_OVERDUE_WRITERS = f"""
+    SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
+    WHERE locktype = 'advisory' AND classid = {WRITERS_LOCK} AND objsubid = 2
+        AND datname = current_database() AND usename = current_user
+        AND xact_start + objid::bigint * interval '1 millisecond' < clock_timestamp()
+"""  # noqa: S608  it has only a constant
+"""Each writer publishes its time limit as `objid`, the second key of a shared advisory lock."""
 POOL_SIZE = 8
 CACHED_STATEMENTS = 32
 """For each connection to SQLite. Each size of a batch has its own statements, which take up to 0.5 MB together."""
@@ -185,16 +192,30 @@ def _begin_postgres(connection: sa.Connection, write: bool, deadline: float) -> 
     commands = [
         f"SET TRANSACTION ISOLATION LEVEL {'READ COMMITTED' if write else 'REPEATABLE READ, READ ONLY'}",
         f"SET LOCAL statement_timeout = {limit}",
-        # A frozen manager must not keep the lock.
+        # A frozen manager must not keep its transaction open.
         f"SET LOCAL idle_in_transaction_session_timeout = {limit}",
         "SET LOCAL jit = off",
     ]
     if write:
         commands += [
             "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'",
-            f"SELECT pg_advisory_xact_lock({WRITERS_LOCK})",
+            f"SELECT pg_advisory_xact_lock_shared({WRITERS_LOCK}, {limit})",
         ]
     connection.exec_driver_sql("; ".join(commands))
+    if write:
+        _take_writers_lock(connection)
+
+
+def _take_writers_lock(connection: sa.Connection) -> None:
+    """Wait for the lock. If its holder has exceeded its own time limit, end that session first.
+
+    PostgreSQL's timeouts don't run while it waits for the rest of a pipeline, which psycopg uses for several rows.
+    So a manager that freezes or loses its network at that moment would keep the lock for hours.
+    """
+    if connection.exec_driver_sql(f"SELECT pg_try_advisory_xact_lock({WRITERS_LOCK})").scalar():
+        return
+    connection.exec_driver_sql(_END_OVERDUE_WRITERS)
+    connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({WRITERS_LOCK})")
 
 
 def _remaining_ms(deadline: float) -> int:

@@ -4,7 +4,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import Callable, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -15,6 +15,7 @@ from alembic.script import ScriptDirectory
 
 from common.domain.errors import BadSetting, Unavailable
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.until import until
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql import migrations
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
@@ -90,6 +91,30 @@ def test_readers_do_not_wait_for_a_writer_and_all_waiting_ends(
         with pytest.raises(Unavailable, match=r"within 0\.1 s"), other.reading(timeout=0.1) as connection:
             connection.execute(ENDLESS)
         assert not other.newest(["a"])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
+def test_a_writer_that_freezes_among_its_rows_loses_the_lock(
+    archive: Archive, archive_settings: Mapping[str, str]
+) -> None:
+    archive.tables.store([task("a")])
+    with closing(ArchiveDatabase(archive_settings["DTS_ARCHIVE_URL"], timeout=2)) as other:
+
+        def other_can_write() -> bool:
+            with suppress(Unavailable):
+                other.store([task("b")])
+            return bool(other.newest(["b"]))
+
+        with suppress(Unavailable), archive.tables.writing(timeout=2) as connection:
+            # Like psycopg when it has sent some of several rows. No timeout of PostgreSQL runs now.
+            raw = connection.connection.driver_connection.pgconn
+            raw.enter_pipeline_mode()
+            raw.send_query_params(b"DELETE FROM tasks", None)
+            raw.send_flush_request()
+            raw.flush()
+            until(other_can_write, within=30)
+        assert other.totals() == {"SUCCESS": 2}
 
 
 def test_sqlite_is_private_and_durable_and_survives_a_full_disk(tmp_path: Path) -> None:
