@@ -69,7 +69,7 @@ def idle(server: ServerProcess, scale: float) -> Rows:
 def running(server: ServerProcess, scale: float) -> Rows:
     """Measure a server whose agent runs one task that prints nothing."""
     with server.client() as client:
-        task = client.submit("sleep 3600", timeout=3600)
+        task = client.submit("sleep 3000", timeout=3600)
         for name, value in idle(server, scale):
             yield name.replace("idle", "one long task"), value
         client.cancel(task)

@@ -34,11 +34,9 @@ def description(profile: str) -> dict[str, str]:
 
 def file_system(folder: Path) -> str:
     """Return the type of the file system that has this folder, like "ext4"; '' if it is unknown."""
-    types, real = (
-        {Path(partition.mountpoint): partition.fstype for partition in psutil.disk_partitions(all=True)},
-        folder.resolve(),
-    )
-    return next((types[place] for place in (real, *real.parents) if place in types), "")
+    types = {Path(partition.mountpoint): partition.fstype for partition in psutil.disk_partitions(all=True)}
+    real = folder.resolve()
+    return next((types[path] for path in (real, *real.parents) if path in types), "")
 
 
 @dataclass(slots=True)

@@ -103,6 +103,9 @@ def report_error(error: BaseException) -> ExitCode:
     if isinstance(error, Unanswered) and error.of_read:
         print_error(text, "This request only reads; `dts status` shows whether the server has a problem.")
         return ExitCode.UNREACHABLE
+    if getattr(error, "api_code", "") == "NOT_FOUND":
+        print_error(text)
+        return ExitCode.NOT_FOUND
     for kind, (code, advice) in _OUTCOMES.items():
         if isinstance(error, kind) or (kind is QueueFull and getattr(error, "api_code", "") == "QUEUE_FULL"):
             usual = _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice)

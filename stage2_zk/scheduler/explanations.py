@@ -155,9 +155,9 @@ def _why_no_guest(lent: Candidate, task: Task) -> tuple[str, str] | None:
         return short, phrase("agent.guest-submits", english)
     if not lent.takes_guests:
         english = (
-            "takes no guests; its owner must install bubblewrap and the newest dts, and not refuse untrusted tasks"
+            "accepts no guests; its owner must install bubblewrap and the newest dts, and not refuse untrusted tasks"
         )
-        return phrase("agents.guests", "don't take guests"), phrase("agent.guests", english)
+        return phrase("agents.guests", "don't accept guests"), phrase("agent.guests", english)
     if task.spec.user:
         english = "is borrowed, and a guest can't choose its user; leave `user` out"
         return phrase("agents.guest-user", "don't let guests choose a user"), phrase("agent.guest-user", english)

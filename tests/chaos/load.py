@@ -137,7 +137,7 @@ class Load:
 
     def _one(self, request: str, rng: random.Random) -> None:
         chance, seconds = rng.random(), rng.choice((0, 0, 0.05, 0.2))
-        fields: dict[str, Any] = {"retry_delay": 0.1}
+        fields: dict[str, Any] = {}
         cancelled = chance < CANCELLED
         is_loud = chance > 1 - LOUD
         with_progress = f"{PRINT}; {self._journal.checkpoint}"
@@ -145,7 +145,7 @@ class Load:
             content = self._journal.task(30, PRINT)
         elif chance < CANCELLED + FAILING:
             content = self._journal.task(0, with_progress) + "; test $TASK_ATTEMPT -gt 1"
-            fields["retries"] = 50
+            fields |= {"retries": 50, "retry_delay": 0.1}
         elif chance < CANCELLED + FAILING + LONG:
             content = self._journal.task(rng.uniform(1, 4), with_progress)
         elif is_loud:

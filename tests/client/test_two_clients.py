@@ -304,7 +304,7 @@ def test_an_argument_that_would_be_ignored_is_refused(backend: ApiBackend, clien
         client.pause_schedule("s", by=LATER)
     with pytest.raises(TypeError, match="did you mean always="):
         client.cancel_workflow("w", cast(Any, True))
-    with pytest.raises(Rejected, match="spared: the API takes only"):
+    with pytest.raises(Rejected, match="spared: the API accepts only"):
         client.cancel_workflow("w", "me", "failure")
     with pytest.raises(Rejected, match="url"):
         client.test_notification("slack", timeout=0)

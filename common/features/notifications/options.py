@@ -34,11 +34,9 @@ def notify_from_options(
     receivers = list_receivers(check_notify({"url": each, **shared}))
     if headers:
         by_http = [receiver for receiver in receivers if urlsplit(receiver["url"]).scheme not in (MAIL, SECRET)]
-        targets = (
-            by_http
-            if len(by_http) == 1
-            else [receiver for receiver in by_http if not detect_format(receiver["url"])[0]]
-        )
+        targets = by_http
+        if len(by_http) > 1:
+            targets = [receiver for receiver in by_http if not detect_format(receiver["url"])[0]]
         if len(targets) != 1:
             raise ValueError("headers: they need exactly one webhook among the URLs, so that no other gets the secret")
         targets[0]["headers"] = list(headers)

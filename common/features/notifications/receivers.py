@@ -187,11 +187,9 @@ def _with_one_url(item: Any) -> Iterator[Mapping[str, Any]]:
     urls = fields.get("url")
     for url in urls[: MOST_RECEIVERS + 1] if isinstance(urls, list | tuple) and urls else [urls]:
         scheme, _, addresses = url.partition(":") if isinstance(url, str) else ("", "", "")
-        each = (
-            [f"{scheme}:{address}" for address in addresses.split(",", MOST_RECEIVERS)]
-            if scheme.lower() == MAIL
-            else [url]
-        )
+        each = [url]
+        if scheme.lower() == MAIL:
+            each = [f"{scheme}:{address}" for address in addresses.split(",", MOST_RECEIVERS)]
         yield from ({**fields, "url": single_url} for single_url in each)
 
 

@@ -276,9 +276,9 @@ def zone_name(name: str) -> str:
         return names[wanted]
     # Offsets are not suggested, because their sign is reversed: Etc/GMT+2 is two hours behind UTC.
     regional = [zone_name for zone_name in names if "/" in zone_name and not zone_name.startswith("etc/")]
-    near = [zone_name for zone_name in regional if zone_name.endswith(f"/{wanted}")] or get_close_matches(
-        wanted, regional, 1, 0.8
-    )
+    near = [zone_name for zone_name in regional if zone_name.endswith(f"/{wanted}")]
+    if not near:
+        near = get_close_matches(wanted, regional, 1, 0.8)
     example = names[near[0]] if near else "Europe/Berlin"
     raise ValueError(
         Phrase(

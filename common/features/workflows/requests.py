@@ -69,7 +69,7 @@ class ApiWorkflows(Workflows):
     def cancel_workflow(self, workflow_id: str, by: str = "", spared: str = "always") -> Answer:
         """Cancel all but the tasks with `when: always`; if `spared` is '', those too. OK, REQUESTED or NOT_FOUND."""
         if spared and spared != "always":
-            raise InvalidWorkflow(f"spared: the API takes only 'always' or '', not {spared!r:.50}")
+            raise InvalidWorkflow(f"spared: the API accepts only 'always' or '', not {spared!r:.50}")
         answer, found = _answer(super().cancel_workflow, workflow_id, always=not spared)
         return Answer.REQUESTED if found and not Status(found["status"]).final else answer
 

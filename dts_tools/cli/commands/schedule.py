@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.status import Answer
+from common.text.timestamps import to_seconds
 from dts_tools.cli.commands.schedule_add import add
 from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
@@ -176,6 +177,10 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
     with open_tasks(ctx, redis_url) as connection:
         before = connection.tasks.schedule(schedule_id)
         changed = connection.tasks.pause_schedule(schedule_id, BY, until and to_utc(until))
+        has_passed = until and to_seconds(to_utc(until)) <= connection.clock.time()
+    if has_passed:
+        _note_state(changed, schedule_id, "not paused, because the time of --until has passed")
+        return
     _note_state(changed, schedule_id, "paused")
     note_unfinished(before, changed.document)
 
@@ -220,9 +225,9 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None, wait: bool 
 
     with open_tasks(ctx, redis_url) as connection:
         changed = connection.tasks.run_schedule(schedule_id, BY, connection.clock.time())
-        trouble = (changed.document or {}).get("waits") and (connection.tasks.schedule(schedule_id) or {}).get(
-            "trouble"
-        )
+        trouble = None
+        if changed.document and changed.document.get("waits"):
+            trouble = (connection.tasks.schedule(schedule_id) or {}).get("trouble")
     if changed.answer is Answer.CONFLICT:
         raise Refused(f"nothing was started: the previous run has not ended, and {schedule_id} has `overlap: skip`")
     started = _require_schedule(changed.document, schedule_id)
@@ -258,8 +263,12 @@ def backfill(
     from common.features.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
 
+    first = to_utc(first)
+    last = to_utc(last)
+    if to_seconds(first) > to_seconds(last):
+        raise click.UsageError(f"--from ({first}) is later than --until ({last}); swap them.")
     with open_tasks(ctx, redis_url) as connection:
-        changed = connection.tasks.backfill_schedule(schedule_id, to_utc(first), to_utc(last), BY)
+        changed = connection.tasks.backfill_schedule(schedule_id, first, last, BY)
     found = _require_schedule(changed.document, schedule_id)
     filled = found.get("taskIds") or found.get("workflowIds") or []
     if not filled:

@@ -12,6 +12,8 @@ from common.domain.tracing import Caller, called_by
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
 from dts_client.http import Refused
+from dts_tools.cli.errors import report_error
+from dts_tools.output.exit_codes import ExitCode
 from stage4_api.api import docs
 from stage4_api.api.app import ROUTES
 from stage4_api.api.in_process import InProcessHttp, find_route
@@ -54,6 +56,12 @@ def test_a_refusal_has_the_code_that_a_server_sends(http: InProcessHttp, path: s
     with called_by(Caller("host", "ann", admin=True)), pytest.raises(Refused) as raised:
         http.ask("GET", path)
     assert raised.value.code == raised.value.api_code == code
+
+
+def test_something_that_was_deleted_during_a_command_has_the_exit_code_of_a_missing_one(http: InProcessHttp) -> None:
+    with called_by(Caller("host", "ann", admin=True)), pytest.raises(Refused) as raised:
+        http.ask("POST", "/api/v1/workflows/deleted/machines", {"machine": "db1"})
+    assert report_error(raised.value) is ExitCode.NOT_FOUND
 
 
 def test_an_invalid_body_is_refused(http: InProcessHttp) -> None:

@@ -76,6 +76,19 @@ def test_a_schedule_is_shown_paused_run_backfilled_and_deleted(dts: Dts) -> None
     assert dts("schedule", "show", "nightly").exit_code == ExitCode.NOT_FOUND
 
 
+def test_a_reversed_period_is_refused(dts: Dts) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    refused = dts("schedule", "backfill", "nightly", "--from", "2026-11-02T00:00Z", "--until", "2026-11-01T00:00Z")
+    assert refused.exit_code == ExitCode.USAGE
+    assert "swap them" in refused.stderr
+
+
+def test_a_pause_until_a_past_time_is_not_called_a_pause(dts: Dts) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    assert "nightly is not paused" in dts("schedule", "pause", "nightly", "--until", "2020-01-01T00:00Z").stderr
+    assert "nightly is paused" in dts("schedule", "pause", "nightly", "--until", "2099-01-01T00:00Z").stderr
+
+
 def test_a_crontab_is_converted_once(dts: Dts) -> None:
     crontab = "MAILTO=me\n5 4 * * * /opt/backup\n@reboot start\n"
     first = dts("schedule", "import", "-", "--timezone", "Europe/Berlin", stdin=crontab)

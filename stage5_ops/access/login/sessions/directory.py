@@ -44,9 +44,9 @@ class SessionDirectory:
     def end_all(self, person: str) -> EndedSessions:
         """End all sessions of one person, and the login links that they have created."""
         sessions = self.find(person)["sessions"]
-        people = {
-            person_id(session["person"]): session["person"] for session in reversed(sessions)
-        } or self._link_creators(person)
+        people = {person_id(session["person"]): session["person"] for session in reversed(sessions)}
+        if not people:
+            people = self._link_creators(person)
         if len(people) > 1:
             names = ", ".join(sorted(people.values()))
             raise Problem(BAD_QUERY, f"person: several people are called {person}; give the whole name: {names}")

@@ -61,9 +61,7 @@ class NeedsRestorer(Service):
             row = self._source.ask(lambda database: database.tasks([key])).get(key)
             if row is None:
                 raise lost_row(task_id)
-            revision, output = (
-                row.revision,
-                next((output for output in row.outputs if output.attempt == task.attempt), output),
-            )
+            revision = row.revision
+            output = next((stored for stored in row.outputs if stored.attempt == task.attempt), output)
         pieces = ((start, self._source.output(output, start, start + PIECE)) for start in range(0, output.size, PIECE))
         return self._wanted.return_output(task_id, task.created_at, revision, output, self._wanted.copy_log(pieces))

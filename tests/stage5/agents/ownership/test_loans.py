@@ -54,7 +54,7 @@ def test_an_old_or_unwilling_agent_takes_no_guests(teams: Teams, info: dict[str,
     teams.submit("own", "billing")
     teams.submit("guest", "shop")
     placed = teams.placed()
-    assert (placed["own"], "takes no guests" in placed["guest"]) == ("build1", True)
+    assert (placed["own"], "accepts no guests" in placed["guest"]) == ("build1", True)
     assert [loan["takesGuests"] for loan in MachineOwners.on(teams.service).list_loans()] == [False]
 
 
