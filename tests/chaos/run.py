@@ -132,6 +132,7 @@ class Run:
                 if files:
                     files.join()
                 log = load.stop()
+            click.echo("checking all records and all output, which takes about half as long as the faults", err=True)
             ended = GRACE + 4.0 + 2 * self._lease + 5.0
             verdict = check_run(
                 cluster, folder / "home", queue_client, journal, log, storm.blows,
