@@ -67,5 +67,7 @@ def _aware(time: object, name: str) -> datetime:
         return time
     if isinstance(time, timedelta):
         raise InvalidTask(f"{name}: takes a time, not a duration. Add it to datetime.now(UTC), or subtract it")
-    problem = "a date has no time of day" if isinstance(time, date) else f"a {type(time).__name__} is not a time"
+    problem = f"a value of type {type(time).__name__} is not a time"
+    if isinstance(time, date):
+        problem = "a date has no time of day"
     raise InvalidTask(f"{name}: {problem}. Pass a datetime with a time zone, like datetime(2027, 1, 7, 6, tzinfo=UTC)")

@@ -11,6 +11,7 @@ from dts_tools.cli.errors import CommandError, NotFound, Refused
 from dts_tools.output.exit_codes import ExitCode
 
 HOW_TO_GET_ONE = "Start a server with `dts server`, then run `dts login URL`; or set DTS_API_URL and DTS_API_TOKEN"
+REDIS_COMES_FIRST = "A saved login counts only without DTS_REDIS_URL and --redis-url"
 
 
 class WrongInput(CommandError):
@@ -31,7 +32,7 @@ def open_api(ctx: click.Context, why: str) -> Iterator[tuple[TaskConnection, htt
     try:
         with open_tasks(ctx, None) as connection:
             if connection.api is None:
-                raise WrongInput(f"{why}, but only a Redis is set. {HOW_TO_GET_ONE}")
+                raise WrongInput(f"{why}, but only a Redis is set. {HOW_TO_GET_ONE}. {REDIS_COMES_FIRST}")
             yield connection, connection.api
     except http.Refused as refused:
         raise error_for(refused) from refused

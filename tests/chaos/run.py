@@ -132,7 +132,6 @@ class Run:
                 if files:
                     files.join()
                 log = load.stop()
-            click.echo("checking all records and all output, which takes about half as long as the faults", err=True)
             ended = GRACE + 4.0 + 2 * self._lease + 5.0
             verdict = check_run(
                 cluster, folder / "home", queue_client, journal, log, storm.blows,
@@ -193,6 +192,7 @@ def _inject(storm: FaultLoop, wanted: list[FaultKind], plan: Plan) -> list[str]:
         )
     except (WaitTimeout, LabError) as error:
         return [f"a fault could not be done or healed: {error}"]
+    click.echo("checking all records and all output, which takes about half as long as the faults", err=True)
     return []
 
 

@@ -353,6 +353,9 @@ class StoreSchedules(Operations):
             if record is None:
                 return ChangeResult(Answer.NOT_FOUND)
             wanted = Schedule.of({**record.schedule.document(), "paused": paused})
+            if isinstance(wanted.paused, str) and parse_time(wanted.paused) <= self._store.now():
+                # A pause that is already over would resume a paused schedule.
+                return ChangeResult(Answer.SAME, self.schedule(schedule_id))
             # An admin who pauses a schedule has not checked what it runs, so that must not make it trusted.
             with acting_as(admin=False):
                 answer = self._put(schedule_id, wanted, by, record.fields.get("revision", ""))

@@ -83,7 +83,7 @@ def _reads_like_a_time(text: str) -> bool:
 def check_caller(by: object, keyword: str) -> None:
     """Raise TypeError unless `by` is a name. Another value was meant for the parameter `keyword`, and would be lost."""
     if not isinstance(by, str | None):
-        raise TypeError(f"by: takes the caller's name, not {by!r:.50}; did you mean {keyword}=?")
+        raise TypeError(f"by: must be the caller's name, not {by!r:.50}; did you mean {keyword}=?")
 
 
 def has_notification_id(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:

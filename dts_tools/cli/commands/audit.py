@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, cast
 
 import click
 
-from common.text.timestamps import from_datetime
+from common.text.timestamps import from_datetime, to_seconds
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import on_terminal, print_json, print_note
 
@@ -42,6 +42,12 @@ class MomentType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
 
 
 MOMENT = MomentType()
+
+
+def warn_of_reversed_period(since: str | None, until: str | None) -> None:
+    """Say why a list is empty if its period ends before it begins."""
+    if since and until and to_seconds(since) > to_seconds(until):
+        print_note(f"warning: nothing can match, because --since ({since}) is later than --until ({until}); swap them.")
 
 
 @click.command(short_help="Show who changed what.")
@@ -89,6 +95,7 @@ def audit(
 
     if follow and until:
         raise click.UsageError("--follow and --until can't be combined.")
+    warn_of_reversed_period(since, until)
     with open_tasks(ctx, redis_url) as connection:
         query = AuditQuery(since or "", until or "", user, verb, id_of(connection, about))
         found = list(_entries(connection, query, limit or (None if since else 50)))

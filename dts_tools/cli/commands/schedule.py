@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.errors import InvalidSchedule
 from common.domain.status import Answer
 from common.text.timestamps import to_seconds
 from dts_tools.cli.commands.schedule_add import add
@@ -169,19 +170,24 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
       dts schedule pause nightly --until 2027-01-07T06:00Z
 
     \b
-    Exit codes: 0 paused · 3 there is no such schedule · 5 no server
+    Exit codes: 0 paused · 2 an invalid or past time · 3 there is no such schedule · 5 no server
     """
-    from common.features.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
 
+    if until:
+        until = _parse_time(until, "--until")
+    elif until is not None:
+        print_note("warning: --until is empty, so the pause has no end.")
     with open_tasks(ctx, redis_url) as connection:
+        if until and to_seconds(until) <= connection.clock.time():
+            raise click.BadParameter(f"{until} has passed. Nothing was changed.", param_hint="--until")
         before = connection.tasks.schedule(schedule_id)
-        changed = connection.tasks.pause_schedule(schedule_id, BY, until and to_utc(until))
-        has_passed = until and to_seconds(to_utc(until)) <= connection.clock.time()
-    if has_passed:
-        _note_state(changed, schedule_id, "not paused, because the time of --until has passed")
-        return
-    _note_state(changed, schedule_id, "paused")
+        changed = connection.tasks.pause_schedule(schedule_id, BY, until or None)
+    if until:
+        _note_state(changed, schedule_id, f"paused until {until}")
+    else:
+        _require_schedule(changed.document, schedule_id)
+        print_note(f"{schedule_id} is paused until `dts schedule resume {schedule_id}`.")
     note_unfinished(before, changed.document)
 
 
@@ -260,18 +266,20 @@ def backfill(
     Exit codes: 0 done, even if none was missing · 2 too many, or an invalid time · 3 there is no such schedule ·
     5 no server · 1 with --wait: one failed or was cancelled
     """
-    from common.features.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_tasks
 
-    first = to_utc(first)
-    last = to_utc(last)
+    first = _parse_time(first, "--from")
+    last = _parse_time(last, "--until")
     if to_seconds(first) > to_seconds(last):
         raise click.UsageError(f"--from ({first}) is later than --until ({last}); swap them.")
     with open_tasks(ctx, redis_url) as connection:
         changed = connection.tasks.backfill_schedule(schedule_id, first, last, BY)
+        is_in_future = to_seconds(first) > connection.clock.time()
     found = _require_schedule(changed.document, schedule_id)
     filled = found.get("taskIds") or found.get("workflowIds") or []
-    if not filled:
+    if not filled and is_in_future:
+        print_note("This period is in the future, so no runs are missing yet.")
+    elif not filled:
         print_note("No runs were missing.")
     _print_or_follow(ctx, filled, wait=wait)
 
@@ -312,6 +320,16 @@ def _print_or_follow(ctx: click.Context, run_ids: Sequence[str], *, wait: bool) 
             ctx.exit(max((follow_run(connection, once_created(connection, run_id)) for run_id in run_ids), default=0))
     for run_id in run_ids:
         print_line(run_id)
+
+
+def _parse_time(text: str, option: str) -> str:
+    """Return the value of an option as a time in UTC. The error names the option."""
+    from common.features.schedules.schedule import to_utc
+
+    try:
+        return to_utc(text)
+    except InvalidSchedule as error:
+        raise click.BadParameter(str(error), param_hint=option) from None
 
 
 def _note_state(changed: "ChangeResult", schedule_id: str, done: str) -> None:

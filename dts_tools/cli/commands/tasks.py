@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import Unavailable
-from dts_tools.cli.commands.audit import MOMENT
+from dts_tools.cli.commands.audit import MOMENT, warn_of_reversed_period
 from dts_tools.cli.options import PairType, json_option, tasks_option
 from dts_tools.cli.status_filter import ShownStatus, has_status, status_option, stored_statuses
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
@@ -103,6 +103,7 @@ def _query(options: Mapping[str, Any]) -> "Query":
         patterns = checked_patterns(options["jobs"]) if options["jobs"] else ()
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--job") from None
+    warn_of_reversed_period(options["since"], options["until"])
     return Query(
         statuses=stored_statuses(options["statuses"]),
         types=tuple(type_.upper() for type_ in options["types"]),

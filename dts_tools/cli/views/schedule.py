@@ -1,6 +1,6 @@
 """Formats schedules for a terminal and a pipe."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import click
@@ -11,6 +11,7 @@ from dts_tools.cli.views.task import state_cell
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 
 COUNTS = ("fired", "skipped", "missed")
+MOST_LISTED = 10
 _OUTCOMES = {"fired": "green", "skipped": "yellow", "missed": "bold red"}
 
 
@@ -113,10 +114,17 @@ def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | 
     if extra := sum(run["outcome"] == "fired" and bool(_manual_trigger(run)) for run in schedule.get("runs", ())):
         yield "by hand", f"{extra} of the last runs; they are not counted above"
     if schedule["running"]:
-        yield "running", " ".join(schedule["running"])
+        yield "running", _list_runs(schedule["running"])
     if schedule["waiting"]:
-        yield "waiting", " ".join(schedule["waiting"])
+        yield "waiting", _list_runs(schedule["waiting"])
     yield "changed", f"{schedule['updatedAt']} by {schedule['updatedBy']}"
+
+
+def _list_runs(run_ids: Sequence[str]) -> str:
+    """Return the ids. For people, many are shortened to the first and the last; a pipe gets all."""
+    if len(run_ids) <= MOST_LISTED or not on_terminal():
+        return " ".join(run_ids)
+    return f"{len(run_ids):,} runs, from {run_ids[0]} to {run_ids[-1]}"
 
 
 def _times(schedule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -16,6 +16,7 @@ from dts_client.secrets import Secrets
 from dts_tools.cli.connection import open_tasks
 from dts_tools.cli.errors import NotFound, Refused, Unreachable
 from stage5_ops.access.secrets.flaws import trimmed
+from stage5_ops.base.refusals import REDIS_COMES_FIRST
 
 MOST_READ = 65_539
 """Enough bytes to see that a value is too long, even with a line ending."""
@@ -43,7 +44,7 @@ def open_secrets(redis_url: str | None) -> Iterator[ApiSecrets]:
         if not found.api:
             raise Unreachable(
                 "secrets need the API, because only task-managers have their keys. Start `dts server`, then run "
-                "`dts login URL` or set DTS_API_URL"
+                f"`dts login URL` or set DTS_API_URL. {REDIS_COMES_FIRST}"
             )
         secrets = ApiSecrets(found.api)
         try:

@@ -91,7 +91,8 @@ class Bundles(Operations):
         if not archive_of(self._store) and bound_id(self._store.redis, self._store.keys):
             raise BadSetting(
                 "files are stored in the archive, and this command does not have its settings. Use the API "
-                "(`dts login URL`), or set DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES as for the task-managers"
+                "(`dts login URL`, and leave out DTS_REDIS_URL and --redis-url), or set DTS_ARCHIVE_URL and "
+                "DTS_ARCHIVE_FILES as for the task-managers"
             )
 
 

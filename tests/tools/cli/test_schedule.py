@@ -83,10 +83,41 @@ def test_a_reversed_period_is_refused(dts: Dts) -> None:
     assert "swap them" in refused.stderr
 
 
-def test_a_pause_until_a_past_time_is_not_called_a_pause(dts: Dts) -> None:
+@pytest.mark.parametrize("command", ["list", "audit"])
+def test_other_commands_warn_of_a_reversed_period(dts: Dts, command: str) -> None:
+    listed = dts(command, "--since", "1h", "--until", "2d")
+    assert listed.exit_code == ExitCode.OK
+    assert "swap them" in listed.stderr
+
+
+def test_a_pause_warns_of_an_empty_end(dts: Dts) -> None:
     dts("schedule", "apply", "-", stdin=FILE)
-    assert "nightly is not paused" in dts("schedule", "pause", "nightly", "--until", "2020-01-01T00:00Z").stderr
-    assert "nightly is paused" in dts("schedule", "pause", "nightly", "--until", "2099-01-01T00:00Z").stderr
+    assert "--until is empty" in dts("schedule", "pause", "nightly", "--until", "").stderr
+    assert json.loads(dts("schedule", "show", "nightly", "--json").stdout)["paused"] is True
+
+
+def test_a_backfill_of_the_future_says_so(dts: Dts) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    future = ("--from", "2099-01-01T00:00Z", "--until", "2099-01-02T00:00Z")
+    assert "in the future" in dts("schedule", "backfill", "nightly", *future).stderr
+
+
+@pytest.mark.parametrize("until", ["2020-01-01T00:00Z", "Jan 7 2099"])
+def test_a_pause_needs_a_time_in_the_future(dts: Dts, until: str) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    assert "paused until 2099-01-01" in dts("schedule", "pause", "nightly", "--until", "2099-01-01T00:00Z").stderr
+    refused = dts("schedule", "pause", "nightly", "--until", until)
+    assert refused.exit_code == ExitCode.USAGE
+    assert "Invalid value for --until" in refused.stderr
+    assert json.loads(dts("schedule", "show", "nightly", "--json").stdout)["paused"].startswith("2099")
+
+
+def test_people_see_many_waiting_runs_as_a_count(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    dts("schedule", "backfill", "often", "--from", "2026-11-01T00:00Z", "--until", "2026-11-01T05:00Z")
+    assert "often.20261101T030000Z" in dts("schedule", "show", "often").stdout
+    monkeypatch.setattr("dts_tools.cli.views.schedule.on_terminal", lambda: True)
+    assert "20 runs, from often.20261101T001500Z to often.20261101T050000Z" in dts("schedule", "show", "often").stdout
 
 
 def test_a_crontab_is_converted_once(dts: Dts) -> None:

@@ -20,7 +20,8 @@ T = TypeVar("T")
 
 NO_SETTINGS = (
     "older tasks and the output of ended ones are in the archive, and this command does not have its settings. Use the "
-    "API (`dts login URL` or DTS_API_URL), or set DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES as for the task-managers"
+    "API (`dts login URL`, and leave out DTS_REDIS_URL and --redis-url), or set DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES "
+    "as for the task-managers"
 )
 
 

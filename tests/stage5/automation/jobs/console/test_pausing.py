@@ -57,8 +57,9 @@ def test_a_job_may_be_called_pause(browser: Browser) -> None:
 
 def test_a_pause_counts_until_its_end(browser: Browser, backend: ConsoleBackend) -> None:
     backend.service.pause_schedule("audit", "ann", "2095-01-01T00:00:00Z")
-    for schedule_id in ("backup", "line"):
-        backend.service.pause_schedule(schedule_id, "ann", "2020-01-01T00:00:00Z")
+    ended = {"paused": "2020-01-01T00:00:00Z"}
+    put(backend, "backup", PLAIN | {"schedule": starting(2093) | ended}, source="ops")
+    backend.service.put_schedule("line", Schedule.of(starting(2092) | ended | {"task": PLAIN["task"]}), "ann")
     assert switches(browser.get("/jobs").text) == {"audit": "resume", "backup": "pause", "line": "pause"}
     assert listed(browser.get("/jobs?paused=1").text) == ["audit"]
 
