@@ -7,6 +7,7 @@ from typing import Any
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Http
 from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
+from dts_client.mistakes import warn
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.times import Time, time_text
@@ -46,7 +47,9 @@ class Schedules:
         if isinstance(until, timedelta):
             until = datetime.fromtimestamp(self._http.clock.time(), UTC) + until
         end = "" if until is None else time_text(until, "until")
-        return self._http.ask("POST", f"{item_path(PATH, schedule_id)}/pause", {"until": end} if end else {})
+        answer = self._http.ask("POST", f"{item_path(PATH, schedule_id)}/pause", {"until": end} if end else {})
+        warn(*(text for text in answer.get("warnings", ()) if text.startswith("until: ")))
+        return answer
 
     def resume_schedule(self, schedule_id: str) -> Document:
         """Start runs again, from now on."""

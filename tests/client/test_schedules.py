@@ -5,7 +5,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from dts_client import Client, Refused
+from dts_client import Client, MistakeWarning, Refused
 from tests.client.backend import ApiBackend
 
 
@@ -16,7 +16,8 @@ def test_schedules_can_be_created_paused_and_run(backend: ApiBackend) -> None:
         assert dts.schedule("nightly") == dts.apply_schedule("nightly", cron="30 2 * * *", task={"content": "backup"})
         assert [one["scheduleId"] for one in dts.schedules()] == ["nightly"]
         assert dts.pause_schedule("nightly", "2099-01-01T00:00:00Z")["next"][0]["utc"] == "2099-01-01T02:30:00Z"
-        assert dts.pause_schedule("nightly", "2020-01-01T00:00:00Z")["next"][0]["utc"] == "2099-01-01T02:30:00Z"
+        with pytest.warns(MistakeWarning, match="has passed, so nothing was changed"):
+            assert dts.pause_schedule("nightly", "2020-01-01T00:00:00Z")["next"][0]["utc"] == "2099-01-01T02:30:00Z"
         assert dts.resume_schedule("nightly")["paused"] is False
         assert dts.task(dts.run_schedule("nightly")).spec.name == "nightly"
         assert dts.backfill_schedule("nightly", "2026-11-01T00:00Z", "2026-11-01T12:00Z") == [

@@ -355,7 +355,8 @@ class StoreSchedules(Operations):
             wanted = Schedule.of({**record.schedule.document(), "paused": paused})
             if isinstance(wanted.paused, str) and parse_time(wanted.paused) <= self._store.now():
                 # A pause that is already over would resume a paused schedule.
-                return ChangeResult(Answer.SAME, self.schedule(schedule_id))
+                warning = f"until: {wanted.paused} has passed, so nothing was changed. Give a time in the future"
+                return ChangeResult(Answer.SAME, with_warnings(self.schedule(schedule_id) or {}, [warning]))
             # An admin who pauses a schedule has not checked what it runs, so that must not make it trusted.
             with acting_as(admin=False):
                 answer = self._put(schedule_id, wanted, by, record.fields.get("revision", ""))

@@ -15,8 +15,8 @@ from common.domain.errors import BadSetting, Unready
 
 WRITERS_LOCK = 0x647473
 """The advisory lock that writers take in PostgreSQL: "dts". SQLite has one writer anyway."""
-_END_OVERDUE_WRITERS = f"""
-    SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
+_OVERDUE_WRITERS = f"""
+    SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid)
     WHERE locktype = 'advisory' AND classid = {WRITERS_LOCK} AND objsubid = 2
         AND datname = current_database() AND usename = current_user
         AND xact_start + objid::bigint * interval '1 millisecond' < clock_timestamp()
@@ -214,7 +214,9 @@ def _take_writers_lock(connection: sa.Connection) -> None:
     """
     if connection.exec_driver_sql(f"SELECT pg_try_advisory_xact_lock({WRITERS_LOCK})").scalar():
         return
-    connection.exec_driver_sql(_END_OVERDUE_WRITERS)
+    # A separate statement, so that ordinary waiting needs no permission to end sessions.
+    for pid in connection.exec_driver_sql(_OVERDUE_WRITERS).scalars().all():
+        connection.execute(sa.select(sa.func.pg_terminate_backend(pid)))
     connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({WRITERS_LOCK})")
 
 

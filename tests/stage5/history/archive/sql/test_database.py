@@ -117,6 +117,26 @@ def test_a_writer_that_freezes_among_its_rows_loses_the_lock(
         assert other.totals() == {"SUCCESS": 2}
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
+def test_a_user_who_may_not_end_sessions_still_waits_for_a_writer(
+    archive: Archive, archive_settings: Mapping[str, str]
+) -> None:
+    url = sa.make_url(archive_settings["DTS_ARCHIVE_URL"])
+    # Roles belong to the whole server, and the name of this database is unique.
+    user = url.set(username=url.database, password="plain")
+    with archive.tables.writing() as connection:
+        connection.exec_driver_sql(f"CREATE ROLE {user.username} LOGIN PASSWORD 'plain'")
+        connection.exec_driver_sql("REVOKE EXECUTE ON FUNCTION pg_terminate_backend FROM PUBLIC")
+    with (
+        closing(ArchiveDatabase(user.render_as_string(hide_password=False))) as other,
+        archive.tables.writing(timeout=60),
+        pytest.raises(Unavailable, match="did not answer within 1 s"),
+        other.connections.transaction(write=True, timeout=1),
+    ):
+        pass
+
+
 def test_sqlite_is_private_and_durable_and_survives_a_full_disk(tmp_path: Path) -> None:
     with closing(ArchiveDatabase(f"sqlite:///{tmp_path}/new/archive.db")) as database:
         database.store([task("a")])
