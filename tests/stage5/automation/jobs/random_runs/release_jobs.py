@@ -7,6 +7,7 @@ from typing import Any, Self
 WEB = {"onEach": True, "labels": {"role": "web"}}
 PLACES: dict[str, dict[str, Any]] = {
     "single": {},
+    "canary": {"labels": {"dts.agent": "web1"}},
     "each": WEB,
     "items": {"forEach": ["a", "b", "c"]},
     "reached": {"onEach": {"reached": "deploy"}},
@@ -36,6 +37,8 @@ class Shape:
     deadline: bool = False
     one_at_a_time: bool = False
     follower: bool = False
+    undo_needs_all: bool = False
+    """`undo` names every step before it in `needs`, and not only the last one."""
 
     @classmethod
     def generate(cls, random: Random) -> Self:
@@ -47,7 +50,7 @@ class Shape:
         if random.random() < 0.07:
             return cls("single", one_command=True, approval=random.choice(("", "job")), **common)
         deploy = random.choice(("each", "each", "each", "each", "single", "items"))
-        staging = random.choice(("", "single"))
+        staging = random.choice(("", "", "single", "canary", "canary"))
         rollbacks = ("reached", "reached", "each") if deploy == "each" else ("single",)
         return cls(
             deploy,
@@ -58,6 +61,7 @@ class Shape:
             child=random.choice(("", "", "task", "one step", "two steps")),
             approval=random.choice(("", "", "job", "deploy", "staging" if staging else "deploy")),
             stop_after=deploy != "single" and random.random() < 0.5,
+            undo_needs_all=random.random() < 0.6,
             **common,
         )
 
@@ -71,6 +75,10 @@ class Shape:
 
     def place(self, step: str) -> str:
         return str(getattr(self, step))
+
+    def names_job(self, step: str) -> bool:
+        """A canary is always a command."""
+        return bool(self.child) and step in ("staging", "deploy") and self.place(step) != "canary"
 
     def job(self, name: str, revision: int) -> dict[str, Any]:
         """Return the definition of `release`, `install` or `build`."""
@@ -101,7 +109,7 @@ class Shape:
         steps: dict[str, dict[str, Any]] = {}
         needs: dict[str, str] = {}
         for name in filter(self.place, ("staging", "deploy", "check")):
-            work = {"job": "install"} if self.child and name != "check" else command
+            work = {"job": "install"} if self.names_job(name) else command
             steps[name] = {**work, **PLACES[self.place(name)], **needs}
             needs = {"needs": name}
         if self.stop_after:
@@ -109,4 +117,6 @@ class Shape:
         for name, when in zip(HANDLERS, ("failure", "always"), strict=True):
             if self.place(name):
                 steps[name] = {**command, **PLACES[self.place(name)], **needs, "when": when}
+        if self.undo and self.undo_needs_all:
+            steps["undo"]["needs"] = [name for name in steps if name not in HANDLERS]
         return steps

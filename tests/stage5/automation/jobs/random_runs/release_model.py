@@ -85,7 +85,8 @@ class ReleaseModel:
         """By machine, the version of the release that has last changed it."""
 
     def is_staged(self, release: Release) -> bool:
-        return not self.shape.staging or release.staged == set(self.shape.parts)
+        parts = self.shape.parts if self.shape.names_job("staging") else ["install"]
+        return not self.shape.staging or release.staged == set(parts)
 
     def pass_turn(self) -> None:
         waiting = sorted((run for run in self.open if not run.round.had_turn), key=lambda run: run.number)
