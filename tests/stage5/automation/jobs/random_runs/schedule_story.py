@@ -13,19 +13,9 @@ from tests.stage5.automation.jobs.random_runs.clock import MINUTE
 from tests.stage5.automation.jobs.random_runs.cluster import SERVER, TERM, Cluster
 from tests.stage5.automation.jobs.random_runs.inbox import URL, Inbox
 from tests.stage5.automation.jobs.random_runs.receiver_model import ReceiverModel, Run
+from tests.stage5.automation.jobs.random_runs.schedule_jobs import COMMAND, JOBS, RECEIVERS, generate_job
 from tests.stage5.automation.jobs.random_runs.story import Move, Story
 from tests.stage5.console.conftest import CALM
-
-JOBS = ("backup", "report")
-RECEIVERS = ("chat", "mail", "pager")
-COMMAND = {"content": "ls /data/${TASK_SCHEDULED_AT%T*}"}
-
-
-def generate_job(random: Random, name: str) -> dict[str, Any]:
-    schedule = {"every": random.choice(("1m", "1h", "1d", "7d")), "overlap": random.choice(("skip", "skip", "allow"))}
-    command = random.choice((COMMAND, {"content": "ls"}))
-    work: list[dict[str, Any]] = [{"task": command}, {"workflow": {"tasks": {"work": command}}}]
-    return {"jobId": name, "schedule": schedule, "oneAtATime": random.choice((None, None, True))} | random.choice(work)
 
 
 class ScheduleStory(Story):
