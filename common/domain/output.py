@@ -10,7 +10,7 @@ import threading
 from codecs import getincrementaldecoder
 from typing import NamedTuple
 
-from common.text.error_line import SEARCHED, error_line, find_error
+from common.text.error_line import SEARCHED, error_line, quoted_lines
 
 _MARK = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\.\.|\xe2\x80\xa6)\n")
 """Matches the mark. Older versions wrote an ellipsis, whose bytes depend on the encoding."""
@@ -21,7 +21,7 @@ EXCERPT_HEAD = 1024
 EXCERPT_TAIL = 3072
 """The size of an excerpt's end, in bytes."""
 _ERROR_BYTES = 800
-"""How much an excerpt keeps of the line that names the error."""
+"""How much an excerpt keeps of the lines that `error_line` quotes."""
 _WIDEST = 4
 """The longest UTF-8 character, in bytes."""
 LAST_POSITION = 10**15 - 1
@@ -164,9 +164,9 @@ class TaskOutput:
         return first.decode(encoding, "replace") + mark + last.decode(encoding, "replace")
 
     def failure_excerpt(self, encoding: str = "") -> str:
-        """Return an excerpt that also has the line that names the error, even above a long stack trace.
+        """Return an excerpt that also has the lines that `error_line` quotes, even above a long stack trace.
 
-        If `excerpt` lacks that line, it replaces a part of the first KiB, between two marks.
+        If `excerpt` lacks them, they replace a part of the first KiB, each between two marks.
         """
         excerpt = self.excerpt(encoding)
         if self._total <= EXCERPT_HEAD + EXCERPT_TAIL:
@@ -178,22 +178,28 @@ class TaskOutput:
         encoding = encoding or "utf-8"
         lines = self._last_lines()
         texts = [line.decode(encoding, "replace") for line in lines]
-        index = find_error(texts)
-        from_error = b"\n".join(lines[index:])
-        excerpt_has_error = len(from_error) < EXCERPT_TAIL or error_line(texts[index]) == error_line(excerpt)
-        if excerpt_has_error:
+        indexes = sorted(set(quoted_lines(texts)))
+        missing = [index for index in indexes if len(b"\n".join(lines[index:])) >= EXCERPT_TAIL]
+        if not missing or error_line("\n".join(texts)) == error_line(excerpt):
             return excerpt
-        # Build: the beginning, a mark, the error's line, a mark, the end. The line takes its room from the beginning.
-        position = self._total - len(from_error)
-        line = _trim_partial_end(lines[index][:_ERROR_BYTES])
-        room_for_first = EXCERPT_HEAD - MARK_WITHIN - len(line)
-        first_length = min(position, room_for_first)
-        first = _trim_partial_end(bytes(self._first[:first_length]))
-        after_line = from_error[len(line) + 1 :]
-        last = _trim_partial_start(after_line[-EXCERPT_TAIL:])
-        before = truncation_marker(position - len(first))
-        after = truncation_marker(len(from_error) - len(line) - len(last))
-        return b"".join([first, before.encode(), line, after.encode(), last]).decode(encoding, "replace")
+        return self._excerpt_with(lines, missing).decode(encoding, "replace")
+
+    def _excerpt_with(self, lines: list[bytes], indexes: list[int]) -> bytes:
+        """Return the beginning, the chosen ones of the last `lines`, and the end, with marks between them."""
+        by_position = {}
+        for index in indexes:
+            rest = b"\n".join(lines[index:])
+            line = _trim_partial_end(lines[index][: _ERROR_BYTES // len(indexes)])
+            by_position[self._total - len(rest)] = line
+        room_for_first = EXCERPT_HEAD - sum(MARK_WITHIN + len(part) for part in by_position.values())
+        last = _trim_partial_start(rest[len(line) :][-EXCERPT_TAIL:])
+        by_position[self._total - len(last)] = last
+        excerpt = _trim_partial_end(bytes(self._first[: min(room_for_first, *by_position)]))
+        end = len(excerpt)
+        for position, part in by_position.items():
+            excerpt += truncation_marker(position - end).encode() + part
+            end = position + len(part)
+        return excerpt
 
     def _last_lines(self) -> list[bytes]:
         """Return the lines in which `failure_excerpt` searches for the error.

@@ -1,8 +1,7 @@
-"""Finds the line of a failed program's output that names the error. Pages, commands and messages all show it. Internal.
+"""Summarizes a failed program's output in one line. Pages, commands and messages all show it. Internal.
 
-The output is read from its end, past stack traces and what runtimes and build tools print after them. The first line
-that names an error is the answer, which in Java and Node is the root cause. If there is none near the end, the answer
-is the last line.
+The summary begins with the last line that is not a stack frame, because lists cut off its end. If a line shortly before
+that one looks like an error, it is added. That is only a guess: scripts often go on after a harmless complaint.
 """
 
 import re
@@ -39,6 +38,7 @@ _FILLER = re.compile(
     | goroutine\ \d+\  | created\ by\ \S+\.\S | runtime\ stack:$ | \.\.\..*elided\.\.\.$""",
     re.VERBOSE,
 )
+_NO_TEXT = re.compile(r"[\s\]})+-]*$")
 _GO_CALL = re.compile(r"\S+\(.*\)$")
 _CUT = re.compile(r"\n\.\.\. [\d,]+ bytes cut by dts \.\.\.\n")
 _PREFIX = re.compile(r'^(?:Exception in thread ".*?" |Caused by: |\[cause\]: |\| )')
@@ -46,16 +46,26 @@ _LOGIN = re.compile(r"(?<=://)[^/\s]+@")
 
 
 def error_line(output: str) -> str:
-    """Return the line that names the error: shortened, and without control characters or logins in URLs."""
-    lines = _lines_of(output[-SEARCHED:])
-    line = _plain(lines[find_error(lines)]).strip()
-    line = _LOGIN.sub("***@", _PREFIX.sub("", line).removesuffix(" {"))
+    """Return `LAST LINE` or `LAST LINE (↑ LIKELY ERROR)`: shortened, without control characters or logins in URLs."""
+    guess, last = map(_shown, _guess_and_last(output[-SEARCHED:]))
+    return last if guess == last else f"{last} (↑ {guess})"
+
+
+def quoted_lines(lines: Sequence[str]) -> tuple[int, int]:
+    """Return the indexes of the likely error and of the last line, which may be equal. `lines` must not be empty."""
+    last = _last_line(lines)
+    return min(_guess_error(lines), last), last
+
+
+def _shown(line: str) -> str:
+    line = _PREFIX.sub("", _plain(line).strip())
+    line = _LOGIN.sub("***@", line.removesuffix(" {"))
     return line if len(line) <= LONGEST_LINE else f"{line[:LONGEST_LINE]}…"
 
 
-def find_error(lines: Sequence[str]) -> int:
-    """Return the index of the line that names the error. There must be at least one line."""
-    last = _last_line(lines)
+def _guess_error(lines: Sequence[str]) -> int:
+    """Return the index of the line that seems to name the error. In Java and Node, that is the root cause."""
+    last = next((index for index, _ in _backwards(lines, len(lines))), len(lines))
     ordinary: list[int] = []
     for index, line in _backwards(lines, len(lines)):
         indented = line[0].isspace()
@@ -73,22 +83,58 @@ def find_error(lines: Sequence[str]) -> int:
 
 
 def _last_line(lines: Sequence[str]) -> int:
-    """Return the index of the last line that says something, or else of the last one that is not blank."""
-    for index, _ in _backwards(lines, len(lines)):
+    """Return the index of the last line with text. If a stack trace ends the output, it is the one above the frames."""
+    frame = _final_frame(lines)
+    if frame is not None:
+        return _above_frames(lines, frame)
+    for index, _ in _backwards(lines, len(lines), skip=_NO_TEXT):
         return index
     return max((index for index, line in enumerate(lines) if line.strip()), default=0)
 
 
-def _lines_of(output: str) -> list[str]:
-    """Return the lines to search in an output or in its excerpt."""
+def _final_frame(lines: Sequence[str]) -> int | None:
+    """Return the index of the last frame, if only the rest of its stack trace follows."""
+    text_follows = False
+    for index, line in _backwards(lines, len(lines)):
+        if _FRAME.match(line):
+            # Node prints the properties of an error in braces after its last frame.
+            has_properties = line.endswith("{") and _ends_with_brace(lines)
+            return index if has_properties or not text_follows else None
+        if _ERROR.match(line) or not line[0].isspace():
+            break
+        text_follows = True
+    return None
+
+
+def _ends_with_brace(lines: Sequence[str]) -> bool:
+    last_text, _ = next(_backwards(lines, len(lines)))
+    return any("}" in line for line in lines[last_text + 1 :])
+
+
+def _above_frames(lines: Sequence[str], frame: int) -> int:
+    for index, line in _backwards(lines, frame):
+        # A frame of Go has two lines: the call, and its file.
+        is_go_call = _GO_CALL.match(line) and re.match(r"\t(?!at )", lines[index + 1])
+        is_in_trace = line.startswith("\t") or line.lstrip().startswith(("at ", "... "))
+        if not (is_go_call or (is_in_trace and line[0].isspace())):
+            return index
+    return frame
+
+
+def _guess_and_last(output: str) -> tuple[str, str]:
+    """Return the likely error and the last line of an output or of its excerpt."""
     parts = [part.split("\n") for part in _CUT.split(output)]
-    if len(parts) == 3 and len(parts[1]) == 1:
-        # The agent has found this line in the part that the excerpt leaves out.
-        return parts[1]
-    if len(parts) == 2 and any(parts[1][1:]):
+    lines = parts[-1]
+    between_cuts = parts[1:-1]
+    if between_cuts and all(len(part) == 1 for part in between_cuts):
+        # The agent has chosen these lines from the part that the excerpt leaves out.
+        lines = between_cuts[-1] + lines[1:]
+        return between_cuts[0][0], lines[_last_line(lines)]
+    if len(parts) == 2 and any(lines[1:]):
         # The lines beside the cut are incomplete.
-        return parts[0][:-1] + parts[1][1:]
-    return parts[-1]
+        lines = parts[0][:-1] + lines[1:]
+    guess, last = quoted_lines(lines)
+    return lines[guess], lines[last]
 
 
 def _above_trace(lines: Sequence[str], frame: int, default: int) -> int:
@@ -104,11 +150,11 @@ def _above_trace(lines: Sequence[str], frame: int, default: int) -> int:
     return message[0] if message else default
 
 
-def _backwards(lines: Sequence[str], before: int) -> Iterator[tuple[int, str]]:
+def _backwards(lines: Sequence[str], before: int, skip: re.Pattern[str] = _FILLER) -> Iterator[tuple[int, str]]:
     """Yield the lines above an index that say something, each with its index."""
     for index in reversed(range(max(0, before - _MOST_LINES), before)):
         line = _GROUP_MARGIN.sub("", _plain(lines[index]))
-        if not _FILLER.match(line):
+        if not skip.match(line):
             yield index, line
 
 

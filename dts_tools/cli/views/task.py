@@ -95,7 +95,7 @@ def _status_details(task: AnyTask) -> Iterator[tuple[str, str]]:
 
 
 def failure_cause(task: AnyTask) -> str:
-    """Return the line of a failed task's output that names the error, unless the task's `error` has it. Internal."""
+    """Return the `error_line` of a failed task's output, unless the task's `error` has it. Internal."""
     if task.status != "FAILED" or not task.result or task.result.exception:
         return ""
     return error_line(task.result.output)

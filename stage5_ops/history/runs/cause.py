@@ -34,7 +34,7 @@ def find_cause(
 
 
 def failure_line(task: Task | None) -> str:
-    """Return the line of a failed task's output that names the error. Its agent has masked its secrets.
+    """Return the `error_line` of a failed task's output. Its agent has masked its secrets.
 
     The line comes from the result, which is stored together with the status. The log can arrive later.
     """

@@ -1,4 +1,4 @@
-"""The summary of a failure is the line that names the error, also in the excerpt of a long output."""
+"""The summary of a failure has its last line and the likely error, also in the excerpt of a long output."""
 
 import re
 import subprocess
@@ -43,13 +43,19 @@ GO = """panic: runtime error: invalid memory address or nil pointer dereference
 )
 HANDLED = "Error: busy\n    at retry (/a.js:1:2)\n"
 OUTPUTS = {
-    "java.sql.SQLException: no table orders": JAVA,
+    "Position: 15 (↑ java.sql.SQLException: no table orders)": JAVA,
     "Error: ENOENT: no such file or directory, open 'x'": NODE,
-    "panic: runtime error: invalid memory address or nil pointer dereference": GO,
-    "com.shop.SoldOut: 7": "com.shop.SoldOut: 7\n\tat Main.main(Main.java:7)\ncleaning up\n",
-    "cp: cannot stat 'x'": HANDLED + "cp: cannot stat 'x'\nmake: *** [Makefile:2: all] Error 1\n",
+    "{1} (↑ {0})".format(*GO.splitlines()): GO,
+    "panic: no rows": "panic: no rows\n" + GO.split("\n", 2)[2],
+    "cleaning up (↑ com.shop.SoldOut: 7)": "com.shop.SoldOut: 7\n\tat Main.main(Main.java:7)\ncleaning up\n",
+    "make: *** [all] Error 1 (↑ 2 tests failed)": "2 tests failed\nmake: *** [all] Error 1\n",
+    "3 invoices differ (↑ rm: cannot remove 'a')": "rm: cannot remove 'a'\n3 invoices differ\n",
+    "indented (↑ Error: busy)": HANDLED + "  indented\n",
+    "after a long trace (↑ java.sql.SQLException: no table orders)": JAVA + "after a long trace\n",
+    "SoldOut(7) (↑ Error: busy)": "Error: busy\nSoldOut(7)\n" + "\tat Main.main(Main.java:7)\n" * 200,
+    "x" * 200 + "… (↑ Error: busy)": HANDLED + "x" * 5000,
     "3 rows differ": HANDLED + "row\n" * 20 + "3 rows differ\n",
-    "ERROR disk": "10%\r\x1b[31mERROR\x1b[0m disk\r\ndone\r\n",
+    "done (↑ ERROR disk)": "10%\r\x1b[31mERROR\x1b[0m disk\r\ndone\r\n",
     "no https://***@git/x \\x07": "no https://ann:hunter2@git/x \a",
     "ValueError: " + "é" * 188 + "…": "ValueError: " + "é" * 5000 + "\n",
 }
@@ -79,8 +85,8 @@ def test_output_and_excerpt_name_the_same_error(line: str, before: int, limit: i
     ("code", "line"),
     [
         ("try: 1 / 0\nexcept Exception: {}['id']", "KeyError: 'id'"),
-        ("class SoldOut(Exception): pass\nraise SoldOut('item 7\\nask later')", "SoldOut: item 7"),
-        ("raise ValueError('bad rows' + '\\n  row: not found' * 50)", "ValueError: bad rows"),
+        ("class SoldOut(Exception): pass\nraise SoldOut('item 7\\nask later')", "ask later (↑ SoldOut: item 7)"),
+        ("raise ValueError('bad rows' + '\\n  row: not found' * 50)", "row: not found (↑ ValueError: bad rows)"),
         ("raise ExceptionGroup('all', [OSError('no disk')])", "OSError: no disk"),
     ],
 )

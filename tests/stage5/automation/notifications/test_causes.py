@@ -185,3 +185,15 @@ def test_a_quick_retry_does_not_change_the_cause(office: Nesting, kind: str, fai
     assert body["data"].get("lastLine") == LINE
     assert [again["data"]["lastLine"] for _, again in later] == ["another line"] * fails_again
     assert body["data"]["error"] == ("exit code 1" if kind == "tasks" else "failed: deploy")
+
+
+def test_a_harmless_complaint_does_not_hide_the_new_failure_of_a_retry(office: Nesting) -> None:
+    office.post("ann", "tasks", taskId="t", content="x", notify=OPS)
+    for line in ("3 invoices differ", "3 invoices differ", "the ledger is closed"):
+        fail(office, "t", f"rm: cannot remove\n{line}")
+        office.settle()
+        office.post("ann", "tasks/t/retry")
+    assert [body["data"]["lastLine"] for _, body in messages(office)] == [
+        "3 invoices differ (↑ rm: cannot remove)",
+        "the ledger is closed (↑ rm: cannot remove)",
+    ]
