@@ -1,12 +1,15 @@
 """Reads a command that is a list, and finds the items that only a shell would understand. Internal."""
 
 import re
-from collections.abc import Sequence
-from itertools import pairwise
+from collections.abc import Iterator, Sequence
 
 _TAKES_SCRIPT = re.compile(r"(?:.*/)?(?:(?:ba|da|a|z|k)?sh|su|runuser|flock)")
 _SCRIPT_OPTION = re.compile("-[a-z]{0,5}c[a-z]{0,5}")
-_OPTION_WITH_VALUE = re.compile("[-+][a-z]{0,10}[oO]")
+_SHELL = re.compile(r"(?:r?ba|da|a|z|m?k)?sh")
+_SHORT_OPTIONS = re.compile("[-+][A-Za-z]+")
+_BEFORE_CODE = re.compile(
+    rf"(?:{_SHELL.pattern}|env|sudo|nohup)(?: --)?|python[\d.]*(?: -\w+)* -c|(?:perl|ruby|node)(?: -\w+)* -e"
+)
 _HAS_SHELL = re.compile(r"ssh|pdsh|pssh|parallel|watch|tmux|su|runuser|ansible|salt|adb|hyperfine|concurrently|dts")
 """These programs pass their arguments to a shell."""
 _HAS_LANGUAGE = re.compile(r"[gm]?awk|sed|perl|php|pwsh|[jy]q|[efz]?grep|rg|tr|expr|test|make|envsubst|systemd-run")
@@ -55,15 +58,35 @@ def script_index(words: Sequence[str]) -> int:
     return 0
 
 
-def script_after_options(words: Sequence[str]) -> str:
-    """Return the script of a list like [bash, -c, -o, pipefail, --, SCRIPT], or '' if it has none."""
-    index = script_index(words)
-    if not index:
-        return ""
-    for before, word in pairwise(words[index - 1 :]):
-        if not word.startswith(("-", "+")) and not _OPTION_WITH_VALUE.fullmatch(before):
-            return word
-    return ""
+def shell_script_indexes(words: Sequence[str]) -> Iterator[int]:
+    """Yield the index of each script in a list like [env, bash, -c, -o, pipefail, --, SCRIPT]."""
+    for index, word in enumerate(words):
+        if _SHELL.fullmatch(program_name(word)):
+            letters, operand = _read_options(words, index + 1)
+            if "c" in letters and operand < len(words):
+                yield operand
+
+
+def _read_options(words: Sequence[str], index: int) -> tuple[str, int]:
+    """Return the letters of a shell's options that begin at `index`, and the index of the word after them."""
+    letters = ""
+    while index < len(words) and words[index].startswith(("-", "+")):
+        option = words[index]
+        index += 1
+        if option in ("-", "--"):
+            break
+        if option in ("--rcfile", "--init-file"):
+            index += 1
+        elif _SHORT_OPTIONS.fullmatch(option):
+            letters += option
+            # Each -o or -O takes a value.
+            index += option.lower().count("o")
+    return letters, index
+
+
+def runs_next_word(words: Sequence[str]) -> bool:
+    """Return whether a command that begins with these words, like [python3, -c], runs the next one."""
+    return bool(_BEFORE_CODE.fullmatch(" ".join(map(program_name, words))))
 
 
 def split_script(content: str | Sequence[str]) -> tuple[str, list[str]]:

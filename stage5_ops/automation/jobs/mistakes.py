@@ -24,7 +24,7 @@ from common.text.syntax.ignores import Kind
 from common.text.syntax.word_lists import split_script
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.automation.jobs.parameter_uses import parameter_as_script
+from stage5_ops.automation.jobs.parameter_uses import parameter_as_code
 from stage5_ops.automation.jobs.scheduled_time import relies_on_scheduled_time
 from stage5_ops.automation.jobs.script_mistakes import script_mistakes
 from stage5_ops.automation.jobs.values import variable_of
@@ -59,7 +59,7 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
     for path, task in tasks.items():
         own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
         yield from _of_task(path, task, [variable_of(name) for name in (*parameters, *own)])
-        yield from parameter_as_script(path, task, parameters)
+        yield from parameter_as_code(path, task, parameters)
         for mistake in script_mistakes(path, task, parameters):
             yield from unless_ignored(task, Kind.VARIABLE, mistake)
     yield from job_field_mistakes(definition)

@@ -16,7 +16,7 @@ from common.features.stage5.jobs.parameter_values import as_text
 from common.features.workflows.value_types import ValueType, check_use
 from common.features.workflows.workflow import WorkflowTaskSpec
 from common.text.phrases import phrase
-from common.text.syntax.word_lists import script_after_options, split_script
+from common.text.syntax.word_lists import runs_next_word, shell_script_indexes, split_script
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.values import Parameters, message_of, undeclared
@@ -116,12 +116,43 @@ def _check_placeholders(task: TaskSpec, found: Mapping[tuple[str, str], Placehol
 
 
 def parameter_as_script(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[Mistake]:
-    """Yield a parameter that is a shell's script after further options. Stored jobs may have one, so it is valid."""
+    """Yield a parameter that is a shell's script after further options.
+
+    Stored jobs may have one, so the model accepts it. `admit_job` refuses it in a new or changed job.
+    """
+    if free := _free_words(task, parameters):
+        words = [_as_option(word, parameters) for word in task.content]
+        for index in shell_script_indexes(words):
+            if index in free:
+                yield Mistake((*path, "content"), free[index].name, _runs_as_code(free[index]))
+
+
+def parameter_as_code(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[Mistake]:
+    """Yield the parameters that a shell or another well-known program would run."""
+    yield from parameter_as_script(path, task, parameters)
+    if free := _free_words(task, parameters):
+        first = min(free)
+        if runs_next_word(task.content[:first]):
+            yield Mistake((*path, "content"), free[first].name, _runs_as_code(free[first]))
+
+
+def _free_words(task: TaskSpec, parameters: Parameters) -> dict[int, Placeholder]:
+    """Return the parameters in a command that are not choices, by their index."""
     if task.type != "SHELL" or isinstance(task.content, str):
-        return
-    script = script_after_options(task.content)
-    if isinstance(script, Placeholder) and parameters[script.name].type != "choice":
-        yield Mistake((*path, "content"), script.name, _runs_as_code(script))
+        return {}
+    return {
+        index: word
+        for index, word in enumerate(task.content)
+        if isinstance(word, Placeholder) and parameters[word.name].type != "choice"
+    }
+
+
+def _as_option(word: str, parameters: Parameters) -> str:
+    """Return a value like -x for a parameter that has one among its choices; otherwise the word."""
+    if not isinstance(word, Placeholder):
+        return word
+    choices = parameters[word.name].choices or ()
+    return next((choice for choice in choices if choice.startswith(("-", "+"))), word)
 
 
 def _runs_as_code(placeholder: Placeholder) -> str:

@@ -177,12 +177,25 @@ def test_the_new_fields_are_refused_while_an_older_manager_runs(system: System) 
         system.put_job("new", params={"text": {}}, task={"content": ["echo", TEXT]})
 
 
-@pytest.mark.parametrize("options", ["-c --", "-c -e", "-c +x -o pipefail --", "-co pipefail"])
-def test_a_parameter_as_a_script_after_further_options_gets_a_warning(options: str) -> None:
-    def is_warned(*words: object) -> bool:
-        content = ["bash", *options.split(), *words]
-        job = Job.of({"params": {"text": {}}, "task": {"content": content}})
-        return any("would run as a program" in mistake.why for mistake in mistakes_in(job))
+def test_a_parameter_as_the_script_of_a_shell_is_refused_after_any_options(system: System) -> None:
+    params = {"text": {}, "flag": {"choices": ["-e", "-x"]}}
+    for options in ("-c --", "-c -", "-c -e", "-c +x -o pipefail --", "-co pipefail", "-Eec", "--norc -c -O extglob"):
+        shell = ["env", "/bin/bash", *options.split()]
+        with pytest.raises(InvalidJob, match="would run as a program"):
+            system.put_job("j", params=params, workflow={"tasks": {"a": {"content": [*shell, TEXT]}}})
+        system.put_job("j", params=params, task={"content": [*shell, 'echo "$1"', "bash", TEXT]})
+        system.put_job("j", params=params, task={"content": [*shell, {"from": "flag"}]})
+    with pytest.raises(InvalidJob, match="would run as a program"):
+        system.put_job("j", params=params, task={"content": ["sh", "-c", {"from": "flag"}, TEXT]})
 
-    assert is_warned(TEXT)
-    assert not is_warned('echo "$1"', "bash", TEXT)
+
+def test_a_parameter_that_another_program_may_run_gets_a_warning(system: System) -> None:
+    def is_warned(command: str) -> bool:
+        job: dict[str, Any] = {"params": {"text": {}}, "task": {"content": [*command.split(), TEXT]}}
+        system.put_job("j", **job)
+        return any("would run as a program" in mistake.why for mistake in mistakes_in(Job.of(job)))
+
+    for command in ("python3 -u -c", "/usr/bin/perl -e", "sh", "bash --", "sudo", "env"):
+        assert is_warned(command), command
+    for command in ("bash count.sh -c --", "flock lock grep -c --", "python3 a.py -c", "./install bash"):
+        assert not is_warned(command), command
