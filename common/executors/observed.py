@@ -4,6 +4,7 @@ from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task import TaskSpec
 from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, attempt_warning
+from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning, drops_arguments
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import shell_and_script
 
@@ -23,6 +24,13 @@ def with_shell_error(result: Result, spec: TaskSpec, error: str) -> Result:
     if not error or Kind.SHELL_ERROR in ignored(spec.content):
         return result
     return _warned(result, spec, SHELL_ERROR, error)
+
+
+def with_dropped_arguments(result: Result, spec: TaskSpec) -> Result:
+    """Warn if the shell got `args` that its command can't have read."""
+    if spec.args and result.status is Status.SUCCESS and drops_arguments(spec.content):
+        return result.warn(ARGS_DROPPED, dropped_arguments_warning())
+    return result
 
 
 def _warned(result: Result, spec: TaskSpec, kind: str, detail: str) -> Result:

@@ -10,7 +10,7 @@ from common.domain.result import Reason, Result, signal_name
 from common.domain.task import Task, TaskSpec
 from common.executors.commands import CommandRunner, inherited_environment, script_file_name
 from common.executors.context import ExecutorContext
-from common.executors.observed import with_shell_error
+from common.executors.observed import with_dropped_arguments, with_shell_error
 from common.executors.shell_errors import ShellErrorWatch
 from common.text.decoding import interpreter_of, normalize_script
 
@@ -59,6 +59,7 @@ class ShellExecutor:
             # The argument after the command becomes `$0`, so "sh" lets the task's arguments begin at `$1`.
             result = self._commands.run(task, [self._sh, "-c", text, "sh", *spec.args], cancelled, watch)
         result = with_shell_error(result, spec, watch.error)
+        result = with_dropped_arguments(result, spec)
         return _with_exit_code_hints(result, spec, task.paths.files)
 
 

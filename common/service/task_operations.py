@@ -12,7 +12,7 @@ from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.features.admission.admit import admit, admit_retry, why_id_is_foreign
+from common.features.admission.admit import admit_new_tasks, admit_retry, why_id_is_foreign
 from common.features.admission.work import Way
 from common.features.audit.recording import Audited, is_new
 from common.features.operations import codecs
@@ -64,7 +64,7 @@ def _audit_each_task(verb: str) -> Audited:
 
 
 def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
-    admit(store, _in_callers_project(submissions))
+    admit_new_tasks(store, _in_callers_project(submissions))
 
 
 def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:

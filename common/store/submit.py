@@ -13,6 +13,7 @@ from common.store import BATCH
 from common.store.base import BaseWriter, ScriptInput, decode_answers
 from common.store.codec import encode_submission
 from common.store.reasons import quota_reason
+from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
 
@@ -58,6 +59,16 @@ class SubmitOperations(BaseWriter):
             reason = quota_reason(*refusal) if refusal else ""
             submitted.append(Submitted(task_id, Answer(answer), reason))
         return submitted
+
+    def has_id_of(self, submission: Submission) -> bool:
+        """Return whether its task_id or request_id is taken, so that submitting it creates no task. Internal."""
+        keys = []
+        if submission.task_id:
+            keys.append(self.keys.task(submission.task_id))
+        if submission.request_id:
+            keys.append(self.keys.request(store_hooks.stored_key(submission.project, submission.request_id)))
+        with redis_errors():
+            return bool(keys and self._redis.exists(*keys))
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks.

@@ -13,7 +13,7 @@ from common.domain.errors import BadMessage, InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.features.admission.admit import admit, why_id_is_foreign
+from common.features.admission.admit import admit_new_tasks, why_id_is_foreign
 from common.features.basic_store import BasicStore
 from common.messaging.redis.list import RedisListQueue
 from common.process.failpoints import failpoint
@@ -89,12 +89,12 @@ class Intake(Service):
     def _reject_invalid(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
         """Move the messages whose task is not admitted to the dead-letter list. Returns the other messages.
 
-        `admit` makes the checks that need the store. The message's own fields were checked when it was decoded.
+        These checks need the store. The message's own fields were checked when it was decoded.
         """
         admitted = []
         for message in messages:
             try:
-                admit(self._store, message.body)
+                admit_new_tasks(self._store, [message.body])
             except InvalidTask as error:
                 self._queue.reject(message, str(error))
             else:

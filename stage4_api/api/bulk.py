@@ -8,6 +8,7 @@ from common.domain.errors import DtsError, InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
+from common.features.admission.admit import why_args_are_refused
 from common.features.admission.checks import as_warnings, mistakes_of_task
 from common.features.operations.declarations import role_of
 from common.features.queries.answers import BulkResult
@@ -33,6 +34,7 @@ from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_t
 def submit_batch(context: Context, request: Request) -> Reply:
     """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
     items = [_parse_item(text, context) for text in request.body.tasks]
+    items = [_check_args(context, request, item) for item in items]
     warnings = [_warnings_of(item, context) for item in items]
     submitted = _submit_valid(context, request, items)
     log_outcomes("submitted", request, [(outcome.answer, outcome.task_id) for outcome in submitted])
@@ -172,6 +174,16 @@ def _parse_item(item: str, context: Context) -> Submission | Problem:
         return with_task_id(Submission.parse(item), context)
     except InvalidTask as error:
         return problem_from_error(error)
+
+
+def _check_args(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
+    """Send a task with refused `args` alone, so that it can't fail the batch. Only a repeated request passes."""
+    if isinstance(item, Submission) and why_args_are_refused(item):
+        try:
+            retry_once(lambda: context.service.submit_all([item], request.by))
+        except InvalidTask as error:
+            return problem_from_error(error)
+    return item
 
 
 def _warnings_of(item: Submission | Problem, context: Context) -> list[str]:

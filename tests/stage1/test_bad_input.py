@@ -78,6 +78,7 @@ UNREADABLE: dict[str, tuple[str | bytes, str]] = {
     "args a text": (TASK + '"args":"a b"}', "args: "),
     "args null": (TASK + '"args":[null]}', "args.0: "),
     "too many args": (json.dumps({"content": "true", "args": ["x"] * (MAX_ARGUMENTS + 1)}), "args: "),
+    "dropped args": (json.dumps({"content": "./clean.sh", "args": ["-n"]}), "would run without them"),
     "env a list": (TASK + '"env":["A=1"]}', "env: "),
     "env without a value": (TASK + '"env":{"A":null}}', "env.A: "),
     "a key twice": (TASK + '"content":"false"}', "the key 'content' occurs twice"),

@@ -16,6 +16,7 @@ from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import JOBS, STAGE_5_FEATURES, features_used
 from common.process.plugins import Hook
 from common.text.phrases import phrase
+from common.text.syntax.arguments import drops_arguments, how_to_pass_arguments, is_one_word
 
 
 class Stage5Admission(Protocol):
@@ -41,6 +42,24 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
     uses_stage_5 = work.project != DEFAULT_PROJECT or not STAGE_5_FEATURES.isdisjoint(features)
     if uses_stage_5:
         _STAGE_5.target(store).check(work)
+
+
+def admit_new_tasks(store: BasicStore, tasks: Sequence[Submission]) -> None:
+    """Like `admit`, for tasks that somebody submits outside a workflow, schedule or job."""
+    for task in tasks:
+        # An older version may have accepted the request that this one repeats.
+        if (why := why_args_are_refused(task)) and not store.has_id_of(task):
+            raise InvalidTask(why)
+    admit(store, tasks)
+
+
+def why_args_are_refused(task: Submission) -> str:
+    """Return the error for a command of one word that would drop its arguments, or ''."""
+    if not task.args or task.type != "SHELL" or not isinstance(task.content, str):
+        return ""
+    if drops_arguments(task.content) and is_one_word(task.content):
+        return how_to_pass_arguments(task.content)
+    return ""
 
 
 def admit_retry(store: BasicStore, task_ids: Sequence[str], way: Way = Way.RETRY) -> None:

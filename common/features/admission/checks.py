@@ -1,6 +1,6 @@
 """The one list of checks for valid tasks. Workflows, schedules and jobs add theirs in their `mistakes.py`. Internal.
 
-Every entry point shows these mistakes as warnings. None is refused, because older versions accepted such input.
+Every entry point shows these mistakes as warnings. Older versions accepted such input, so `admit` refuses very little.
 """
 
 import re

@@ -10,12 +10,12 @@ from common.domain.task import CALL, TaskSpec
 from common.features.admission.list_mistakes import as_script, list_mistakes
 from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.text.phrases import phrase
+from common.text.syntax.arguments import READS_ARGUMENTS
 from common.text.syntax.expansion import expanded
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
 from common.text.syntax.word_lists import is_plain, script_index
 
-_READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
 _WORTH_CHECKING = re.compile(r"[&\[{<\x80-\uffff]|dts:|source|docker|podman|nerdctl")
 """Each mistake in the text of a script contains one of these. Most commands don't, which keeps a batch fast."""
 _USUAL_NAME = re.compile(r"(?:/\S*/)?(?:ba|da|z|k)?sh|_|-{0,2}")
@@ -97,14 +97,14 @@ def _lost_arguments(task: TaskSpec, script: str) -> str:
     if isinstance(task.content, list):
         words = [*task.content, *task.args]
         name, *arguments = words[script_index(words) + 1 :] or ["sh"]
-        is_name = _USUAL_NAME.fullmatch(name) or (arguments and name.isidentifier() and _READS_ARGUMENTS.search(script))
+        is_name = _USUAL_NAME.fullmatch(name) or (arguments and name.isidentifier() and READS_ARGUMENTS.search(script))
         if not (is_name or re.search(r"\$\{?0", script)):
             english = (
                 "the shell runs only the item after -c, and uses the next one as its own name, $0. "
                 'Put the whole command into one item, or insert `sh` before the arguments and read them with "$@"'
             )
             return phrase("shell.args-name", english)
-    if not arguments or _READS_ARGUMENTS.search(expanded(script)):
+    if not arguments or READS_ARGUMENTS.search(expanded(script)):
         return ""
     english = (
         "the shell gets them as $1, $2 …, and the command does not use those. "

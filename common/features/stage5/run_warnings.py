@@ -12,6 +12,7 @@ from typing import Any
 from common.domain.task_limits import MOST_WARNINGS
 from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, read_attempt_warning
 from common.text.phrases import Phrase, id_of, phrase, values_of
+from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning
 from dts_client.checkpoints import DROPPED
 from dts_client.status import RunWarning
 from dts_client.task_rules import ARGUMENT_TYPE
@@ -126,6 +127,7 @@ def _from_executor(record: Mapping[str, Any]) -> str:
         return read_attempt_warning(record["kind"], message)
     phrases = {
         DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),
+        ARGS_DROPPED: dropped_arguments_warning(),
         ARGUMENT_TYPE: phrase("run-warning.argument-type", "{}", message),
         SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
         ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),

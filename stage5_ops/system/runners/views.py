@@ -34,6 +34,7 @@ from common.features.stage5.run_warnings import (
 )
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.text.phrases import Phrase, id_of, phrase
+from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning
 from dts_client.checkpoints import DROPPED
 from dts_client.status import RunWarning, warning_documents, warnings_of
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document
@@ -104,6 +105,7 @@ _WARNINGS = {
     ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
     OTHER_MACHINE: phrase("runner.other-machine", "a step for one machine runs on another one"),
     DROPPED: phrase("runner.progress", "a progress value was dropped; an operator can see why"),
+    ARGS_DROPPED: dropped_arguments_warning(),
     GUEST: phrase("runner.guest", "it ran on a borrowed machine"),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
 }

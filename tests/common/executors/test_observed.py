@@ -156,3 +156,13 @@ def test_a_title_that_the_kernel_has_cut_shows_no_part_of_a_password(title: byte
     process = parse_process(b"7 (%s) S 1 7 7 0" % title[:15], title)
     assert process
     assert process.name == name
+
+
+def test_a_run_warns_of_arguments_that_its_command_has_dropped(start: Start) -> None:
+    for content in ("echo", "echo . a; echo b"):
+        assert "ran without its `args`" in warnings_of(start(content, args=["eu"]))["args-dropped"]
+    for right in (["echo"], 'echo "$@"', 'eval "$CODE"'):
+        attempt = start(right, args=["eu"], env={"CODE": "echo $1"})
+        assert not warnings_of(attempt)
+        assert attempt.log == "eu\n"
+    assert not warnings_of(start("echo # dts: ignore[args]", args=["eu"]))

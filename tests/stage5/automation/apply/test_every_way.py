@@ -16,6 +16,7 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.errors import BadText, Rejected
+from common.domain.ids import IdGenerator
 from common.domain.task import Submission
 from common.features.admission.checks import mistakes_of_task
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
@@ -139,7 +140,7 @@ def ways(redis: Redis, tmp_path: Path) -> Iterator[Ways]:
 @pytest.mark.parametrize(
     ("part", "value", "message"),
     [
-        ("task", UNREAD, "the command does not use those"),
+        ("task", UNREAD | {"content": "./clean.sh /data"}, "the command does not use those"),
         ("task", {"content": "sleep 3 &> /dev/null"}, "starts the command in the background"),
         ("task", {"content": "true", "env": {"PATH": "~/bin:$PATH"}}, "stay plain text"),
         ("task", {"content": "date > $TASK_RETURN"}, "is set only for"),
@@ -173,10 +174,55 @@ def test_commands_can_share_arguments_that_one_of_them_does_not_need(ways: Ways)
         ways.python(client.put_job, "j", workflow={"tasks": steps}),
         ways.python(client.apply_schedule, "s", cron="@daily", workflow={"tasks": steps}),
         ways.python(client.submit_workflow, steps, workflow_id="w"),
-        ways.python(client.submit_all, [step | {"taskId": name} for name, step in steps.items()]),
     ]
-    assert [answer.count("the command does not use those") for answer in answers] == [1, 1, 1, 1]
-    assert all([client.run_job("j"), client.run_schedule("s"), client.get("w.report"), client.get("report")])
+    assert [answer.count("the command does not use those") for answer in answers] == [1, 1, 1]
+    assert all([client.run_job("j"), client.run_schedule("s"), client.get("w.report")])
+    client.cancel_workflow("w")
+    client.retry_workflow("w")
+    assert client.repeat_workflow("w")
+
+
+def test_every_way_refuses_a_single_task_of_one_word_with_arguments(ways: Ways) -> None:
+    advice = '["./clean.sh"]'
+    ways.task = UNREAD
+    assert advice in ways.form("/tasks/new", content="./clean.sh", args='["--dry-run"]')
+    for way, text in ways.submissions():
+        is_step = "workflow" in way
+        assert bool(ways.backend.redis.keys("task:*")) == is_step, way
+        assert is_step or way == "dry run" or advice in text, way
+        ways.reset()
+
+
+def test_dropped_arguments_stop_neither_accepted_work_nor_the_rest_of_a_batch(ways: Ways) -> None:
+    accepted = [UNREAD | {"taskId": "t"}, UNREAD | {"requestId": "r"}]
+    ways.backend.store.submit([Submission.of(**task) for task in accepted], "older", IdGenerator(SystemClock()))
+    refused = [UNREAD | {"content": word} for word in ("clean\n", "~/clean", '"$HOME/my clean"', "${BIN}/clean")]
+    right = [UNREAD | {"content": text} for text in (["./a"], './a "$@"', '"$@"', "./a # dts: ignore[args]")]
+    results = ways.full.http.ask("POST", "/api/v1/tasks:batch", {"tasks": accepted + refused + right})["results"]
+    assert [result["status"] for result in results] == [200] * 2 + [422] * 4 + [201] * 4
+    ways.client.cancel("t")
+    ways.client.retry("t")
+    ways.python(ways.client.put_job, "j", task=UNREAD)
+    ways.python(ways.client.apply_schedule, "s", cron="@daily", task=UNREAD)
+    assert all([ways.client.run_job("j"), ways.client.run_schedule("s")])
+
+
+def test_only_an_unchanged_job_may_have_a_parameter_as_its_script(ways: Ways) -> None:
+    job = {"jobId": "j", "params": {"x": {"default": "date"}}, "task": {"content": ["sh", "-c", "--", {"from": "x"}]}}
+
+    def send(definition: object) -> None:
+        assert "would run as a program" in ways.dts("apply", "--source=s", file=definition)
+        assert "would run as a program" in ways.rest("PUT", "jobs/j", definition)
+
+    send(job)
+    assert not ways.backend.redis.keys("job:*")
+    # An older version has stored it.
+    with patch("stage5_ops.automation.jobs.changes._refuse_new_code"):
+        ways.dts("apply", "--source=s", file=job)
+    ways.dts("apply", "--source=s", file=[job, {"jobId": "other", "task": {"content": "date"}}])
+    assert all([ways.client.run_job("j"), ways.client.run_job("other")])
+    send(job | {"title": "Changed"})
+    assert "Changed" not in ways.rest("GET", "jobs/j", None)
 
 
 def test_python_warns_once_for_a_line_of_the_caller(ways: Ways) -> None:
