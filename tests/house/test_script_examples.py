@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from tests.stage5.agents.joined.servers import Site
-from tests.support.doc_pages import ROOT
+from tests.support.doc_pages import ROOT, yaml_blocks
 
 
 def tasks_in(part: Any, files: list[str]) -> Iterator[tuple[str, list[str]]]:
@@ -24,7 +24,7 @@ def tasks_in(part: Any, files: list[str]) -> Iterator[tuple[str, list[str]]]:
 def examples() -> Iterator[tuple[str, list[str]]]:
     """Yield each command with its files."""
     for text in map(Path.read_text, sorted(ROOT.glob("docs/*.md"))):
-        for block in re.findall(r"(?:```yaml|\.yaml <<'\w+')\n(.*?)(?:```|\nEND|\nEOF)", text, re.DOTALL):
+        for block in yaml_blocks(text):
             for definition in yaml.safe_load_all(block) if "./" in block else ():
                 yield from tasks_in(definition, [])
         for options, command in re.findall(r"dts (?:submit|schedule add)([^`\n]*?) (\./[\w.-]+)", text):

@@ -20,10 +20,11 @@ RELEASES = {
 """The commit of each release."""
 
 
-def unpack(release: str, directory: Path) -> Path:
+def unpack(release: str, directory: Path, *, leave_out: str = "tests") -> Path:
     """Write a release or a commit into a new folder, and return that. With it in PYTHONPATH, Python runs that code."""
     commit = RELEASES.get(release, release)
-    archive = subprocess.run(["git", "archive", commit, "--", ":!tests"], cwd=ROOT, capture_output=True, check=False)
+    command = ["git", "archive", commit, "--", f":!{leave_out}"]
+    archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     assert archive.returncode == 0, (
         f"this test needs the whole history; run `git fetch --unshallow`: {archive.stderr!r}"
     )

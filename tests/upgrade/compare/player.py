@@ -1,0 +1,243 @@
+"""Plays cases on one version of dts, and reports what users see. It reads and writes a line of JSON for each case.
+
+It runs with the code and the test helpers of that version, so it may only use names that all compared versions have.
+The store, the API and the services are real. The machines only pretend to work.
+"""
+
+import json
+import logging
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from importlib import import_module
+from typing import Any
+
+from redis import Redis
+
+from common.domain.attempt import Attempt
+from common.domain.ids import IdGenerator
+from common.domain.result import exit_result
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.domain.term import Term
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
+from common.process.settings import Settings
+from common.store.assign import Assignment
+from common.transports.redis.client import connect
+from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.automation.jobs.flows.followers import Followers
+from stage5_ops.automation.notifications.delivery.lines import message_lines
+from stage5_ops.automation.notifications.notifier import Notifier
+from stage5_ops.automation.notifications.planner import NotificationPlanner
+from tests.stage5.automation.jobs.flows.stepped import BOB, Flows
+from tests.stage5.automation.jobs.random_runs.clock import DAY, KEY, MINUTE, MovedClock
+from tests.stage5.console.conftest import BOOT, ConsoleApp
+from tests.upgrade.compare.facts import Event, Fact
+
+SERVER = "agent-1"
+EVENT_SECONDS = 2
+
+
+class Player(Flows):
+    """Each kind of event is a method `do_KIND`."""
+
+    def __init__(self, redis: Redis) -> None:
+        self.clock = MovedClock(redis)
+        super().__init__(redis)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 365 * DAY)
+        self._api = ConsoleApp(self.service, Settings.load({}, api="api-1"), self.clock).app.test_client()
+        self._schedules = ScheduleScan(self.store, Term("leader", 1), self.clock)
+        self._followers = Followers(self.store, "manager-1")
+        self._notifier = Notifier(self.store, self, "manager-1", self.clock)
+        self._messengers = [NotificationPlanner(self.store, "manager-1", IdGenerator(self.clock)), self._notifier]
+        with suppress(ModuleNotFoundError):
+            reminders = import_module("stage5_ops.automation.notifications.failing.reminders")
+            self._messengers.insert(0, reminders.ReminderTimer(self.store, self.clock, "manager-1"))
+        self._now = self.clock.time() // MINUTE * MINUTE
+        self._live = {SERVER}
+        self._running: dict[str, Attempt] = {}
+        self._names: dict[str, str] = {}
+        self._paths: dict[str, str] = {}
+        """The path in the API of each task and run, by its name."""
+        self._origins: dict[str, str] = {}
+        self._messages: list[tuple[str, Mapping[str, Any]]] = []
+        self._state: set[Fact] = set()
+        self._facts: list[Fact] = []
+
+    def play(self, event: Event) -> list[Fact]:
+        # Each script moves the clock, and versions differ in their number of scripts.
+        self._now += EVENT_SECONDS + MINUTE * event.get("minutes", 0)
+        self.redis.set(KEY, round(1000 * max(self._now, self.clock.time())))
+        self._facts = []
+        fields = dict(event)
+        getattr(self, f"do_{fields.pop('do')}")(**fields)
+        self._let_services_work()
+        state = set(self._read_state())
+        changes = state - self._state
+        self._state = state
+        return sorted([*self._facts, *changes, *self._read_messages()])
+
+    def do_put(self, definition: dict[str, Any]) -> None:
+        kind = "job" if "jobId" in definition else "schedule"
+        self._request("PUT", f"{kind}s/{definition.get(f'{kind}Id')}", definition)
+
+    def do_submit(self, definition: dict[str, Any]) -> None:
+        kind = "workflow" if "tasks" in definition else "task"
+        self._request("POST", f"{kind}s", definition | {f"{kind}Id": kind})
+
+    def do_run(self, job: str, params: dict[str, Any], origin: str = "a run by hand") -> None:
+        """The messages about runs are grouped by their origin."""
+        answer = self._request("POST", f"jobs/{job}/runs", {"params": params})
+        run_id = answer.get("taskId") or answer.get("workflowId", "")
+        self._origins[run_id] = origin
+
+    def do_retry(self, name: str, machine: str = "") -> None:
+        if name in self._paths and machine:
+            self._request("POST", f"{self._paths[name]}/machines", {"machine": machine})
+        elif name in self._paths:
+            self._request("POST", f"{self._paths[name]}/retry")
+
+    def do_cancel(self, name: str) -> None:
+        if name in self._paths:
+            self._request("DELETE", self._paths[name])
+
+    def do_decide(self, *, approve: bool) -> None:
+        decide = self.approvals.approve_task if approve else self.approvals.reject_task
+        for task_id in sorted(self._members("approvals:waiting"), key=self._name)[:1]:
+            decide(task_id, BOB)
+
+    def do_machine(self, name: str, role: str) -> None:
+        """The role `off` turns it off. A busy machine stays as it is."""
+        if any(attempt.agent == name for attempt in self._running.values()):
+            return
+        self.backend.leases.release(name, BOOT)
+        self._live.discard(name)
+        if role != "off":
+            self.backend.leases.take(name, BOOT, DAY, {"labels": json.dumps({"role": role})})
+            self._live.add(name)
+
+    def do_wait(self, minutes: int) -> None:
+        while minutes and not self._schedules.step():
+            pass
+
+    def do_begin(self) -> None:
+        """Start all ready tasks whose machines are on."""
+        for task_id in sorted(self.ready(), key=self._name):
+            machine = self.task(task_id).spec.labels.get("dts.agent", SERVER)
+            if machine not in self._live:
+                continue
+            ((answer, number),) = self.store.assign([Assignment(task_id, machine, BOOT)], "leader", 1)
+            if answer is not Answer.OK:
+                continue
+            ((_, granted),) = self.store.start([Attempt(task_id, number)], machine, BOOT)
+            if granted:
+                self._running[self._name(task_id)] = Attempt(task_id, number, machine, BOOT)
+                self._facts.append(Fact("ran", self._name(task_id), f"on {machine}: {_command(granted)}"))
+
+    def do_work(self, code: int = 0, output: str = "", only: str = "") -> None:
+        """Start the ready tasks, and end all that run. With `only`, the code is for those with that in their name."""
+        self.do_begin()
+        for name, attempt in sorted(self._running.items()):
+            result = exit_result(code if only in name else 0)
+            self.backend.ends(attempt, replace(result, output=output), output)
+        self._running.clear()
+
+    def send(self, _id: str, url: str, body: Mapping[str, Any], *_: Any, **__: Any) -> str:
+        self._messages.append((url.rpartition("/")[2], body))
+        return ""
+
+    def _request(self, method: str, path: str, body: Any = None) -> dict[str, Any]:
+        response = self._api.open(f"/api/v1/{path}", method=method, json=body)
+        answer: dict[str, Any] = response.get_json(silent=True) or {}
+        verdict = "accepted" if response.status_code < 300 else f"refused with {response.status_code}"
+        self._facts.append(Fact("answer", verdict, remark=answer.get("detail", "")))
+        return answer
+
+    def _let_services_work(self) -> None:
+        self.store.expire("leader")
+        self.settle()
+        if self.redis.exists("after:due"):
+            self._followers.step()
+            self.settle()
+        for service in self._messengers:
+            service.step()
+        for thread in self._notifier._threads:
+            thread.join()
+
+    def _read_state(self) -> Iterator[Fact]:
+        tasks = [task for task in self.store.get_many(self._members(self.keys.all)) if task]
+        for task in tasks:
+            name = self._name(task.task_id)
+            yield Fact("status", f"{name} {task.status}", remark=task.result.error if task.result else "")
+            for warning in task.warnings:
+                yield Fact("warning", warning.kind, name, warning.message)
+        for run_id in {task.workflow for task in tasks if task.workflow}:
+            run = self.service.workflow(run_id) or {}
+            yield Fact("status", f"{self._name(run_id)} {run['status']}")
+            for shown in run["warnings"]:
+                yield Fact("warning", shown["kind"], self._name(run_id), shown["message"])
+
+    def _read_messages(self) -> Iterator[Fact]:
+        while self._messages:
+            receiver, body = self._messages.pop()
+            event = body["type"].partition(".")[2]
+            data = body["data"]
+            run_id = data.get("taskId") or data.get("workflowId")
+            if not run_id:
+                names = [job["name"] for job in data.get("failing", ())] or [data.get("scheduleId")]
+                yield Fact("message", event, f"{sorted(names)} to {receiver}")
+                continue
+            origin = self._origins.get(run_id, "a scheduled run" if data.get("schedule") else "another run")
+            about = f"{self._name(run_id)} to {receiver}"
+            yield Fact("message", f"{event} about {origin}", about)
+            for line in message_lines(body)[1:]:
+                label, _, text = line.partition(": ")
+                # Other lines have ids and times.
+                yield Fact("line", label, f"{about}: {text}" if label == "output" else about, text)
+
+    def _name(self, target: str) -> str:
+        """Return a name that is the same in all versions, like `release#2.deploy.0/.serve`."""
+        if target not in self._names:
+            task = self.store.get(target)
+            name = self._task_name(task) if task else self._workflow_name(target)
+            self._names[target] = name
+            self._paths[name] = f"tasks/{target}" if task else f"workflows/{target}"
+        return self._names[target]
+
+    def _task_name(self, task: Task) -> str:
+        if task.workflow:
+            return self._name(task.workflow) + task.task_id.removeprefix(task.workflow)
+        return f"{task.job.job_id}#{task.job.number}" if task.job else task.task_id
+
+    def _workflow_name(self, run_id: str) -> str:
+        run = self.service.workflow(run_id) or {}
+        if parent := run.get("parent"):
+            return f"{self._name(parent)}/"
+        job = run.get("job")
+        return f"{job['jobId']}#{job['number']}" if job else run_id
+
+    def _members(self, key: str) -> list[str]:
+        return [str(member) for member in self.redis.zrange(key, 0, -1)]
+
+
+def _command(task: Task) -> str:
+    # The variables of dts have ids.
+    env = {name: value for name, value in task.spec.env.items() if not name.startswith("TASK_")}
+    parts = (task.spec.content, task.spec.args, env, task.job and task.job.params)
+    return " ".join(json.dumps(part, sort_keys=True) for part in parts if part)
+
+
+def main(url: str) -> None:
+    logging.disable(logging.WARNING)
+    for line in sys.stdin:
+        with connect(url, answer_within=60) as redis:
+            redis.flushdb()
+            player = Player(redis)
+            facts = [player.play(event) for event in json.loads(line)]
+        sys.stdout.write(json.dumps(facts) + "\n")
+        sys.stdout.flush()
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

@@ -1,0 +1,44 @@
+"""The comparison finds faults that a release really had, and nothing between equal versions."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.upgrade.compare.cases import all_cases
+from tests.upgrade.compare.comparison import CHECKOUT, comparing
+from tests.upgrade.compare.facts import Fact, find_differences
+
+
+@pytest.mark.needs("git history")
+@pytest.mark.timeout(600)
+def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> None:
+    cases = dict(all_cases(60))
+    with comparing("6337be6a", "d10ab42c", tmp_path) as comparison:
+
+        def first(kind: str, title: str) -> str:
+            differences = (comparison.differences(cases[name]) for name in cases if name.startswith(kind))
+            return next(str(found[key].lines) for found in differences for key in found if title in key)
+
+        assert "undo" in first("release", "work: status +release FAILED, +release.undo CANCELLED")
+        assert first("schedule", "message -failed about a scheduled run")
+        assert "rm: cannot remove" in first("output", "line +output, -output")
+        assert "accepted" in first("command", "submit: answer")
+        longer = comparison.differences([{"do": "wait", "minutes": 1}, *cases["output 1"]])["line +output, -output"]
+        assert comparison.shrink("line +output, -output", longer).events == cases["output 1"][:2]
+
+
+@pytest.mark.long
+def test_the_checkout_does_not_differ_from_itself(tmp_path: Path) -> None:
+    cases = dict(all_cases(2))
+    with comparing(CHECKOUT, CHECKOUT, tmp_path) as comparison:
+        for name in ("release 1", "schedule 1", "docs/rollouts.md 1", "output 1"):
+            old, new = comparison.play(cases[name])
+            assert {fact.topic for facts in old for fact in facts} >= {"answer", "ran", "status"}, name
+            assert not find_differences(cases[name], old, new), name
+
+
+def test_the_consequences_of_another_status_are_not_reported() -> None:
+    old = [[Fact("warning", "overlap")], [Fact("status", "a#1 FAILED")], [Fact("message", "failed")]]
+    new = [[], [Fact("status", "a#1 SUCCESS")], []]
+    titles = list(find_differences([{"do": "work"}] * 3, old, new))
+    assert titles == ["warning -overlap", "work: status +a SUCCESS, -a FAILED"]
