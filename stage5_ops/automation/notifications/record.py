@@ -1,10 +1,13 @@
 """Record: the state of a job or a run, and what each receiver has been sent about it. Internal."""
 
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Self
 
 from common.text.formatting import compact_json
+from stage5_ops.automation.notifications.streaks import digest
+from stage5_ops.automation.notifications.work import DATE, Work
 
 KEPT_RECEIVERS = 30
 """A record forgets the oldest receivers beyond this number. A job has at most ten at a time."""
@@ -54,10 +57,12 @@ class Record:
     """By `Address.exact`, oldest first."""
     failed_at: float = 0.0
     """For a job, when it failed last, in seconds since 1970."""
-    work: str = ""
-    """For a failing job, the digest of the parameters of `newest`."""
+    work: Work | None = None
+    """For a failing job, that of `newest`. None in the records of earlier releases."""
+    old_work: str = ""
+    """The same in the form of `old_work_of`."""
     is_scheduled: bool = False
-    """For a failing job, whether a schedule has caused `newest`."""
+    """For a failing job, whether a schedule has caused one of these failures."""
 
     @classmethod
     def decode(cls, text: str) -> Self:
@@ -71,6 +76,7 @@ class Record:
                 Position(*stored["newest"]),
                 reports,
                 stored["failedAt"],
+                Work(dict(stored["params"])) if "params" in stored else None,
                 stored.get("work", ""),
                 stored.get("scheduled", False),
             )
@@ -83,8 +89,10 @@ class Record:
             return ""
         reports = dict(list(self.reports.items())[-KEPT_RECEIVERS:])
         row = {"failures": self.failures, "failedAt": self.failed_at, "cause": self.cause}
+        if self.old_work:
+            row |= {"work": self.old_work, "scheduled": self.is_scheduled}
         if self.work:
-            row |= {"work": self.work, "scheduled": self.is_scheduled}
+            row["params"] = self.work.digests
         return compact_json({**row, "newest": self.newest, "reports": reports})
 
     def causes_sent_to(self, address: Address) -> list[str]:
@@ -96,7 +104,8 @@ class Record:
         return address.exact in self.reports or any(report.name == address.name for report in self.reports.values())
 
     def add_report(self, address: Address, cause: str, at: float) -> None:
-        causes = sorted({*self.causes_sent_to(address), cause})
+        """With '' as the cause, the message replaces no later one."""
+        causes = sorted({*self.causes_sent_to(address), cause} - {""})
         self.reports.pop(address.exact, None)
         self.reports[address.exact] = Report(address.name, at, causes)
 
@@ -114,10 +123,17 @@ class Record:
         self.failures = 0
         self.failed_at = 0.0
         self.cause = ""
-        self.work = ""
+        self.work = None
+        self.old_work = ""
         self.is_scheduled = False
         self.reports = {
             exact: report._replace(causes=[])
             for exact, report in self.reports.items()
             if not any(address.exact == exact or address.name == report.name for address in informed)
         }
+
+
+def old_work_of(job_id: str, params: Mapping[str, object]) -> str:
+    """Return the digest that earlier releases store and compare, also during an upgrade."""
+    lasting = sorted((name, value) for name, value in params.items() if not DATE.fullmatch(str(value)))
+    return digest(compact_json([job_id, lasting]))

@@ -12,6 +12,7 @@ from common.domain.ids import name_of
 from common.domain.status import Status
 from common.features.notifications.receivers import Notify, NotifyValue, secret_of
 from common.features.queries.hold import last_hold_began
+from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
     GUEST,
@@ -40,14 +41,22 @@ from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
-from stage5_ops.automation.notifications.failing.branches import MAIN, Branches, child_branch, is_schedule, work_of
+from stage5_ops.automation.notifications.failing.branches import (
+    IN_JOB,
+    MAIN,
+    Branches,
+    child_branch,
+    followed_schedule,
+    is_schedule,
+)
 from stage5_ops.automation.notifications.failing.jobs import newest_result
 from stage5_ops.automation.notifications.failing.reminders import plan_reminders
 from stage5_ops.automation.notifications.failing.rule import Receivers, Result, on_failure, on_success
 from stage5_ops.automation.notifications.failing.series import Series, find_series
+from stage5_ops.automation.notifications.failing.sorting import RunSorter
 from stage5_ops.automation.notifications.failures import cause_fields, cause_of, outer_receivers, tasks_at
 from stage5_ops.automation.notifications.plan import Plan
-from stage5_ops.automation.notifications.record import Position, Record
+from stage5_ops.automation.notifications.record import Position, Record, old_work_of
 from stage5_ops.automation.notifications.store import (
     TRIED_FOR,
     FailureCounter,
@@ -56,6 +65,7 @@ from stage5_ops.automation.notifications.store import (
     notification,
 )
 from stage5_ops.automation.notifications.streaks import REMINDER, RUN, digest, for_run, webhook_body
+from stage5_ops.automation.notifications.work import Work
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
@@ -68,6 +78,8 @@ NOTICED = "noticed"
 LAST = 100
 """How many entries of a schedule's history are searched for a missed time."""
 PAYLOAD_FIELDS = ("taskId", "name", "workflow", "status", "attempt", "agent", "reason", "exitCode", "error")
+LONGEST_VALUE = 100
+"""How many characters of a parameter a message has."""
 WARNED = "warned"
 """The field of a schedule or job with the losses that were reported in this row of runs with warnings."""
 
@@ -101,6 +113,10 @@ class EndEvent:
     def step(self) -> str:
         """For a step, a dot and its name."""
         return self.run.removeprefix(self.whole_ref.id)
+
+    @property
+    def params(self) -> Mapping[str, object]:
+        return json_object(self.whole.job_params_json)
 
     @property
     def ref(self) -> RunRef:
@@ -172,7 +188,9 @@ class NotificationRules:
             to_seconds(at),
             is_scheduled=bool(schedule) or (branch is not None and is_schedule(end.whole.job_started_by)),
             has_reminders=bool(schedule),
-            work=work_of(end.whole.job_id, json_object(end.whole.job_params_json)),
+            is_unplanned=branch == self._sorter(end, series).unplanned,
+            work=Work.without_dates(end.params),
+            old_work=old_work_of(end.whole.job_id, end.params),
         )
         events, standing = self._apply_rule(end, series, result, addressed, plan, branch=branch)
         if ancestors:
@@ -200,10 +218,13 @@ class NotificationRules:
         job_id = end.whole.job_id
         return job_id if job_id and self._project_of(job_id) == end.whole.project else ""
 
+    def _sorter(self, end: EndEvent, series: Series | None) -> RunSorter:
+        return RunSorter(self._store, series or Series(end.whole.job_id, is_job=True, schedule=None))
+
     def _branch_of(self, end: EndEvent, series: Series | None) -> str | None:
         """Return None for a run that counts alone."""
         if series:
-            return MAIN if series.is_job else series.id
+            return self._sorter(end, series).branch_of(end.whole_ref.id, end.whole.job_started_by, end.params)
         return child_branch(self._store, end.whole) if self._job_of(end) else None
 
     def _added_receivers(self, end: EndEvent, series: Series | None) -> list[Notify]:
@@ -232,19 +253,21 @@ class NotificationRules:
         addresses = [address for _, address in receivers]
         run = plan.read_record(end.ref.key(keys), end.ref.key(keys), addresses, result.at)
         branches = Branches(plan, keys, self._job_of(end), end.step)
+        sorter = self._sorter(end, series)
         others: dict[str, Record] = {}
         job = Record()
-        if series:
+        if branch and branch.startswith(IN_JOB):
+            job = branches.read(branch)
+        elif series:
             old_key = keys.schedule(series.id) if series.schedule else ""
             job = plan.read_record(series.key(keys), old_key, addresses, result.at, end.step)
-            if job.newest == Position() and not end.step:
-                status = Status.FAILED if job.failures else Status.SUCCESS
-                job.newest = newest_result(self._store, series, status, before=result.at)
-        elif branch:
-            job = branches.read(branch)
-        if to_seconds_or_zero(job.newest.created_at) > result.at:
-            # The clock has gone back.
-            job.newest = Position()
+        is_new_follower = followed_schedule(branch or MAIN) and sorter.unplanned == MAIN and not job.failures
+        if is_new_follower and (main := branches.read(MAIN)).is_scheduled and result.repeats(main):
+            # Earlier releases counted the runs of a follower in its main branch.
+            job = main
+            others[MAIN] = Record()
+        self._correct_newest(job, None if end.step else series, branch or MAIN, result.at)
+        compared: list[Work | None] = []
         newer_status = None
         if result.position < job.newest:
             newer_status = Status.FAILED if job.failures else Status.SUCCESS
@@ -253,15 +276,33 @@ class NotificationRules:
             events = on_failure(job, run, result, receivers)
             failures = job.failures if result.is_scheduled and not newer_status else run.failures
         else:
-            others = branches.others(branch, is_scheduled=result.is_scheduled)
-            counts = [(record, record.failures) for record in others.values()]
-            failures = job.failures or run.failures
-            events = on_success(job, run, result, receivers, list(others.values()))
-            failures += sum(before - record.failures for record, before in counts)
+            # Only a job with parameters needs a record for the runs with other ones.
+            others = (
+                branches.others(branch, sorter.unplanned if end.params else MAIN, is_scheduled=result.is_scheduled)
+                | others
+            )
+            split = sorter.split(result, branch or MAIN, others)
+            compared = [record.work for record in (job, *split.ended)]
+            failures = sum(record.failures for record in (job, *split.ended)) or run.failures
+            events = on_success(job, run, result, receivers, split)
         plan.write_record(end.ref.key(keys), run)
         if branch is not None:
             branches.write({**others, branch: job})
-        return events, {"failures": failures, "newestStatus": newer_status}
+        differing = None
+        # The values of a follower can be the output of a task.
+        if series and end.params and any(events) and self._output:
+            # A follower has no usual values: each schedule can give it others.
+            usual = Work({}) if followed_schedule(branch or MAIN) else sorter.usual_work
+            differing = _differing_params(end.params, [usual, *compared])
+        return events, {"failures": failures, "newestStatus": newer_status, "differingParams": differing}
+
+    def _correct_newest(self, job: Record, series: Series | None, branch: str, now: float) -> None:
+        if series and job.newest == Position():
+            status = Status.FAILED if job.failures else Status.SUCCESS
+            job.newest = newest_result(self._store, series, branch, status, before=now)
+        if to_seconds_or_zero(job.newest.created_at) > now:
+            # The clock has gone back.
+            job.newest = Position()
 
     def _allow_for_restore(self, job: Record, now: float) -> None:
         """Receivers may have got `recovered` after the backup was made, so the next failure is news to them."""
@@ -459,6 +500,12 @@ class NotificationRules:
         yield EndEvent(
             "workflow", workflow_id, status, receivers, data, marks, warnings, job, outer, stored.project, whole=stored
         )
+
+
+def _differing_params(params: Mapping[str, object], others: Sequence[Work | None]) -> dict[str, str] | None:
+    work = Work.without_dates(params)
+    names = {name for other in others if other for name in work.differences(other)}
+    return {name: as_text(value)[:LONGEST_VALUE] for name, value in params.items() if name in names} or None
 
 
 def _job_of_run(run_name: str | None) -> str:

@@ -122,6 +122,8 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
     elif run:
         kind, about = "run", run
     rows = [words.row(name, value) for name, value in known.items() if value and value not in (about, "task")]
+    if params := data.get("differingParams"):
+        rows.insert(0, TaskText(words.row("params", params)))
     if warnings := data.get("warnings"):
         rows += [words.row("warning", warning["message"]) for warning in warnings[:MOST_WARNINGS]]
         rows += [words.row("moreWarnings", len(warnings) - MOST_WARNINGS)] if len(warnings) > MOST_WARNINGS else []

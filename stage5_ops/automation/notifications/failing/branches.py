@@ -1,9 +1,9 @@
 """Branch: runs of a job that have their own record, so that the successes of other branches cause no flood. Internal.
 
-These are the runs of a separate schedule that names the job, and the child runs of one step that a schedule causes.
+Each schedule has one for its runs, one for each follower, and one for the child runs of each step. So their number does
+not depend on the values of parameters.
 """
 
-import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,7 +14,6 @@ from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.store import StoredWorkflow
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.text.formatting import compact_json
 from stage5_ops.automation.notifications.plan import RECORD, Plan
 from stage5_ops.automation.notifications.record import Record
 from stage5_ops.automation.notifications.streaks import digest
@@ -24,10 +23,13 @@ from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 FAILING = "failingBranches"
 """The field of a job with their names. For a step, a dot and the step's name follow."""
 MAIN = ""
-"""The branch of all other runs."""
-CHILD = "/"
-"""Begins the name of a branch of child runs. That of a schedule is its id."""
-DATE = re.compile(r"\d{4}-\d\d-\d\d")
+"""The runs of the job's own schedule, and those by hand with its parameters. Without a schedule, all runs by hand."""
+IN_JOB = "/"
+"""Begins the names of the other branches in the job's hash. The name of a separate schedule's branch is its id."""
+OTHER_PARAMS = "/other"
+"""The runs by hand whose parameters are not those of the job's own schedule."""
+FOLLOWER = "/after/"
+"""Begins the name of a follower's branch. The schedule's id and a slash follow."""
 
 
 def is_schedule(started_by: str) -> bool:
@@ -35,10 +37,19 @@ def is_schedule(started_by: str) -> bool:
     return started_by.startswith("schedule:")
 
 
-def work_of(job_id: str, params: Mapping[str, object]) -> str:
-    """Return a digest of a job and its parameters. Dates don't count, because a schedule changes them each day."""
-    lasting = sorted((name, value) for name, value in params.items() if not DATE.fullmatch(str(value)))
-    return digest(compact_json([job_id, lasting]))
+def follower_branch(started_by: str) -> str:
+    """Return the branch of the follower's runs that this schedule has caused."""
+    return f"{FOLLOWER}{started_by.removeprefix('schedule:')}/"
+
+
+def followed_schedule(branch: str) -> str:
+    """Return '' unless it is a follower's branch."""
+    return branch.removeprefix(FOLLOWER).removesuffix("/") if branch.startswith(FOLLOWER) else ""
+
+
+def is_of_job(branch: str) -> bool:
+    """Return whether the job is failing if this branch is. Separate schedules and outer runs have their own names."""
+    return branch in (MAIN, OTHER_PARAMS) or branch.startswith(FOLLOWER)
 
 
 def child_branch(store: TaskStore, run: StoredRun) -> str | None:
@@ -52,7 +63,7 @@ def child_branch(store: TaskStore, run: StoredRun) -> str | None:
             path += [name_of(step_id, step.workflow), outer.job_id]
             step_id = outer.parent
             if not step_id:
-                return CHILD + digest(" ".join(path))
+                return IN_JOB + digest(" ".join(path))
     return None
 
 
@@ -68,17 +79,18 @@ class Branches:
     def read(self, name: str) -> Record:
         return Record.decode(self.plan.read(*self._place(name)))
 
-    def others(self, own: str | None, *, is_scheduled: bool) -> dict[str, Record]:
-        """Return the other branches that a success can change. Only the main one has runs by hand."""
+    def others(self, own: str | None, unplanned: str, *, is_scheduled: bool) -> dict[str, Record]:
+        """Return the other branches that a success can change."""
         if own is None or not self.job_id:
             return {}
-        names = {MAIN} if is_scheduled else self._failing()
-        return {name: self.read(name) for name in names - {own}}
+        failing = filter(is_of_job, self._failing()) if is_scheduled else self._failing()
+        return {name: self.read(name) for name in {MAIN, unplanned, *failing} - {own}}
 
     def write(self, records: Mapping[str, Record]) -> None:
         for name, record in records.items():
             # A step can have thousands of items, so only those that fail keep a record.
-            is_needed = record.failures or record.reports or not (self.step or name.startswith(CHILD))
+            is_child = name.startswith(IN_JOB) and not is_of_job(name)
+            is_needed = record.failures or record.reports or not (self.step or is_child)
             self.plan.write(*self._place(name), record.encode() if is_needed else "")
         failing = self._failing() - records.keys()
         failing |= {name for name, record in records.items() if record.failures and name != MAIN}
@@ -93,6 +105,6 @@ class Branches:
         return set(self.plan.read(self._job_key, FAILING + self.step).split()) if self.job_id else set()
 
     def _place(self, name: str) -> tuple[str, str]:
-        if name == MAIN or name.startswith(CHILD):
+        if name == MAIN or name.startswith(IN_JOB):
             return self._job_key, RECORD + name + self.step
         return self.keys.schedule(name), RECORD + self.step

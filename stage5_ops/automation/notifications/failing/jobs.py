@@ -3,7 +3,7 @@
 It reads their runs, because only those that have a receiver have a record. The record adds what a retry has undone.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Annotated, NamedTuple, TypedDict
 
@@ -18,13 +18,15 @@ from common.transports.redis.fields import text_field
 from dts_client.json_types import ApiField
 from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.automation.notifications.failing.branches import is_schedule, work_of
+from stage5_ops.automation.notifications.failing.branches import FAILING, MAIN, is_of_job, is_schedule
 from stage5_ops.automation.notifications.failing.series import Series
+from stage5_ops.automation.notifications.failing.sorting import RunSorter
 from stage5_ops.automation.notifications.plan import RECORD
 from stage5_ops.automation.notifications.record import Position, Record
 from stage5_ops.automation.notifications.streaks import RUN
+from stage5_ops.automation.notifications.work import Work
 from stage5_ops.base.runs import Run
-from stage5_ops.base.store.jobs import read_jobs
+from stage5_ops.base.store.jobs import JobHash, read_job, read_jobs
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 
@@ -48,6 +50,7 @@ class FailingJob(NamedTuple):
     series: Series
     run: str
     finished_at: str
+    branch: str = MAIN
 
     def document(self) -> FailingDocument:
         kind = "job" if self.series.is_job else "schedule"
@@ -71,37 +74,46 @@ def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[Fail
             own_schedules[schedule.schedule_id] = schedule
         else:
             last = results.get(schedule.schedule_id, _Result())
-            found.append(_failure(Series.of_schedule(schedule), last, schedule.fields.get(RECORD, ""), names))
+            record = Record.decode(schedule.fields.get(RECORD, ""))
+            found.append(_failure(Series.of_schedule(schedule), MAIN, last, record, names))
 
     reader = RunReader(store, projects)
     of_own_schedule = {name: result for name, result in results.items() if result.failure and name in own_schedules}
     all_ids = JobStore(store).ids(projects)
-    jobs = zip(all_ids, read_jobs(store, all_ids, text_field(RECORD), strict=False), strict=True)
-    records = {job_id: job.fields.get(RECORD, "") for job_id, job in jobs}
-    recorded = (job_id for job_id, text in records.items() if text and Record.decode(text).failures)
+    jobs = read_jobs(store, all_ids, text_field(RECORD), text_field(FAILING), strict=False)
+    records = {job_id: _records(store, job_id, job) for job_id, job in zip(all_ids, jobs, strict=True)}
+    recorded = (job_id for job_id, own in records.items() if any(record.failures for record in own.values()))
     job_ids = sorted({*reader.suspects(all_ids), *of_own_schedule, *recorded})
     for job_id, runs in zip(job_ids, reader.newest(job_ids, whole=True), strict=True):
         series = Series(job_id, is_job=True, schedule=own_schedules.get(job_id))
-        # Its newest runs may all be cancelled, or belong to other schedules and jobs.
-        last = _result_of_job(store, series, runs) or of_own_schedule.get(job_id, _Result())
-        found.append(_failure(series, last, records.get(job_id, ""), names))
+        own = records.get(job_id, {})
+        lasts = _results_of_job(store, series, runs, own)
+        # Its newest runs may all be cancelled, or belong to other branches and jobs.
+        lasts.setdefault(MAIN, of_own_schedule.get(job_id, _Result()))
+        failures = (
+            _failure(series, branch, lasts.get(branch, _Result()), own.get(branch, Record()), names)
+            for branch in sorted({*lasts, *own})
+        )
+        found.append(next(filter(None, failures), None))
     now = store.now()
     active = [failing for failing in found if failing and not _is_paused(failing.series.schedule, now)]
     return sorted(active, key=lambda failing: failing.series.id)
 
 
-def newest_result(store: TaskStore, series: Series, status: Status, before: float) -> Position:
-    """Return the newest run that had ended with this status by a time, for a record that names none yet.
+def newest_result(store: TaskStore, series: Series, branch: str, status: Status, before: float) -> Position:
+    """Return the newest run of a branch that had ended with this status by a time, for a record that names none yet.
 
     Earlier releases did not store it, and the successes of a job that has never failed may leave no note.
     """
     with suppress(ArchiveUnavailable):
         if series.is_job:
-            for run in RunReader(store).newest([series.id], whole=False)[0]:
+            sorter = RunSorter(store, series)
+            for run in RunReader(store).newest([series.id], whole=True)[0]:
                 if (
                     run.status is status
                     and to_seconds_or_zero(run.finished_at) <= before
                     and _counts_for_job(store, run)
+                    and branch in (sorter.unplanned, sorter.branch_of(run.ref.id, run.started_by, run.params))
                 ):
                     return Position(run.created_at, run.number, run.ref.id)
         elif series.schedule and (last := store.last_results([series.schedule.fields])[0]):
@@ -110,30 +122,57 @@ def newest_result(store: TaskStore, series: Series, status: Status, before: floa
     return Position()
 
 
-def _failure(series: Series, last: _Result, record_text: str, names: Names) -> FailingJob | None:
+def _records(store: TaskStore, job_id: str, job: JobHash) -> dict[str, Record]:
+    """Return those of the job's main branch and of its failing ones."""
+    texts = {MAIN: job.fields.get(RECORD, "")}
+    for branch in filter(is_of_job, job.fields.get(FAILING, "").split()):
+        texts[branch] = read_job(store, job_id, text_field(RECORD + branch)).fields.get(RECORD + branch, "")
+    return {branch: Record.decode(text) for branch, text in texts.items() if text}
+
+
+def _failure(series: Series, branch: str, last: _Result, record: Record, names: Names) -> FailingJob | None:
     """Return the failure of the last result, unless the record knows a newer one."""
-    record = Record.decode(record_text)
     newest = record.newest
     if newest.created_at <= last.created_at or not names.saw(series.id, newest.created_at):
         return last.failure
     if not record.failures:
         return None
     run = f"{series.job_id}#{newest.number}" if newest.number else newest.run_id
-    return FailingJob(series, run or series.id, from_seconds(record.failed_at))
+    return FailingJob(series, run or series.id, from_seconds(record.failed_at), branch)
 
 
-def _result_of_job(store: TaskStore, series: Series, runs: Sequence[Run]) -> _Result | None:
-    succeeded_on_schedule = set()
+def _results_of_job(
+    store: TaskStore, series: Series, runs: Sequence[Run], records: Mapping[str, Record]
+) -> dict[str, _Result]:
+    """Return the last result of each branch, given the runs with the newest first."""
+    sorter = RunSorter(store, series)
+    results: dict[str, _Result] = {}
+    successes: list[Run] = []
+    newest_success = _Result()
     for run in runs:
-        work = work_of(series.id, run.params)
-        if run.status is Status.SUCCESS and is_schedule(run.started_by):
-            succeeded_on_schedule.add(work)
-        if run.status in RESULTS and _counts_for_job(store, run):
-            has_recovered = work in succeeded_on_schedule and not is_schedule(run.started_by)
-            is_failing = run.status is Status.FAILED and not has_recovered
-            failure = FailingJob(series, run.short_id, run.finished_at)
-            return _Result(run.created_at or run.finished_at, failure if is_failing else None)
-    return None
+        counts = run.status in RESULTS and _counts_for_job(store, run)
+        if run.status is Status.SUCCESS and (counts or is_schedule(run.started_by)):
+            successes.append(run)
+        if not counts:
+            continue
+        branch = sorter.branch_of(run.ref.id, run.started_by, run.params)
+        result = _Result(run.created_at or run.finished_at)
+        if run.status is Status.SUCCESS:
+            newest_success = max(newest_success, result)
+        elif not _was_repeated(run, successes, records.get(branch, Record())):
+            result = result._replace(failure=FailingJob(series, run.short_id, run.finished_at, branch))
+        results.setdefault(branch, result)
+    for branch in filter(sorter.is_unplanned, {*results, *records}):
+        if results.get(branch, _Result()).created_at < newest_success.created_at:
+            results[branch] = newest_success
+    return results
+
+
+def _was_repeated(failed: Run, successes: Sequence[Run], record: Record) -> bool:
+    """Return whether one of the newer successes has done the same work. No schedule ends the failures of another."""
+    if is_schedule(failed.started_by) or record.is_scheduled:
+        successes = [run for run in successes if not is_schedule(run.started_by)]
+    return any(Work.without_dates(run.params) == Work.without_dates(failed.params) for run in successes)
 
 
 def _results_of_schedules(

@@ -19,6 +19,7 @@ from common.store.tasks import TaskStore
 from common.text.formatting import compact_json, json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
+from stage5_ops.automation.notifications.failing.branches import Branches
 from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
 from stage5_ops.automation.notifications.failing.rule import DAY
 from stage5_ops.automation.notifications.keys import NotificationKeys
@@ -123,7 +124,7 @@ def plan_reminders(store: TaskStore, defaults: DefaultReceivers, project: str, a
     for reminder in due.values():
         for job in reminder.jobs:
             job.record.add_report(job.address, min(job.record.causes_sent_to(job.address), default=ANY_CAUSE), now)
-            plan.write_record(job.failing.series.key(store.keys), job.record, job.step)
+            plan.write_record(job.failing.series.key(store.keys), job.record, job.failing.branch + job.step)
     return list(due.values())
 
 
@@ -133,19 +134,23 @@ def _subscriptions(
     """Yield those who have asked for the failures of this job, or of one of its failing steps."""
     series = failing.series
     key = series.key(store.keys)
+    old_key = "" if failing.branch else store.keys.schedule(series.id)
     definition = series.definition(store, defaults.of(project))
-    steps = plan.store.field_suffixes(key, f"{RECORD}.") if definition.of_steps else []
+    steps = plan.store.field_suffixes(key, f"{RECORD}{failing.branch}.") if definition.of_steps else []
     # A shard or an item has the name of its step, and a number.
     parts = {f".{step}": definition.of_steps.get(step.partition(".")[0], []) for step in steps}
     for step, receivers in (parts | {"": definition.receivers}).items():
         addresses = list(map(defaults.address_of, receivers))
         ended = to_seconds_or_zero(failing.finished_at)
-        record = plan.read_record(key, store.keys.schedule(series.id), addresses, ended, step)
+        record = plan.read_record(key, old_key, addresses, ended, failing.branch + step)
         if receivers and not step and not record.failures:
             # A failure leaves no note if the job has no receiver at that time.
             record.failures = 1
             record.failed_at = ended
-        plan.write_record(key, record, step)
+        if failing.branch:
+            Branches(plan, store.keys, series.id, step).write({failing.branch: record})
+        else:
+            plan.write_record(key, record, step)
         for receiver, address in zip(receivers, addresses, strict=True):
             if "failed" in receiver.on and (record.failures >= receiver.after or record.causes_sent_to(address)):
                 yield Subscription(failing, step, record, receiver, address)

@@ -5,10 +5,12 @@ counts for no job is given an empty record in that place. docs/notifications.md 
 """
 
 from collections.abc import Sequence
+from math import inf
 from typing import NamedTuple
 
 from common.features.notifications.receivers import Notify
 from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Position, Record
+from stage5_ops.automation.notifications.work import Work
 
 DAY = 86_400.0
 MOST_CAUSES = 3
@@ -34,20 +36,37 @@ class Result(NamedTuple):
     is_scheduled: bool
     """Whether a schedule has caused the run, also through other runs."""
     has_reminders: bool
-    work: str
-    """A digest of its job and parameters."""
+    is_unplanned: bool
+    """Whether it is in the branch that no schedule repeats."""
+    work: Work
+    old_work: str
+
+    def repeats(self, record: Record) -> bool:
+        """Return whether it has done the same work as the record's newest failure."""
+        return self.work == record.work if record.work else self.old_work == record.old_work
+
+
+class Others(NamedTuple):
+    """The job's other branches (branches.py) at a success."""
+
+    ended: list[Record]
+    unchanged: list[Record]
 
 
 def on_failure(job: Record, run: Record, failure: Result, receivers: Receivers) -> list[str]:
     """An older run does not turn a job that works into a failing one."""
     counts_for_job = failure.position >= job.newest or job.failures > 0
     row = job if counts_for_job else run
+    if failure.is_scheduled and job.old_work and not job.is_scheduled:
+        # The messages so far were about runs by hand, which never replace one about the schedule.
+        job.forget_causes_before(inf)
+    kind = "" if job.is_scheduled and not failure.is_scheduled else failure.cause.kind
     due = [_is_news(job, run, failure, receiver, address) for receiver, address in receivers]
     events = []
     for (receiver, address), is_due in zip(receivers, due, strict=True):
         events.append("failed" if is_due and "failed" in receiver.on else "")
         if is_due:
-            row.add_report(address, failure.cause.kind, failure.at)
+            row.add_report(address, kind, failure.at)
         if is_due and not failure.is_scheduled:
             run.add_report(address, failure.cause.kind, failure.at)
     run.failures += 1
@@ -55,10 +74,11 @@ def on_failure(job: Record, run: Record, failure: Result, receivers: Receivers) 
     if counts_for_job:
         job.failures += 1
         job.failed_at = failure.at
+        job.is_scheduled |= failure.is_scheduled
     if failure.position >= job.newest:
         job.newest = failure.position
         job.work = failure.work
-        job.is_scheduled = failure.is_scheduled
+        job.old_work = failure.old_work
     return events
 
 
@@ -79,18 +99,22 @@ def _is_news(job: Record, run: Record, failure: Result, receiver: Notify, addres
     return job.failures + 1 >= receiver.after
 
 
-def on_success(job: Record, run: Record, success: Result, receivers: Receivers, others: Sequence[Record]) -> list[str]:
-    """An older run does not end the failures of newer ones. `others` are the job's other branches (branches.py)."""
+def on_success(job: Record, run: Record, success: Result, receivers: Receivers, others: Others) -> list[str]:
+    """An older run does not end the failures of newer ones."""
     still_fails = success.position < job.newest and job.failures > 0
-    ended = [] if still_fails else [job, *(other for other in others if _ends_other_branch(success, other))]
+    ended = [] if still_fails else [job, *others.ended]
+    mended = ended
+    if success.is_unplanned and not success.repeats(job) and any(other.failures for other in others.unchanged):
+        # A dry run after a typo must not announce that a broken job works.
+        mended = others.ended
     events = []
     for receiver, address in receivers:
-        was_notified = any(record.awaits_recovery(address) for record in (run, *ended))
+        was_notified = any(record.awaits_recovery(address) for record in (run, *mended))
         if was_notified and not still_fails and "recovered" in receiver.on:
             events.append("recovered")
             if not success.is_scheduled:
                 # The message reads as if the whole job works, so the next failure of any branch is news.
-                for other in others:
+                for other in others.unchanged:
                     other.forget_causes(address)
         else:
             events.append("succeeded" if "succeeded" in receiver.on else "")
@@ -100,9 +124,3 @@ def on_success(job: Record, run: Record, success: Result, receivers: Receivers, 
         record.end_row(informed)
         record.newest = max(record.newest, success.position)
     return events
-
-
-def _ends_other_branch(success: Result, other: Record) -> bool:
-    """Two schedules could take turns for ever, so neither ends the failures of the other."""
-    both_scheduled = success.is_scheduled and other.is_scheduled
-    return success.work == other.work and success.position > other.newest and not both_scheduled

@@ -13,7 +13,13 @@ from tests.stage5.automation.jobs.random_runs.clock import MINUTE
 from tests.stage5.automation.jobs.random_runs.cluster import SERVER, TERM, Cluster
 from tests.stage5.automation.jobs.random_runs.inbox import URL, Inbox
 from tests.stage5.automation.jobs.random_runs.receiver_model import ReceiverModel, Run
-from tests.stage5.automation.jobs.random_runs.schedule_jobs import COMMAND, JOBS, RECEIVERS, generate_job
+from tests.stage5.automation.jobs.random_runs.schedule_jobs import (
+    COMMAND,
+    JOBS,
+    RECEIVERS,
+    generate_job,
+    generate_params,
+)
 from tests.stage5.automation.jobs.random_runs.story import Move, Story
 from tests.stage5.console.conftest import CALM
 
@@ -29,6 +35,7 @@ class ScheduleStory(Story):
         self.jobs = {name: generate_job(random, name) for name in JOBS}
         self.exit_codes = dict.fromkeys(JOBS, 1)
         self.runs: dict[str, Run] = {}
+        self.other_params: dict[str, dict[str, str]] = {}
         self.open: list[Run] = []
         self.retriable: list[Run] = []
         self.ready: list[Run] = []
@@ -44,7 +51,7 @@ class ScheduleStory(Story):
             Move(12, self.end, self.ready),
             Move(1, self.end_while_receivers_are_down, self.ready),
             Move(5, self.wait_minutes, (1, 60, 60, 600, 1440, 1440)),
-            Move(2, self.run_by_hand, JOBS),
+            Move(4, self.run_by_hand, JOBS),
             Move(2, self.retry, self.retriable[-4:]),
             Move(0.5, self.cancel, self.open),
             Move(3, self.change_result, JOBS),
@@ -63,7 +70,8 @@ class ScheduleStory(Story):
         for name in JOBS:
             for number, run_id in enumerate(self.cluster.runs_of(name), 1):
                 if run_id not in self.runs:
-                    self.runs[run_id] = Run(run_id, name, number, run_id.startswith(name), set())
+                    other_params = self.other_params.get(run_id, {})
+                    self.runs[run_id] = Run(run_id, name, number, run_id.startswith(name), set(), other_params)
                     self.note(f"{name}#{number} starts")
                     self.enter(self.runs[run_id])
         self.ready = [self.runs[task_id.removesuffix(".work")] for task_id in self.cluster.ready()]
@@ -98,6 +106,8 @@ class ScheduleStory(Story):
             elif event in ("failed", "recovered"):
                 self.note(f"{receiver} gets {event}")
                 assert receiver not in results, "a receiver gets two messages about one end"
+                run = self.runs[data.get("workflowId") or data["taskId"]]
+                assert run.other_params.items() <= data.get("differingParams", {}).items(), "a parameter is not named"
                 results[receiver] = event
         return results
 
@@ -132,7 +142,15 @@ class ScheduleStory(Story):
             pass
 
     def run_by_hand(self, job: str) -> None:
-        self.cluster.start_run(job, f"hand{len(self.runs)}")
+        run_id = f"hand{len(self.runs)}"
+        params = generate_params(self.random, self.jobs[job])
+        self.note(str(params))
+        usual = {name: param["default"] for name, param in self.jobs[job].get("params", {}).items()}
+        usual |= self.jobs[job]["schedule"].get("params", {})
+        self.other_params[run_id] = {
+            name: str(value).lower() for name, value in params.items() if name != "day" and value != usual[name]
+        }
+        self.cluster.start_run(job, run_id, **params)
 
     def retry(self, run: Run) -> None:
         self.cluster.retry(run.id)
