@@ -29,7 +29,6 @@ _PLAIN = {"str", "int", "float", "bool", "list", "dict", "NoneType", "object"}
 _SPACES = str.maketrans("[],|'\"", "      ")
 _INFINITY = float("inf")
 _RETRY_AFTER = "dts_client.RetryAfter"
-_INVALID_RETRY_AFTER = "dts_client.retry_after.InvalidRetryAfter"
 _CALLERS = (
     *("dts_client.", "_dts_warm.", "importlib.", "asyncio.", "concurrent.futures."),
     *("asgiref.", "django.tasks.", "django_tasks."),
@@ -194,17 +193,16 @@ def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str
     outcome = {"error": text, "exception": exception, "final": False}
     own_package = name.partition(":")[0].partition(".")[0]
     errors = _unwrapped(error, own_package) if "dts_client.retry_after" in sys.modules else []
-    if invalid := [found for found in errors if _is_instance(found, _INVALID_RETRY_AFTER)]:
-        if invalid[0] is not error:
-            text += f". Its cause: {invalid[0]}"
-        text += ". The task is not retried, because any time might be too early"
-        outcome.update(error=text, final=True)
-    elif retry_on and not _is_retried(error, [*retry_on, _RETRY_AFTER], own_package):
+    if retry_on and not _is_retried(error, [*retry_on, _RETRY_AFTER], own_package):
         unlisted = _first_unlisted(error, [*retry_on, _RETRY_AFTER], own_package)
         text += f". The task is not retried, because retryOn has only {_shortened(', '.join(retry_on), 500)}"
         text += f". To retry this error too, add {class_name(type(unlisted))}"
         outcome.update(error=text, final=True)
     elif requests := [found for found in errors if _is_instance(found, _RETRY_AFTER)]:
+        # The text of a group or a wrapper lacks the warning. An older dts_client has no such attribute.
+        invalid = [found for found in requests if getattr(found, "_warning", "")]
+        if invalid and invalid[0] is not error:
+            outcome["error"] = f"{text}. Its cause: {brief(invalid[0])}"
         outcome["retry_after"] = {
             "seconds": max((found.seconds for found in requests if found.seconds is not None), default=None),
             "at": max((found.at for found in requests if found.at is not None), default=None),

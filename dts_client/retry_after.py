@@ -1,29 +1,29 @@
 """RetryAfter: the exception by which a function names the time of its next attempt. outcomes.py reads it."""
 
+import math
 import os
 import re
 import sys
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from numbers import Real
-from typing import Never
+from typing import Never, SupportsFloat
 
 from dts_client.task_rules import LONGEST_RETRY_AFTER
 
 _IGNORED = "warning: this time is ignored, because only functions on agents of dts 0.19.0 or newer can set it"
-
-
-class InvalidRetryAfter(ValueError):
-    """The argument of RetryAfter is invalid. The task is not retried, because any time might be too early. Internal."""
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400}
+_WITH_UNIT = r"([0-9]+(?:\.[0-9]+)?) ?(ms|s|m|h|d) ?"
 
 
 class RetryAfter(Exception):
     """Raise it in a task's function to set the earliest time of the next attempt.
 
-    `wait` is a number of seconds, a `timedelta`, or the text of a `Retry-After` header: seconds or an HTTP date.
-    A date is compared with the server's clock. `None`, as for a missing header, means the task's usual `retry_delay`.
-    Any other value, a negative wait, or one of over 30 days raises a ValueError, which fails the task without a retry.
+    `wait` is a number of seconds, a `timedelta`, a `datetime` with a time zone, a Unix time, or text like "30",
+    "1m30s", an HTTP date or an ISO time with a zone. A date is compared with the server's clock, and a past time means
+    now. `None`, as for a missing header, means the task's usual `retry_delay`. So does any other value, or a wait of
+    over 30 days; the attempt's error then has a warning.
 
     It uses up one of the task's `retries`. `retry_on` need not list it, and `max_retry_delay` does not shorten it.
     """
@@ -34,19 +34,39 @@ class RetryAfter(Exception):
     """The wait, unless it is a date or None."""
     at: float | None = None
     """The date, in seconds since 1970."""
+    _warning = ""
 
-    def __init__(self, wait: float | timedelta | str | None = "", *others: Never, **named: Never) -> None:
+    def __init__(
+        self, wait: SupportsFloat | timedelta | datetime | str | bytes | None = "", *others: Never, **named: Never
+    ) -> None:
         super().__init__(wait)
-        if others or named or wait == "":
-            # A TypeError would be retried after the usual delay.
+        # This raises nothing, because `retry_on` might not list that error, and the task would lose its retries.
+        if others or named or (isinstance(wait, str) and not wait):
             got = _describe_arguments(wait, others, named)
-            raise InvalidRetryAfter(f"RetryAfter takes one wait, like RetryAfter(30), but got {got}")
-        if isinstance(wait, str) and not re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", wait.strip()):
-            self.at = _parse_date(wait)
+            self._warning = f"it takes one wait, like RetryAfter(30), but got {got}"
         elif wait is not None:
-            self.seconds = _parse_seconds(wait)
+            try:
+                self._set_time(_parse(wait))
+            except (ValueError, TypeError, OverflowError):
+                self._warning = f"{_shown(wait)} is not a wait or a time with a zone, within 30 days"
+
+    def _set_time(self, wait: float | datetime) -> None:
+        now = time.time()
+        if isinstance(wait, datetime):
+            if wait.utcoffset() is None or wait.timestamp() > now + LONGEST_RETRY_AFTER:
+                raise ValueError(wait)
+            self.at = max(0.0, wait.timestamp())
+        elif math.isfinite(wait) and wait <= LONGEST_RETRY_AFTER:
+            self.seconds = max(0.0, wait)
+        elif abs(wait - now) <= LONGEST_RETRY_AFTER:
+            # A Unix time, as in the header X-RateLimit-Reset. As a wait, it would be decades.
+            self.at = wait
+        else:
+            raise ValueError(wait)
 
     def __str__(self) -> str:
+        if self._warning:
+            return f"retry after the usual delay; warning: {self._warning}"
         if self.at is not None:
             text = f"retry at {datetime.fromtimestamp(self.at, UTC):%Y-%m-%d %H:%M:%S} UTC"
         elif self.seconds is not None:
@@ -67,44 +87,33 @@ def _describe_arguments(wait: object, others: tuple[object, ...], named: Mapping
     return f"no argument, or the empty text {wait!r}"
 
 
-def _parse_seconds(wait: object) -> float:
-    number = wait
+def _parse(wait: object) -> float | datetime:
+    """Return seconds or a date. Raises ValueError, TypeError or OverflowError."""
+    if isinstance(wait, bytes):
+        wait = wait.decode()
+    if isinstance(wait, str):
+        return _parse_text(wait.strip())
+    if isinstance(wait, datetime):
+        return wait
     if isinstance(wait, timedelta):
-        number = wait.total_seconds()
-    elif isinstance(wait, str):
-        number = float(wait)
-    if isinstance(number, bool) or not isinstance(number, Real):
-        raise _unreadable(wait)
-    if number < 0:
-        advice = "use max(0, seconds) if you compute it"
-        raise InvalidRetryAfter(f"RetryAfter got the negative wait {_shown(wait)}; {advice}")
-    # In this form, it also refuses NaN.
-    if not number <= LONGEST_RETRY_AFTER:
-        raise _too_long(wait)
-    return float(number)
+        return wait.total_seconds()
+    if isinstance(wait, bool) or not isinstance(wait, SupportsFloat):
+        raise TypeError(wait)
+    return float(wait)
 
 
-def _parse_date(text: str) -> float:
+def _parse_text(text: str) -> float | datetime:
+    with suppress(ValueError):
+        return float(text)
+    if re.fullmatch(f"(?:{_WITH_UNIT})+", text):
+        return sum(float(number) * _UNITS[unit] for number, unit in re.findall(_WITH_UNIT, text))
+    with suppress(ValueError):
+        return datetime.fromisoformat(text)
     from email.utils import parsedate_to_datetime  # This import takes longer than most calls.
 
-    try:
-        date = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
-        raise _unreadable(text) from None
+    date = parsedate_to_datetime(text)
     # One of HTTP's three formats has no zone.
-    at = date.replace(tzinfo=date.tzinfo or UTC).timestamp()
-    if at > time.time() + LONGEST_RETRY_AFTER:
-        raise _too_long(text)
-    return max(0.0, at)
-
-
-def _unreadable(wait: object) -> InvalidRetryAfter:
-    header = "a Retry-After header like '30' or 'Wed, 21 Oct 2026 07:28:00 GMT'"
-    return InvalidRetryAfter(f"RetryAfter takes seconds, a timedelta, or {header}, but got {_shown(wait)}")
-
-
-def _too_long(wait: object) -> InvalidRetryAfter:
-    return InvalidRetryAfter(f"RetryAfter takes a wait of at most 30 days from now, but got {_shown(wait)}")
+    return date.replace(tzinfo=date.tzinfo or UTC)
 
 
 def _shown(value: object) -> str:

@@ -2,7 +2,9 @@
 
 import pickle
 import sys
-from datetime import timedelta
+import time
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 from urllib.error import URLError
@@ -45,35 +47,48 @@ def time_of(error: BaseException, *retry_on: str) -> RetryTime | None:
         ("Sunday, 06-Nov-94 08:49:37 GMT", RetryTime(at=AT)),
         ("Sun Nov  6 08:49:37 1994", RetryTime(at=AT)),
         (None, RetryTime()),
+        *((past, RetryTime(0)) for past in (-0.2, "-1", timedelta(seconds=-3))),
+        *((wait, RetryTime(90)) for wait in (Decimal(90), b"90", "+9e1", "90s", "1m30s", "1.5 m", "90000ms")),
+        (datetime.fromtimestamp(AT, UTC), RetryTime(at=AT)),
+        ("1994-11-06T16:49:37+08:00", RetryTime(at=AT)),
     ],
 )
-def test_it_takes_seconds_a_timedelta_or_a_header(wait: Any, expected: RetryTime) -> None:
+def test_it_takes_each_exact_form_of_a_time(wait: Any, expected: RetryTime) -> None:
     assert time_of(RetryAfter(wait), "OSError") == expected
     assert time_of(pickle.loads(pickle.dumps(RetryAfter(wait)))) == expected
 
 
+def test_a_number_near_the_present_unix_time_is_a_date() -> None:
+    reset = int(time.time()) + 60
+    assert time_of(RetryAfter(str(reset))) == RetryTime(at=reset)
+
+
+def warning_of(error: BaseException) -> str:
+    """Return the warning of an attempt that must be retried after the usual delay."""
+    outcome = raised("bank:charge", error, ["OSError"])
+    assert not outcome["final"]
+    assert retry_time_of(outcome["retry_after"]) == RetryTime()
+    return str(outcome["error"].partition("warning: ")[2])
+
+
 @pytest.mark.parametrize(
-    "wait", ["soon", "", "-1", -1, True, [30], float("nan"), float("inf"), AT, timedelta.max, DATE.replace("19", "99")]
+    "wait",
+    [
+        *("soon", "", "30, 60", b"\xff", True, [30], float("nan"), Decimal("sNaN"), "1994-11-06T08:49:37"),
+        *(float("inf"), AT, timedelta.max, DATE.replace("19", "99")),
+    ],
 )
-def test_an_invalid_time_fails_the_task_without_a_retry(wait: Any) -> None:
-    with pytest.raises(ValueError, match="RetryAfter") as caught:
-        RetryAfter(wait)
-    outcome = raised("bank:charge", caught.value, [])
-    assert outcome["final"]
-    assert repr(wait) in outcome["error"]
+def test_any_other_value_gets_the_usual_delay_and_a_warning(wait: Any) -> None:
+    assert repr(wait) in warning_of(RetryAfter(wait))
 
 
 @pytest.mark.parametrize(("args", "named"), [((), {}), ((5, "busy"), {}), ((), {"countdown": 5})])
-def test_wrong_arguments_also_fail_it_without_a_retry(args: Any, named: Any) -> None:
-    with pytest.raises(ValueError, match=r"like RetryAfter\(30\)") as caught:
-        RetryAfter(*args, **named)
-    assert raised("bank:charge", caught.value, [])["final"]
+def test_wrong_arguments_get_the_usual_delay_and_a_warning(args: Any, named: Any) -> None:
+    assert "like RetryAfter(30)" in warning_of(RetryAfter(*args, **named))
 
 
 def test_an_invalid_time_inside_a_group_is_named() -> None:
-    with pytest.raises(ValueError, match="RetryAfter") as caught:
-        RetryAfter("soon")
-    assert "but got 'soon'" in raised("bank:charge", ExceptionGroup("", [caught.value]), [])["error"]
+    assert "'soon'" in warning_of(ExceptionGroup("", [RetryAfter("soon")]))
 
 
 def test_the_advice_for_a_group_names_the_member_that_is_not_listed() -> None:
@@ -82,8 +97,8 @@ def test_the_advice_for_a_group_names_the_member_that_is_not_listed() -> None:
 
 
 def test_no_part_of_a_long_value_is_shown() -> None:
-    with pytest.raises(ValueError, match=r"but got a long str$"):
-        RetryAfter("secret" * 20)
+    assert "secret" not in warning_of(RetryAfter("secret" * 20))
+    assert "a long int" in warning_of(RetryAfter(10**400))
 
 
 def test_it_is_found_in_groups_and_in_wrappers_of_libraries() -> None:
