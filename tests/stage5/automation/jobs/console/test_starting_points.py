@@ -173,3 +173,11 @@ def test_an_old_link_for_a_new_schedule_fills_the_form(browser: Browser, backend
     job = stored(backend, "old")
     assert job["schedule"] == {"every": "5m", "from": "2150-01-01T00:00:00.000Z"}
     assert job["task"] == {"content": "date", "timeout": 60}
+
+
+@pytest.mark.parametrize("title", ["a ` b", "run `make` {0} <b>", "`dts docs jobs`"])
+@pytest.mark.parametrize("work", [{"task": {"content": "date"}}, {"workflow": {"tasks": {"a": {"content": "date"}}}}])
+def test_a_copy_keeps_any_title(browser: Browser, backend: ConsoleBackend, title: str, work: dict[str, Any]) -> None:
+    put(backend, "one", work | {"title": title})
+    save(browser, "/new-job?from=one")
+    assert stored(backend, "one-copy")["title"] == f"{title} (copy)"
