@@ -146,6 +146,7 @@ CONVERTED: list[tuple[str, str, Conversion]] = [
     ),
 ]
 """The same for names whose values differ from ours. Of the rows for a name, the most general is the last."""
+_STEP_SWITCHES = {"enabled": _flag(True, False), "disabled": _flag(False, True)}
 _WITHOUT_COUNTERPART = (
     "dagruntimeout heartbeattimeout scheduletoclosetimeout catchupwindow dontautoretryfor retryjitter priorityweight "
     "uses"
@@ -159,6 +160,12 @@ def spellings_for(name: str, value: object) -> list[Spelling]:
     rows = [Spelling(field, convert(str(value))) for field, names, convert in CONVERTED if _is_among(name, names)]
     converted = [spelling for spelling in rows if spelling.value is not None]
     return renamed + (converted or rows[-1:])
+
+
+def step_switch(name: str, value: object) -> Spelling | None:
+    """Return how to turn one step on or off, if this field does that. On a job, the same names mean `paused`."""
+    convert = _STEP_SWITCHES.get(_plain(name))
+    return Spelling("onlyIf", convert(str(value)) or False) if convert else None
 
 
 def is_foreign(name: str) -> bool:

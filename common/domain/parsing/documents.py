@@ -24,6 +24,7 @@ from common.domain.parsing.validation import (
 from common.text.decoding import json_document
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
+from dts_client.field_names import step_switch
 
 __all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking", "similar_fields"]
 
@@ -140,17 +141,15 @@ class DocumentReader:
         if name == "approval":
             return ONLY_JOBS
         known = self._fields_at(model, path)
-        if spelling := spelling_among(name, value, known):
+        switch = step_switch(name, value) if _is_step(path) else None
+        if spelling := switch or spelling_among(name, value, known):
             # Such a field is valid only beside another one, so "did you mean" alone would lead to the next error.
             if spelling.field in OF_GROUPS:
                 return in_step(spelling)
             return Phrase(f"; did you mean {spelling}?", "document.near", str(spelling).strip("'"))
         # `timeout` at the top of a job is in the wrong place. It is not a typo for `timezone`.
-        section, _, _ = path.partition(".")
-        if section in ("", "task", "tasks", "workflow", "schedule"):
-            advice = self._advice_for_misplaced_field(model, name, value)
-            if advice:
-                return advice
+        if advice := self._advice_for_misplaced_field(model, path, name, value):
+            return advice
         if similar := similar_fields(name, known):
             return Phrase(f"; did you mean {similar[0]!r}?", "document.near", similar[0])
         return ""
@@ -164,37 +163,59 @@ class DocumentReader:
         if path:
             part = self._other_parts.get(keys[0], self._parts)
         known = [info.alias or field for field, info in part.model_fields.items()]
-        # The path of a step ends in `tasks.NAME`.
-        is_step = keys[-2:-1] == ["tasks"]
-        if is_step:
+        if _is_step(path):
             return [*known, *_STEP_FIELDS, "params"]
         if path == "task":
             return [field for field in known if field not in self._not_in_task]
         return known
 
-    def _advice_for_misplaced_field(self, model: type[BaseModel], name: str, value: object) -> str:
-        """Return where a field belongs that was written in another part of the document, or ''."""
+    def _advice_for_misplaced_field(self, model: type[BaseModel], path: str, name: str, value: object) -> str:
+        """Return where a field belongs that was written in another part of the document, or ''.
+
+        A field of a step and a field of the whole run have different effects, so neither stands in for the other.
+        """
         top_level_fields = self._fields_at(model, "")
         if "task" not in top_level_fields and "tasks" not in top_level_fields:
             return ""
+        for_run = self._advice_for_run_field(model, name, value)
+        if for_run and _is_step(path):
+            return phrase("document.not-of-step", "; dts has this only for a whole job or schedule, not for one step")
+        if path not in ("", "task", "workflow", "schedule"):
+            return ""
+        if for_run and path != "task":
+            return for_run
         if spelling := spelling_among(name, value, _STEP_FIELDS):
-            return in_step(spelling)
+            advice = in_step(spelling)
+        elif not for_run and (spelling := spelling_among(name, value, self._fields_at(model, "task"))):
+            advice = phrase("document.of-task", "; write {} inside the task that needs it", str(spelling))
+        else:
+            return for_run
+        if path == "task":
+            return advice
+        return phrase("document.not-of-run", "{}; dts has no such field for a whole workflow", advice)
+
+    def _advice_for_run_field(self, model: type[BaseModel], name: str, value: object) -> str:
+        top_level_fields = self._fields_at(model, "")
         if spelling := spelling_among(name, value, top_level_fields):
             return phrase("document.at-top", "; write {} at the top level", str(spelling))
         for part in ("schedule", "workflow"):
             if part not in top_level_fields:
                 continue
             if spelling := spelling_among(name, value, self._fields_at(model, part)):
-                return phrase("document.inside", "; write {} inside `{}`", str(spelling), part)
-        return self._advice_for_job_or_task_field(model, name, value)
-
-    def _advice_for_job_or_task_field(self, model: type[BaseModel], name: str, value: object) -> str:
+                advice = phrase("document.inside", "; write {} inside `{}`", str(spelling), part)
+                if spelling.field in ("paused", "overlap", "from", "until"):
+                    english = "{}; that affects only the runs that the schedule starts"
+                    return phrase("document.only-scheduled", english, advice)
+                return advice
         if spelling := spelling_among(name, value, ["oneAtATime"]):
             english = "; write {} beside `task` or `workflow`, at the top of a job"
             return phrase("document.of-job", english, str(spelling))
-        if spelling := spelling_among(name, value, self._fields_at(model, "task")):
-            return phrase("document.of-task", "; write {} inside the task that needs it", str(spelling))
         return ""
+
+
+def _is_step(path: str) -> bool:
+    """The path of a step ends in `tasks.NAME`."""
+    return path.split(".")[-2:-1] == ["tasks"]
 
 
 def _path_of(detail: ErrorDetails) -> tuple[str | int, ...]:

@@ -66,6 +66,8 @@ task     | run: make                           | task.content: make
 task     | depends_on: [a]                     | {STEP}.needs: [a]
 workflow | concurrency: 1                      | oneAtATime: true
 {STEP}   | concurrency: 2                      | {STEP}.limits.KEY: 2
+{STEP}   | enabled: false                      | {STEP}.onlyIf: false
+{STEP}   | disabled: true                      | {STEP}.onlyIf: false
 {STEP}   | max-parallel: 2                     | {STEP}.atOnce: 2
 {STEP}   | fail-fast: true                     | {STEP}.stopAfter: 1
 {STEP}   | trigger_rule: all_done              | {STEP}.when: always
@@ -127,6 +129,39 @@ def test_the_advice_for_a_field_of_another_tool_keeps_its_meaning(place: str, wr
     job = follow(Job, place, *yaml.safe_load(written).popitem())
 
     has(*yaml.safe_load(meant).popitem())(job)
+
+
+def refusal(model: Any, place: str, name: str, value: Any) -> str:
+    """Return the error for a field, or '' if it is accepted."""
+    try:
+        model.of(definition(model, place, {name: value}, function=True))
+    except Rejected as error:
+        return str(error)
+    return ""
+
+
+@pytest.mark.parametrize("model", [Job, Schedule])
+def test_no_advice_silently_moves_a_field_between_a_step_and_its_run(model: Any) -> None:
+    fields = [(name, VALUES.get(field, 2)) for field, names in RENAMED.items() for name in (field, *names.split())]
+    fields += [yaml.safe_load(written).popitem() for _, written, _ in ROWS]
+    for name, value in fields:
+        assert not re.search("; write .*(the top|inside)", refusal(model, STEP, name, value))
+        for place in ("", "workflow"):
+            error = refusal(model, place, name, value)
+            if re.search("; write .*(in a task|inside the task)", error):
+                assert "no such field for a whole workflow" in error
+
+
+def test_the_advice_to_pause_a_job_says_that_other_runs_still_start() -> None:
+    assert "only the runs that the schedule starts" in refusal(Job, "", "enabled", False)
+
+
+@pytest.mark.parametrize("place", ["", "schedule", "task", "workflow", STEP])
+@pytest.mark.parametrize("name", ["enabled", "max_retries"])
+def test_a_field_of_a_receiver_does_not_lead_to_one_of_its_job(place: str, name: str) -> None:
+    error = refusal(Job, place, "notify", {"url": "mailto:a@example.com", name: False})
+    assert name in error
+    assert not re.search("paused|onlyIf|'retries'", error)
 
 
 def test_each_conversion_has_a_case() -> None:
