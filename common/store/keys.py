@@ -34,6 +34,7 @@
     parking:limits             zset     the lines of tasks that wait for a limit, by their next check (ms)
     parking:rates              zset     the lines of tasks that wait for a rate, by their next check (ms)
     rates:last                 zset     the keys of rates, by their last start (ms); kept for a day
+    rates:used:<key>           string   the rate of the last start with this key; kept for a day
     rates:assigned:<key>       zset     ids of assigned tasks with this key, by until when their start is expected (ms)
     retry:reserved             hash     by workflow, how many tasks a bulk retry is about to add; expires
     bell:pending               list     at most one element, which wakes a waiting agent

@@ -95,6 +95,7 @@ class KeySpace:
         }
         plugins = {name: kind for module in plugin_modules("keys") for name, (kind, _) in module.KEYS.items()}
         plugins |= dict.fromkeys(["project:<id>:tasks:<index>", "project:<id>:workflows:all", "parked:<line>"], "zset")
+        plugins["rates:used:<key>"] = "string"
         plugins["rates:assigned:<key>"] = "zset"
         plugins["project:<id>:names"] = "set"
         plugins["project:<id>:figures"] = "hash"

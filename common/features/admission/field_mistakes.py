@@ -1,7 +1,7 @@
 """Finds fields of tasks and steps that do nothing, or not what their names say. Internal."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 
 from common.domain.task import CALL, Submission, TaskSpec
@@ -11,6 +11,7 @@ from common.features.admission.time_mistakes import timeout_for
 from common.features.admission.variables import RESERVED
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.features.stage5.rates import CEILING, Rate
+from common.features.stage5.run_warnings import two_rates
 from common.text.phrases import phrase
 from common.text.syntax.expansion import COMMENT
 from common.text.syntax.ignores import Kind
@@ -73,6 +74,20 @@ def _rate_mistakes(path: Path, rates: Mapping[str, str]) -> Iterator[Mistake]:
         rate = Rate.parse(text)
         if rate.starts > CEILING * rate.period:
             yield Mistake((*path, key), text, phrase("effect.rate-ceiling", english, CEILING, text, CEILING))
+
+
+def fastest_rates(tasks: Iterable[TaskSpec]) -> dict[str, str]:
+    """Return the fastest rate that these tasks give each key."""
+    rates = [pair for task in tasks for pair in task.rates.items()]
+    return dict(sorted(rates, key=lambda pair: Rate.parse(pair[1]).interval, reverse=True))
+
+
+def slower_rates(tasks: Mapping[Path, TaskSpec], fastest: Mapping[str, str]) -> Iterator[Mistake]:
+    """Yield each rate of these tasks that is slower than the `fastest` one of its key."""
+    for path, task in tasks.items():
+        for key, rate in task.rates.items():
+            if Rate.parse(rate).interval > Rate.parse(fastest[key]).interval:
+                yield Mistake((*path, "rates", key), rate, two_rates(key, rate, fastest[key]))
 
 
 def _overruled_fields(path: Path, task: TaskSpec) -> Iterator[Mistake]:

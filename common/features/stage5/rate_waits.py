@@ -9,6 +9,7 @@ from redis import Redis
 
 from common.domain.batches import batches
 from common.features.stage5.rates import Rate
+from common.features.stage5.run_warnings import two_rates
 from common.features.stage5.teams.projects import written_limit
 from common.store import BATCH
 from common.store.keys import Keys
@@ -30,6 +31,8 @@ class RateWait(NamedTuple):
     keys: int
     may_be_longer: bool
     is_overdue: bool
+    faster_rate: str
+    """A faster rate for the same key, of a waiting task or of the last start; '' if there is none."""
 
     @property
     def text(self) -> str:
@@ -44,6 +47,9 @@ class RateWait(NamedTuple):
             parts.append(phrase("rate-ahead", "tasks ahead: {}", self.ahead))
         if self.faster:
             parts.append(phrase("rate-faster", "tasks with a faster rate for this key go first: {}", self.faster))
+        if self.faster_rate:
+            _, own_rate, key = self.line.split(":", 2)
+            parts.append(two_rates(key, own_rate, self.faster_rate))
         if self.keys > 1:
             english = "all its rates must be free at the same time, which other tasks can prevent"
             parts.append(phrase("rate-several", english))

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.task_limits import MOST_WARNINGS
+from common.features.stage5.teams.projects import written_limit
 from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, read_attempt_warning
 from common.text.phrases import Phrase, id_of, phrase, values_of
 from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning
@@ -21,6 +22,8 @@ LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "r
 OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
+PARTIAL_ARTIFACTS = "partial-artifacts"
+TWO_RATES = "two-rates"
 ALLOWED_FAILURE = "allowed-failure"
 NOTHING_BEGUN = "nothing-begun"
 OLDER_REVISION = "older-revision"
@@ -51,7 +54,7 @@ def task_warnings(fields: Mapping[str, str]) -> Warnings:
     warnings = decode_warnings(fields.get("warnings"))
     if fields.get("status") == "SUCCESS" or not warnings:
         return warnings
-    return tuple(warning for warning in warnings if warning.kind in (DROPPED, *AT_START))
+    return tuple(warning for warning in warnings if warning.kind in (DROPPED, TWO_RATES, *AT_START))
 
 
 def upload_lost(agent: str) -> str:
@@ -90,6 +93,24 @@ def not_scheduled() -> str:
     return phrase("run-warning.not-scheduled", english)
 
 
+def partial_artifacts() -> str:
+    """Return the message about an attempt that got the progress of an earlier one, but not its files."""
+    english = (
+        "it got the progress of an earlier attempt, but an empty $TASK_ARTIFACTS, so its artifacts may be incomplete. "
+        "Keep partial results where each attempt can read them, and write the artifacts at the end"
+    )
+    return phrase("run-warning.partial-artifacts", english)
+
+
+def two_rates(key: str, slower: str, faster: str) -> Phrase:
+    """Return the message about a key whose tasks have different rates."""
+    english = (
+        "the key {} has two rates, {} and {}. Each start restarts the wait of the slower tasks, "
+        "so they may never start; give the key the same rate everywhere"
+    )
+    return phrase("run-warning.two-rates", english, written_limit(key), slower, faster)
+
+
 def without_advice(message: str) -> str:
     """Return the part of a message about a left-out machine that is the same in each run."""
     return str(values_of(message)[0]) if id_of(message) == "later.advice" else message
@@ -114,7 +135,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED, OLDER_REVISION):
         return _about_old_work(record)
-    if record["kind"] in AT_START:
+    if record["kind"] in (*AT_START, PARTIAL_ARTIFACTS, TWO_RATES):
         return _about_start(record)
     if "message" in record:
         return _from_executor(record)
@@ -138,6 +159,10 @@ def _from_executor(record: Mapping[str, Any]) -> str:
 def _about_start(record: Mapping[str, Any]) -> str:
     if record["kind"] == NOT_SCHEDULED:
         return not_scheduled()
+    if record["kind"] == PARTIAL_ARTIFACTS:
+        return partial_artifacts()
+    if record["kind"] == TWO_RATES:
+        return two_rates(record["key"], record["rate"], record["faster"])
     english = (
         "it was started before {} had ended, which a schedule's `overlap` does not prevent. "
         "Give the job `oneAtATime: true`, or `oneAtATime: false` if its runs may overlap"

@@ -5,7 +5,7 @@ from typing import Any
 
 from common.domain.task import CALL, TaskSpec
 from common.features.admission.checks import mistakes_of_task
-from common.features.admission.field_mistakes import label_mistakes, notify_mistakes
+from common.features.admission.field_mistakes import fastest_rates, label_mistakes, notify_mistakes, slower_rates
 from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.features.admission.variables import When
 from common.features.stage5.files import bundles_of, nearest_files
@@ -63,6 +63,7 @@ def task_mistakes(
         for field, values in data.items():
             for mistake in plain_references((*path, *field.split(".")), values, sources):
                 yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
+    yield from slower_rates(tasks, fastest_rates(tasks.values()))
 
 
 def step_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:

@@ -432,6 +432,9 @@ function Hooks.started.task(task, agent_name)
     NewerRuns.on_work(task.id, agent_name)
     Overlaps.on_start(task)
   end
+  if task.attempt ~= '1' then
+    Warnings.on_later_attempt(task)
+  end
 end
 
 -- May add to the hash that the agent gets. Returns how many bytes of the answer's room it takes.
@@ -458,6 +461,7 @@ function Hooks.reported.result(task, result)
   end
   if result.uploads ~= '' then
     Values.expect_uploads(task)
+    Warnings.on_artifacts(task)
   end
   if result.status == 'FAILED' then
     result.error = Trust.with_withheld(task.key, result.error)

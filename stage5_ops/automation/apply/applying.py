@@ -23,7 +23,7 @@ from stage5_ops.automation.apply.kinds import KINDS, Key, Stored
 from stage5_ops.automation.apply.models import ApplyRequest, ApplyResult
 from stage5_ops.automation.apply.operations import LOCK_SECONDS, StoreApply
 from stage5_ops.automation.apply.plan import Plan, make_plan
-from stage5_ops.automation.apply.reader import Definition, FileError, read_files, similar_names
+from stage5_ops.automation.apply.reader import Definition, FileError, rate_conflicts, read_files, similar_names
 from stage5_ops.automation.apply.selections import NOT_SENT
 from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.model import Job
@@ -67,8 +67,9 @@ class Applying:
                 self._carry_out(plan)
         # Task-managers before 0.12.0 can't list projects.
         with suppress(DtsError):
-            projects = stage5.operations(self._context.service).projects()
-            plan.warnings += similar_names(wanted, [project["projectId"] for project in projects])
+            projects = [project["projectId"] for project in stage5.operations(self._context.service).projects()]
+            plan.warnings += similar_names(wanted, projects)
+            plan.warnings += rate_conflicts(wanted, projects)
         models = [definition.model for definition in wanted.values()]
         plan.warnings += self._context.receiver_warnings(
             *(model.document() for model in models if isinstance(model, Job | Schedule))

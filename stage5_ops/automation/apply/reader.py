@@ -11,9 +11,13 @@ from pydantic.alias_generators import to_snake
 
 from common.domain.errors import BadText, Rejected
 from common.domain.parsing.coercion import EXTENSION
-from common.features.admission.mistake import Mistake
+from common.domain.task import TaskSpec
+from common.features.admission.field_mistakes import fastest_rates, slower_rates
+from common.features.admission.mistake import Mistake, Path
 from common.features.schedules.schedule import Schedule
 from common.features.stage5.teams.advice import name_warnings
+from common.features.stage5.teams.projects import project_of_name
+from common.features.workflows.function_names import tasks_by_path
 from common.text.decoding import decode_text, trimmed
 from common.text.phrases import find_phrase, id_of, values_of
 from common.text.syntax.values import BadSyntax, LocatedMapping, line_of, to_plain, without_keys
@@ -62,6 +66,11 @@ class Definition:
         line = line or line_of(self.values, tuple(field[1].split(".")) if field else ()) or self.line
         return FileError(self.file.name, line, f"{self.kind.name} {self.id[:100]}: {message}")
 
+    def tasks(self) -> dict[Path, TaskSpec]:
+        if not isinstance(self.model, Job | Schedule):
+            return {}
+        return tasks_by_path(self.model.task, self.model.workflow)
+
     def mistakes(self) -> list[Mistake]:
         if not isinstance(self.model, Job | Schedule):
             return []
@@ -104,6 +113,23 @@ def similar_names(keys: Collection[Key], stored_projects: Sequence[str] = ()) ->
     projects = {*stored_projects, *(name for kind, name in keys if kind == "project")}
     named = [(kind, name) for kind, name in keys if kind in ("job", "schedule")]
     return [f"{kind} {name}: {text}" for kind, name in named for text in name_warnings(name, projects)]
+
+
+def rate_conflicts(definitions: Mapping[Key, Definition], stored_projects: Sequence[str]) -> Iterator[str]:
+    """Yield a warning for each rate whose key has a faster one in another definition of the same project."""
+    projects = {*stored_projects, *(name for kind, name in definitions if kind == "project")}
+    by_project: dict[str, list[Definition]] = {}
+    for definition in definitions.values():
+        by_project.setdefault(project_of_name(definition.id, projects), []).append(definition)
+    for members in by_project.values():
+        fastest = fastest_rates(task for definition in members for task in definition.tasks().values())
+        for definition in members:
+            tasks = definition.tasks()
+            # These are among the definition's own mistakes.
+            reported = {mistake.path for mistake in slower_rates(tasks, fastest_rates(tasks.values()))}
+            for mistake in slower_rates(tasks, fastest):
+                if mistake.path not in reported:
+                    yield definition.warning(mistake)
 
 
 def _read(file: AppliedFile) -> Iterator[Definition | FileError]:

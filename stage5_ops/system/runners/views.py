@@ -24,12 +24,14 @@ from common.features.stage5.run_warnings import (
     OLDER_REVISION,
     OTHER_MACHINE,
     OVERLAP,
+    PARTIAL_ARTIFACTS,
     RESTARTED,
     RESTORED,
     ROLLED_BACK,
     STALE_VALUE,
     Warnings,
     not_scheduled,
+    partial_artifacts,
     restored,
 )
 from common.features.workflows.answers import StepDocument, WorkflowDocument
@@ -107,6 +109,7 @@ _WARNINGS = {
     DROPPED: phrase("runner.progress", "a progress value was dropped; an operator can see why"),
     ARGS_DROPPED: dropped_arguments_warning(),
     GUEST: phrase("runner.guest", "it ran on a borrowed machine"),
+    PARTIAL_ARTIFACTS: partial_artifacts(),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
 }
 

@@ -15,7 +15,8 @@ COUNTS = 'last=$(cut -d/ -f1 "$TASK_PROGRESS"); echo "$((last + 1))/4 <b>" > "$T
 
 def test_a_silent_task_shows_its_progress_and_goes_on_after_its_machine_is_lost(own_site: Site) -> None:
     example = (ROOT / "docs/progress.md").read_text().split("```sh\n")[1].split("```")[0]
-    work = "if [ $DTS_AGENT = second ]; then echo $order; elif [ $order = 31 ]; then sleep 600; fi"
+    work = "if [ $DTS_AGENT = second ]; then echo $order | tee -a $TASK_ARTIFACTS/rows; "
+    work += "elif [ $order = 31 ]; then sleep 600; fi"
     first = own_site.join("first")
     with own_site.client() as client:
         task = client.submit(example.replace('import-order "$order"', work))
@@ -26,6 +27,24 @@ def test_a_silent_task_shows_its_progress_and_goes_on_after_its_machine_is_lost(
         own_site.join("second")
         assert str(client.wait(task, 60).progress) == "200/200 orders"
         assert client.log(task).split() == [str(order) for order in range(31, 201)]
+        assert [warning.kind for warning in client.task(task).warnings] == ["restarted", "partial-artifacts"]
+
+
+@pytest.mark.parametrize(
+    ("content", "kinds"),
+    [
+        (f"echo row >> $TASK_ARTIFACTS/rows; {COUNTS}", ["partial-artifacts"]),
+        (f"test -e $TASK_PROGRESS || echo row > $TASK_ARTIFACTS/rows; {COUNTS}", ["partial-artifacts"]),
+        (f"{COUNTS} && echo all > $TASK_ARTIFACTS/rows", []),
+        ("echo all > $TASK_ARTIFACTS/rows; test $TASK_ATTEMPT != 1", []),
+    ],
+)
+def test_a_run_warns_if_a_step_resumes_without_its_artifacts(site: Site, content: str, kinds: list[str]) -> None:
+    with site.client() as client:
+        client.put_job("rows", workflow={"tasks": {"a": {"content": content, "retries": 1, "retryDelay": 0}}})
+        run = client.wait_for_workflow(client.run_job("rows").run_id, 60)
+    assert run["status"] == "SUCCESS"
+    assert [warning["kind"] for warning in run.get("warnings", ())] == kinds
 
 
 @pytest.mark.needs("root", "bwrap", "user namespaces")

@@ -15,6 +15,7 @@ KINDS = {
     "project:<id>:tasks:<index>": KeyKind.PLUGIN,
     "project:<id>:audit": KeyKind.PLUGIN,
     "parked:<line>": KeyKind.PLUGIN,
+    "rates:used:<key>": KeyKind.PLUGIN,
     "rates:assigned:<key>": KeyKind.PLUGIN,
     "project:<id>:workflows:all": KeyKind.PLUGIN,
     "project:<id>:names": KeyKind.PLUGIN,

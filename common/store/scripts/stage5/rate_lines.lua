@@ -10,6 +10,7 @@ local Queue = require 'lib.queue'
 local Rates = require 'stage5.rates'
 local Time = require 'lib.time'
 local Used = require 'stage5.used'
+local Warnings = require 'stage5.warnings'
 
 local checks, pending = space .. 'parking:rates', space .. 'queue:pending'
 local BACKLOG, BATCH = 20, 500
@@ -165,6 +166,16 @@ local function wake_front(line, wanted)
   return read
 end
 
+-- Warns only the first task of the line, so that a backlog costs no more than one task.
+local function warn_of_faster_rate(line, key, rate)
+  local faster = Rates.faster_rate(key, rate)
+  for _, task in ipairs(faster and Parking.front(line, 1) or {}) do
+    -- Older processes can show only the `message`.
+    local record = '{"kind":"two-rates","key":%s,"rate":%s,"faster":%s,"message":"its key also has a faster rate"}\n'
+    Warnings.add_warnings(task.key, string.format(record, cjson.encode(key), cjson.encode(rate), cjson.encode(faster)))
+  end
+end
+
 -- The bounds (ms) for the next check of a line whose time depends on tasks that are on their way.
 local SOONEST, LATEST = 10, 250
 -- Woken tasks may find no agent, or no slot of a limit, like many behind them. So the number of tasks that a check
@@ -176,6 +187,7 @@ local function check_line(line)
   local rate, key = parts_of(line)
   local due, expects_tasks = Rates.next_assignment(key or '', rate)
   if due > Time.now then
+    warn_of_faster_rate(line, key or '', rate)
     local wait = due - Time.now
     return expects_tasks and math.min(math.max(wait, SOONEST), LATEST) or wait, 0
   end

@@ -17,6 +17,10 @@ local function expected_under(key)
   return space .. 'rates:assigned:' .. key
 end
 
+local function last_rate_of(key)
+  return space .. 'rates:used:' .. key
+end
+
 -- Returns the ms between two starts at a rate like 10/m. A damaged rate counts as 1/s.
 local function interval_of(rate)
   local starts, unit = string.match(tostring(rate), '^([1-9]%d*)/([smhd])$')
@@ -43,6 +47,13 @@ local function last_start(key)
     return Time.now
   end
   return last
+end
+
+-- Returns the rate of the key's last start, if that is faster than this rate and still delays it.
+local function faster_rate(key, rate)
+  local other = redis.call('GET', last_rate_of(key))
+  local interval = interval_of(rate)
+  return other and interval_of(other) < interval and last_start(key) + interval > Time.now and other
 end
 
 -- Returns the time that counts for a start that was allowed from `due` on, and happens now.
@@ -86,8 +97,9 @@ end
 
 -- Counts a start under all keys of a task, or under none. Returns whether the task may start.
 local function count_start(task)
+  local rates = decoded(task.rates)
   local times = {}
-  for key, rate in pairs(decoded(task.rates)) do
+  for key, rate in pairs(rates) do
     local due = last_start(key) + interval_of(rate)
     if due > Time.now then
       return false
@@ -96,6 +108,7 @@ local function count_start(task)
   end
   for key, time in pairs(times) do
     redis.call('ZADD', last_starts, string.format('%.17g', time), key)
+    redis.call('SET', last_rate_of(key), tostring(rates[key]), 'PX', PERIODS.d)
   end
   stop_expecting(task)
   return true
@@ -109,5 +122,5 @@ end
 return {
   reset_starts = reset_starts, next_assignment = next_assignment, room_since = room_since, expect = expect,
   stop_expecting = stop_expecting, count_start = count_start, forget_old_starts = forget_old_starts,
-  interval_of = interval_of,
+  interval_of = interval_of, faster_rate = faster_rate,
 }

@@ -122,6 +122,31 @@ local function on_restart(task, agent)
   add_warnings(task, '{"kind":"restarted","agent":' .. cjson.encode(agent) .. '}\n')
 end
 
+-- Older processes can show only the `message`.
+local PARTIAL_ARTIFACTS = '{"kind":"partial-artifacts","message":"it resumed without its earlier artifacts"}\n'
+
+-- Called when a later attempt starts. It gets the progress of an earlier attempt, but not its artifacts.
+local function on_later_attempt(task)
+  local info, lost = hmget(task.key, 'progressInfo', 'lost')
+  local earlier = decoded(info).attempt
+  if not earlier or earlier == tonumber(task.attempt) then
+    return
+  end
+  if hmget(task.key, string.format('artifacts:%d', earlier)) then
+    add_warnings(task.key, PARTIAL_ARTIFACTS)
+  elseif lost and lost ~= '0' then
+    -- A lost attempt reports no artifacts, so only this attempt can show whether the task writes any.
+    redis.call('HSET', task.key, 'resumedAfterLoss', task.attempt)
+  end
+end
+
+-- Called when an attempt has left artifacts.
+local function on_artifacts(task)
+  if hmget(task.key, 'resumedAfterLoss') == task.attempt then
+    add_warnings(task.key, PARTIAL_ARTIFACTS)
+  end
+end
+
 -- Keeps the warnings of a task that is being deleted, for `remember`. `first`: no task of its run came before it.
 local function remember_warnings(owner, task, first)
   local status, own, workflow = hmget(task, 'status', 'warnings', 'workflow')
@@ -138,5 +163,6 @@ return {
   mark_job_of = mark_job_of, add_warnings = add_warnings, warn_of_step = warn_of_step, withdraw = withdraw,
   withdraw_step_warning = withdraw_step_warning, withdraw_left_out = withdraw_left_out,
   warn_of_stale_values = warn_of_stale_values, as_inner_warning = as_inner_warning, was_interrupted = was_interrupted,
-  on_restart = on_restart, remember_warnings = remember_warnings,
+  on_restart = on_restart, on_later_attempt = on_later_attempt, on_artifacts = on_artifacts,
+  remember_warnings = remember_warnings,
 }

@@ -258,3 +258,15 @@ def test_pausing_and_pruning_name_the_runs_that_have_retries_left(site: Site, cl
     assert site.dts("cancel", run_id, "left-j#1").returncode == 0
     assert [warning.split("`")[1] for warning in paused] == [f"dts cancel {run_id}"]
     assert {warning.split("`")[1] for warning in pruned} == {f"dts cancel {run_id}", "dts cancel left-j#1"}
+
+
+@pytest.mark.long
+def test_a_second_rate_of_a_key_is_named_once_within_a_project(site: Site) -> None:
+    steps = "{a: {content: date, rates: {api: 1/s}}, b: {content: date, rates: {api: 2/m}}}"
+    text = f"projectId: paced\n---\njobId: both\nworkflow: {{tasks: {steps}}}\n"
+    for name, rate in {"slow": "4/m", "equal": "60/m", "paced-own": "9/s"}.items():
+        text += f"---\njobId: {name}\ntask: {{content: date, rates: {{api: {rate}}}}}\n"
+    warnings = post(site, "rates", text, dryRun=True).json()["warnings"]
+    within, between = [warning for warning in warnings if "two rates" in warning]
+    assert "job both: workflow.tasks.b.rates.api: the key api has two rates, 2/m and 1/s" in within
+    assert "job slow: task.rates.api: the key api has two rates, 4/m and 60/m" in between

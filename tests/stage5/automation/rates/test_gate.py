@@ -128,5 +128,7 @@ def test_nothing_is_left_of_a_key_after_a_day(paced: Paced) -> None:
     paced.submit(2, rates={"bank": "1/s"})
     assert len(paced.run(2)) == 2
     paced.after(86_401)
-    assert paced.redis.keys("*rates*") == []
+    # It expires by the real clock.
+    (expiring,) = paced.redis.keys("*rates*")
+    assert 0 < paced.redis.ttl(expiring) <= 86_400
     assert paced.scan.may_idle()

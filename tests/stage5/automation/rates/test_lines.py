@@ -162,4 +162,4 @@ def test_a_backup_has_all_keys_of_rates(paced: Paced) -> None:
     paced.assign()
     selection = KeySelection(paced.store.keys)
     names = [str(name) for name in paced.redis.keys("*rates*")]
-    assert [selection.is_ours(name) and selection.is_data(name) for name in names] == [True] * 4
+    assert [selection.is_ours(name) and selection.is_data(name) for name in names] == [True] * 5

@@ -32,7 +32,7 @@ def test_a_faster_backlog_on_the_same_key_counts(paced: Paced) -> None:
     paced.submit(11, rates={"bank": "1/s"})
     (slow,) = paced.submit(rates={"bank": "12/m"})
     paced.after(0)
-    assert reason(paced, slow).endswith("about 16 s or longer; tasks with a faster rate for this key go first: 10")
+    assert "about 16 s or longer; tasks with a faster rate for this key go first: 10" in reason(paced, slow)
     assert slow not in paced.run(15)
     assert slow in paced.run(1)
 
@@ -72,3 +72,25 @@ def test_the_wait_for_a_rate_is_not_measured_as_a_wait_for_a_slot(paced: Paced) 
     assert round(paced.store.next_waits()) == 1
     paced.now += 100
     assert round(paced.store.next_waits()) == 101
+
+
+def test_a_task_names_the_faster_rate_that_keeps_it_waiting(paced: Paced) -> None:
+    _, slow = paced.submit(2, rates={"api": "4/m"})
+    paced.run(5)
+    assert not paced.task(slow).warnings
+    for _ in range(8):
+        fast = paced.submit(rates={"api": "1/s"})
+        assert paced.run(5) == fast
+    (warning,) = paced.task(slow).warnings
+    assert warning.kind == "two-rates"
+    assert warning.message.startswith("the key api has two rates, 4/m and 1/s")
+    assert reason(paced, slow).endswith(f" or longer; {warning.message}")
+    assert "两种速率" in in_language(warning.message, "zh-CN")
+
+
+def test_an_equal_rate_or_one_that_is_no_longer_used_gives_no_warning(paced: Paced) -> None:
+    tasks = paced.submit(2, rates={"api": "1/s"}) + paced.submit(2, rates={"api": "60/m"})
+    paced.run(30)
+    tasks += paced.submit(2, rates={"api": "4/m"})
+    paced.run(30, latency=0.1)
+    assert [(paced.task(task).status, paced.task(task).warnings) for task in tasks] == [("SUCCESS", ())] * 6

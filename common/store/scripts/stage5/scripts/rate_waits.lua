@@ -28,10 +28,12 @@ end
 local function read_front(key, rate)
   local interval = Rates.interval_of(rate)
   local front = { ms = math.max(0, Rates.next_assignment(key, rate) - Time.now), faster = 0 }
+  front.faster_rate = Rates.faster_rate(key, rate)
   for _, other in ipairs(rates_by_key[key] or {}) do
     if Rates.interval_of(other) < interval then
       local size = redis.call('ZCARD', Parking.key_of(RateLines.line_of(key, other)))
       front.faster = front.faster + size
+      front.faster_rate = other
       front.ms = front.ms + size * Rates.interval_of(other)
     end
   end
@@ -80,10 +82,12 @@ local function longest_wait(id, behind)
   if not wait then
     return {}
   end
-  local may_be_longer = #waits > 1 or behind > 0 or limits or wait.faster > 0 or #lines == MOST_LINES
+  local faster_rate = fronts[wait.line].faster_rate
+  local may_be_longer = #waits > 1 or behind > 0 or limits or faster_rate or #lines == MOST_LINES
   local is_overdue = Time.now - tonumber(check) > OVERDUE
   local seconds = math.ceil(wait.ms / 1000)
-  return { wait.line, seconds, wait.ahead, wait.faster, #waits, may_be_longer and 1 or 0, is_overdue and 1 or 0 }
+  return { wait.line, seconds, wait.ahead, wait.faster, #waits, may_be_longer and 1 or 0, is_overdue and 1 or 0,
+    faster_rate or '' }
 end
 
 local found = {}
