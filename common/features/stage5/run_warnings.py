@@ -26,6 +26,7 @@ PARTIAL_ARTIFACTS = "partial-artifacts"
 TWO_RATES = "two-rates"
 ALLOWED_FAILURE = "allowed-failure"
 NOTHING_BEGUN = "nothing-begun"
+ROLLBACK_SKIPPED = "rollback-skipped"
 OLDER_REVISION = "older-revision"
 ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
 OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
@@ -54,7 +55,7 @@ def task_warnings(fields: Mapping[str, str]) -> Warnings:
     warnings = decode_warnings(fields.get("warnings"))
     if fields.get("status") == "SUCCESS" or not warnings:
         return warnings
-    return tuple(warning for warning in warnings if warning.kind in (DROPPED, TWO_RATES, *AT_START))
+    return tuple(warning for warning in warnings if warning.kind in (DROPPED, TWO_RATES, ROLLBACK_SKIPPED, *AT_START))
 
 
 def upload_lost(agent: str) -> str:
@@ -131,7 +132,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
         return clean_up_skipped(record["step"], record.get("when", "always"))
-    if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, SUBTASK_FAILED):
+    if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, ROLLBACK_SKIPPED, SUBTASK_FAILED):
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED, OLDER_REVISION):
         return _about_old_work(record)
@@ -176,6 +177,9 @@ def _about_failure(record: Mapping[str, Any]) -> str:
     if record["kind"] == NOTHING_BEGUN:
         english = "{} ran although none of the work that it guards had begun; if it is a rollback, check what it undid"
         return phrase("run-warning.nothing-begun", english, record["step"])
+    if record["kind"] == ROLLBACK_SKIPPED:
+        english = "{} was skipped, although {} had begun; check whether something must be undone"
+        return phrase("run-warning.rollback-skipped", english, record["step"], ", ".join(record["begun"]))
     count, ids = record["count"], record["ids"]
     english = "{} of its subtasks did not succeed: {}. `dts retry ID` runs one again"
     return phrase("family.failed", english, count, ", ".join([*ids, "…"][:count]))

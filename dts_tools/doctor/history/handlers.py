@@ -1,6 +1,7 @@
-"""Checks that what never began is not undone: I50. Internal.
+"""Checks that what never began is not undone, and that no rollback is skipped wrongly or silently: I50. Internal.
 
-Any earlier step counts as the guarded work, and so does a child run that was only opened.
+For a start, any earlier step counts as the guarded work, and so does a child run that was only opened.
+For a skip, only commands count. Skips because of `reached` belong to I41.
 """
 
 from collections.abc import Iterator
@@ -10,6 +11,7 @@ from common.domain.status import Verb
 from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I50, Violation
 from dts_tools.doctor.history.records import Entry, StoredTask, TaskRecords
+from dts_tools.doctor.history.rollbacks import real_starts
 from dts_tools.doctor.history.trust import Lookup
 
 
@@ -22,7 +24,11 @@ class HandlerCheck:
         """The needs of each step, and the times of its starts."""
         self._handlers: list[tuple[str, StoredTask, Entry]] = []
         """Each start of a step with `when: failure`."""
-        self._starts_before = lru_cache(maxsize=100)(self._find_starts)
+        self._skips: list[tuple[str, StoredTask, Entry]] = []
+        """Each such step that is skipped now."""
+        self._work: dict[str, list[float]] = {}
+        """When the commands of each step have started, unless it is a handler."""
+        self._steps_before = lru_cache(maxsize=100)(self._find_steps)
 
     def note(self, life: TaskRecords) -> None:
         """Record a task."""
@@ -32,28 +38,51 @@ class HandlerCheck:
         self._steps[life.task_id] = task.needs, [entry.at for entry in starts]
         if task.when == "failure":
             self._handlers += [(life.task_id, task, entry) for entry in starts if entry.at < self._now]
+            last = life.entries[-1]
+            if last.verb is Verb.JUDGE and last.after.final and last.at < self._now and not task.reached:
+                self._skips.append((life.task_id, task, last))
+        elif task.when != "always":
+            self._work[life.task_id] = [entry.at for entry in real_starts(life.entries)]
 
     def violations(self) -> Iterator[Violation]:
-        """Yield the handlers that ran without a reason."""
+        """Yield the handlers that ran without a reason, or were skipped in spite of one."""
+        for task_id, task, skip in self._skips:
+            if seen := self._why_wrong(task_id, task, skip):
+                yield Violation(I50, task_id, seen, (skip.raw,))
         for task_id, task, start in self._handlers:
             since, machine = self._lookup(f"task:{task_id}", "checkedSince", "title")
-            before = self._starts_before(task.needs)
+            before = self._steps_before(task.needs)
             if before is None or not 0 < to_seconds_or_zero(since) <= start.at:
                 continue
-            latest = max((at for at in before if at <= start.at), default=0.0)
+            latest = max((at for step in before for at in self._steps[step][1] if at <= start.at), default=0.0)
             if machine and not latest:
                 yield Violation(I50, task_id, f"it ran on {machine}, although nothing had begun", (start.raw,))
             elif latest < to_seconds_or_zero(task.undoes_since) < start.at:
                 yield Violation(I50, task_id, "it ran after a retry in which nothing began", (start.raw,))
 
-    def _find_starts(self, needs: tuple[str, ...]) -> list[float] | None:
-        """Return the starts of these tasks and of all that they need; None if one of them has left Redis."""
-        found: list[float] = []
+    def _why_wrong(self, task_id: str, task: StoredTask, skip: Entry) -> str:
+        ruled_out_at, undone_at, warning, ended_at = self._lookup(
+            f"task:{task_id}", "ruledOutAt", "undoneAt", "runWarning", "finishedAt"
+        )
+        # Otherwise it was skipped for another reason or by an earlier release, or was retried during the check.
+        if not to_seconds_or_zero(ruled_out_at) == to_seconds_or_zero(ended_at) == skip.at:
+            return ""
+        since = to_seconds_or_zero(max(undone_at, task.undoes_since))
+        before = self._steps_before(task.needs) or ()
+        begun = {step for step in before if any(since < at <= skip.at for at in self._work.get(step, ()))}
+        # A resolved step may need another one only for its value.
+        if (named := begun.intersection(task.needs)) and not task.is_step:
+            return f"it was skipped, although it needs {min(named)}, which had begun"
+        if begun and not warning:
+            return f"it was skipped without a warning, although {min(begun)} had begun"
+        return ""
+
+    def _find_steps(self, needs: tuple[str, ...]) -> set[str] | None:
+        """Return these tasks and all that they need; None if one of them has left Redis."""
         seen, level = set[str](), set(needs)
         while level:
             if not level <= self._steps.keys():
                 return None
             seen |= level
-            found += [at for task_id in level for at in self._steps[task_id][1]]
             level = {need for task_id in level for need in self._steps[task_id][0]} - seen
-        return found
+        return seen

@@ -85,7 +85,7 @@ I48 = Invariant("I48", "a child run has the revisions that its step has recorded
 I49 = Invariant(
     "I49", "only a running attempt stores progress; later ones get it, until a manual retry", more=RecordKind.JOURNAL
 )
-I50 = Invariant("I50", "if nothing has begun, no rollback with onEach runs, and after a retry no other one either")
+I50 = Invariant("I50", "a rollback with onEach or after a retry runs only if work has begun; a skip then warns")
 I51 = Invariant("I51", "attempts start no faster than their rates allow")
 
 INVARIANTS = (

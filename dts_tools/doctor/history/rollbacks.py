@@ -60,9 +60,9 @@ def _check(task_id: str, stored: StoredTask, own: Sequence[Entry], rollout: Sequ
             seen = f"it ran, although {stored.reached} never began"
         elif entry.more.get("because") == f"{stored.reached} never began":
             since = max((end.at for end in own if end.after is Status.SUCCESS and end.at <= entry.at), default=0.0)
-            if any(since < start.at < entry.at for start in _real_starts(rollout)):
+            if any(since < start.at < entry.at for start in real_starts(rollout)):
                 seen = f"it was skipped, although {stored.reached} had begun"
-        elif stored.when == "failure" and entry in _real_starts(own):
+        elif stored.when == "failure" and entry in real_starts(own):
             undone_at = entry.at
         elif undone_at and "follows" in entry.more and not any(undone_at <= at <= entry.at for at in retries):
             seen = f"it has rolled {stored.reached} back, but the retry did not redo that task"
@@ -81,7 +81,8 @@ def _undone_twice(
             yield Violation(I41, task_id, f"{stored.reached} has not begun since its last rollback", (entry.raw,))
 
 
-def _real_starts(entries: Sequence[Entry]) -> list[Entry]:
+def real_starts(entries: Sequence[Entry]) -> list[Entry]:
+    """Return the starts of commands, without those that an agent could not start."""
     failed = {entry.attempt for entry in entries if entry.more.get("reason") == Reason.SPAWN_ERROR}
     return [entry for entry in entries if entry.verb is Verb.START and entry.attempt not in failed]
 

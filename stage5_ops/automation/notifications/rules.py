@@ -15,9 +15,11 @@ from common.features.queries.hold import last_hold_began
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
+    CLEAN_UP_SKIPPED,
     GUEST,
     LEFT_OUT,
     NOTHING_BEGUN,
+    ROLLBACK_SKIPPED,
     SUBTASK_FAILED,
     Warnings,
     task_warnings,
@@ -514,11 +516,12 @@ def _job_of_run(run_name: str | None) -> str:
 
 
 def _error_of_workflow(failed: Sequence[str], warnings: Warnings) -> str | None:
-    """Name the failed steps, and a handler that may have undone the work of an earlier run."""
+    """Name the failed steps, a handler that may have undone the work of an earlier run, and skipped ones."""
     if not failed:
         return None
     needless = [warning.message for warning in warnings if warning.kind == NOTHING_BEGUN]
-    return ". ".join([f"failed: {', '.join(failed[:10])}", *needless[:1]])
+    skipped = [warning.message for warning in warnings if warning.kind in (ROLLBACK_SKIPPED, CLEAN_UP_SKIPPED)]
+    return ". ".join([f"failed: {', '.join(failed[:10])}", *needless[:1], *skipped[:3]])
 
 
 def _left_out(payload: Mapping[str, Any], workflow: StoredWorkflow | None) -> Warnings:

@@ -1,6 +1,6 @@
 -- Skips handlers whose work never began. A handler is a step with `when: failure` or `when: always`.
 -- It guards the steps that it needs, and in place of a skipped one the steps that this one needs. A handler that works on
--- machines guards the nearest rollouts before it instead, if there are any, because a build changes no machine.
+-- machines takes each need by itself, and guards the nearest rollouts that it leads to, if there are any.
 -- Its field `undoesSince` is the time of the retry that it follows, and `undoneAt` that of the retry after its last success.
 local Beginnings = require 'stage5.beginnings'
 local Status = require 'lib.status'
@@ -24,8 +24,19 @@ local function guarded_work_began(before, on_machines)
   return before.needed
 end
 
+local MOST_NAMED = 10
+local function add_names(found, names)
+  for _, name in ipairs(names or {}) do
+    found.any = found.any or {}
+    if not found.any[name] and #found.any < MOST_NAMED then
+      found.any[name] = true
+      table.insert(found.any, name)
+    end
+  end
+end
+
 -- Describes what has begun since a time among the tasks that a field `needs` leads to: `any` of them, a `needed` one,
--- or a `rollout` or a step after it. Machines and shards have the same field, so it is examined once.
+-- or a `rollout` or a step after it. `any` lists their steps. Machines have the same field, so it is examined once.
 local examined = {}
 local function examine(needs, workflow, since)
   examined[since] = examined[since] or {}
@@ -42,7 +53,8 @@ local function examine(needs, workflow, since)
     local is_idle = is_handler and task.status == 'SUCCESS' and not guarded_work_began(before, true)
     local began = not is_idle and Beginnings.began_since(task.key, since)
     local passes_on = is_idle or was_passed_over(task, workflow)
-    found.any = found.any or began or before.any
+    add_names(found, began and { step_of(id, workflow) })
+    add_names(found, before.any)
     found.needed = found.needed or began or passes_on and before.needed
     if not is_idle and Beginnings.is_rollout(id, workflow) then
       found.has_rollout = true
@@ -53,6 +65,30 @@ local function examine(needs, workflow, since)
     end
   end
   return found
+end
+
+-- A reference to a value adds its step to `needs`. That does not ask for the rollback of a build that has succeeded.
+local function only_supplies_value(id, workflow, plan)
+  local reference = '"task":' .. cjson.encode(step_of(id, workflow))
+  return string.find(plan, reference, 1, true) and hmget(space .. 'task:' .. id, 'status') == 'SUCCESS'
+end
+
+-- Returns whether a rollback on machines would run if it had only one of its needs. So more needs never turn it off.
+local verdicts = {}
+local function one_need_suffices(task, since)
+  local plan = hmget(task.key, 'step') or ''
+  local question = since .. task.needs .. plan
+  if verdicts[question] == nil then
+    verdicts[question] = false
+    for _, id in ipairs(decoded(task.needs)) do
+      local before = examine(cjson.encode({ id }), task.workflow, since)
+      if guarded_work_began(before, true) and not only_supplies_value(id, task.workflow, plan) then
+        verdicts[question] = true
+        break
+      end
+    end
+  end
+  return verdicts[question]
 end
 
 -- Returns whether a handler follows a retry in which nothing before it has begun.
@@ -78,12 +114,55 @@ local function warn_again(task)
   end
 end
 
+-- Describes all tasks of a step with `reached`: whether one `has_work`, and the latest `undone_at`.
+local surveyed = {}
+local function survey_machines(task)
+  local prefix = string.match(task.key, '^(.*%.)%d+$')
+  if not surveyed[prefix] then
+    local step = { undone_at = '' }
+    for number = 0, math.huge do
+      local reached, undone_at = hmget(prefix .. number, 'reached', 'undoneAt')
+      if not reached then
+        break
+      end
+      step.has_work = step.has_work or Beginnings.ever_began(space .. 'task:' .. reached)
+      if undone_at and undone_at > step.undone_at then
+        step.undone_at = undone_at
+      end
+    end
+    surveyed[prefix] = step
+  end
+  return surveyed[prefix]
+end
+
+-- Returns the names of the steps that have begun before a skipped rollback, and that it has not undone; or nothing.
+local function steps_left_behind(task)
+  if not task.reached then
+    return examine(task.needs, task.workflow, hmget(task.key, 'undoneAt') or '').any
+  elseif Beginnings.ever_began(space .. 'task:' .. task.reached) then
+    return { step_of(task.reached, task.workflow) }
+  end
+  -- Leaving out only some machines is the purpose of `reached`.
+  local step = survey_machines(task)
+  return not step.has_work and examine(task.needs, task.workflow, step.undone_at).any
+end
+
+local function warn_of_skip(task)
+  redis.call('HSET', task.key, 'ruledOutAt', Time.stamp) -- For the history checker.
+  local begun = steps_left_behind(task)
+  -- A single command that has run needlessly keeps that warning.
+  if begun and not hmget(task.key, 'runWarning') then
+    redis.call('HSET', task.key, 'runWarning', '{"kind":"rollback-skipped","step":'
+      .. cjson.encode(step_of(task.id, task.workflow)) .. ',"begun":' .. cjson.encode({ unpack(begun) })
+      .. ',"message":"a rollback was skipped although a step had begun"}\n')
+    Warnings.warn_of_step(task.key)
+  end
+end
+
 local NOTHING_BEGAN = 'none of the work that it guards has begun'
 
--- Called with a handler or a task with `reached` whose needs have ended with these `causes` (lib/judging.lua). Returns
--- the causes for which it is skipped, or nothing. A single command may be an alarm, so it runs with a warning.
-local function check(task, causes)
-  redis.call('HSETNX', task.key, 'checkedSince', Time.stamp) -- For the history checker.
+-- A single command may be an alarm, so it runs with a warning.
+local function why_needless(task, causes)
   if task.when == 'failure' and follows_idle_retry(task) then
     warn_again(task)
     return { why = 'nothing has begun since the retry' }
@@ -102,9 +181,20 @@ local function check(task, causes)
   elseif guarded_work_began(before, on_machines) then
     return
   elseif on_machines then
-    return { why = NOTHING_BEGAN }
+    return not one_need_suffices(task, undone_at or '') and { why = NOTHING_BEGAN }
   end
   warn(task)
+end
+
+-- Called with a handler or a task with `reached` whose needs have ended with these `causes` (lib/judging.lua). Returns
+-- the causes for which it is skipped, or nothing.
+local function check(task, causes)
+  redis.call('HSETNX', task.key, 'checkedSince', Time.stamp) -- For the history checker.
+  local needless = why_needless(task, causes)
+  if needless and task.when == 'failure' then
+    warn_of_skip(task)
+  end
+  return needless
 end
 
 local ended = {}

@@ -258,3 +258,14 @@ def test_the_message_of_a_failure_names_a_rollback_that_had_nothing_to_undo(comp
     company.work()
     assert company.sent() == [("workflow.failed", OPS)]
     assert company.body["data"]["error"].startswith("failed: deploy. undo ran although none of the work")
+
+
+def test_the_message_of_a_failure_names_a_skipped_rollback(company: Company) -> None:
+    deploy = {"needs": ["stop"], "onEach": True}
+    workflow = steps(stop={}, deploy=deploy, undo={"needs": ["deploy"], "when": "failure", "onEach": True})
+    company.put("release", workflow=workflow | {"notify": OPS})
+    run = company.start("release")
+    company.ends(company.run(f"{run}.stop"), failure(Reason.EXIT_CODE, "exit code 1", exit_code=1))
+    company.work()
+    assert company.sent() == [("workflow.failed", OPS)]
+    assert company.body["data"]["error"].startswith("failed: stop. undo was skipped, although stop had begun")

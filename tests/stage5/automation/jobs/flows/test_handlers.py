@@ -13,6 +13,7 @@ from tests.support.store_clock import next_millisecond
 
 EACH: dict[str, Any] = {"onEach": ["web1", "web2"]}
 ASKS, BACK = {"approval": True}, {"needs": "go", "when": "failure"}
+CANARY = {"labels": {"dts.agent": "web1"}}
 LONG_AGO = "2000-01-01T00:00:00.000Z"
 
 
@@ -51,7 +52,8 @@ def miss_deadline(flows: Flows, task_id: str) -> None:
 @pytest.mark.parametrize(
     ("build", "go", "back"),
     [
-        ({}, EACH | ASKS, EACH | {"needs": ["build", "go"]}),
+        ({}, EACH | ASKS, EACH),
+        ({"returns": "json"}, EACH | ASKS, EACH | {"params": {"package": {"task": "build"}}}),
         (EACH, EACH | ASKS | {"atOnce": 1, "stopAfter": 1}, EACH),
         ({}, ASKS, EACH),
         ({}, {"job": "asks"}, EACH),
@@ -64,6 +66,7 @@ def test_no_machine_is_rolled_back_if_nobody_approves(flows: Flows, build: Any, 
     run = start(flows, {"build": build, "go": go | {"needs": "build"}, "back": BACK | back})
     flows.finish_all()
     assert (nobody_decides(flows), flows.store.workflow_status(run)) == ("", "FAILED")
+    assert "build had begun" in warnings(flows, run)[0]
 
 
 @pytest.mark.parametrize("go", [EACH, {"job": "rollout"}])
@@ -171,3 +174,71 @@ def test_reached_tells_a_build_from_a_deploy_to_one_machine(flows: Flows, failin
     back = BACK | {"onEach": {"reached": "go"}}
     start(flows, {"build": {}, "go": {"onEach": ["web1"], "needs": "build"}, "back": back})
     assert play(flows, failing) == ran
+
+
+def start_with_canary(flows: Flows, canary: dict[str, Any], named: str = "canary") -> str:
+    steps = {"canary": canary, "smoke": {"needs": "canary"}, "go": EACH | ASKS | {"needs": "smoke"}}
+    return start(flows, steps | {"back": EACH | BACK | {"needs": [named, "go"]}})
+
+
+@pytest.mark.parametrize("named", ["canary", "smoke"])
+@pytest.mark.parametrize("canary", [CANARY, {"forEach": [1]}, {"job": "steps"}])
+def test_a_failed_canary_is_rolled_back_each_time(flows: Flows, canary: dict[str, Any], named: str) -> None:
+    flows.put_flow("steps", {"a": CANARY})
+    run = start_with_canary(flows, canary, named)
+    for _ in range(2):
+        flows.finish(flows.ready()[0], ok=False)
+        assert (play(flows), warnings(flows, run)) == ("back.0 back.1", [])
+        flows.service.retry_workflow(run, ANN)
+
+
+def test_a_canary_is_rolled_back_if_nobody_approves_the_rest(flows: Flows) -> None:
+    start_with_canary(flows, CANARY)
+    flows.finish_all()
+    assert nobody_decides(flows) == "back back"
+
+
+def test_a_canary_that_never_began_needs_no_rollback_and_no_warning(flows: Flows) -> None:
+    run = start_with_canary(flows, CANARY | ASKS)
+    assert (nobody_decides(flows), warnings(flows, run)) == ("", [])
+
+
+@pytest.mark.parametrize("job", ["release", "outer"])
+@pytest.mark.parametrize("place", [EACH, {"onEach": {"reached": "go"}}])
+def test_a_run_names_its_skipped_rollback_until_a_retry_succeeds(flows: Flows, place: Any, job: str) -> None:
+    flows.put_flow("release", {"stop": {}, "go": EACH | ASKS | {"needs": "stop"}, "back": place | BACK})
+    flows.put_flow("middle", {"a": {"job": "release"}})
+    flows.put_flow("outer", {"a": {"job": "middle"}})
+    run = flows.run(job)
+    flows.finish_all()
+    for _ in range(2):
+        assert nobody_decides(flows) == ""
+        (warning,) = warnings(flows, run)
+        assert "back was skipped, although stop had begun" in warning
+        flows.service.retry_workflow(run, ANN)
+    flows.approvals.approve_task(requests(flows)[0], BOB)
+    flows.finish_all()
+    assert (flows.store.workflow_status(run), warnings(flows, run)) == ("SUCCESS", [])
+
+
+def test_a_machine_that_was_not_reached_causes_no_warning(flows: Flows) -> None:
+    go = EACH | ASKS | {"needs": "build", "atOnce": 1, "stopAfter": 1}
+    run = start(flows, {"build": {}, "go": go, "back": BACK | {"onEach": {"reached": "go"}}})
+    flows.finish_all()
+    flows.approvals.approve_task(requests(flows)[0], BOB)
+    assert (play(flows, "go.0"), warnings(flows, run)) == ("go.0 back.0", [])
+    flows.service.retry_workflow(run, ANN)
+    assert (nobody_decides(flows), warnings(flows, run)) == ("", [])
+
+
+@pytest.mark.parametrize("named", [False, True])
+def test_the_checker_finds_a_skip_that_is_wrong_or_silent(flows: Flows, named: bool) -> None:
+    run = start(flows, {"canary": CANARY, "go": EACH | {"needs": "canary"}, "back": EACH | BACK})
+    play(flows, "canary")
+    next_millisecond(flows.redis)
+    assert flows.violations() == []
+    if named:
+        flows.redis.hset(flows.keys.task(f"{run}.back.0"), "needs", json.dumps([f"{run}.canary"]))
+    else:
+        flows.redis.hdel(flows.keys.task(f"{run}.back.0"), "runWarning")
+    assert {violation[:3] for violation in flows.violations()} == {"I50"}

@@ -33,6 +33,8 @@ class Round:
     begun: set[str] = field(default_factory=set)
     work_has_failed: bool = False
     """A step has failed that is no handler."""
+    undo_was_skipped: bool = False
+    """On all its machines."""
 
 
 @dataclass(eq=False)
@@ -147,7 +149,7 @@ class ReleaseModel:
 
     def _guarded_work_began(self, handler: Command) -> bool:
         release = handler.release
-        if handler.step == "tidy":
+        if handler.step == "tidy" or self.shape.undo_needs_all:
             return bool(release.begun.difference(HANDLERS))
         # Without onEach, `staging` and `deploy` look exactly like a deploy and its check.
         stopped_in_staging = "staging" in release.begun and not self.is_staged(release)
@@ -177,6 +179,9 @@ class ReleaseModel:
             assert _names(warnings, "older-revision", "deploy"), "a run begins with an older revision without a warning"
         for machine in release.downgraded:
             assert _names(warnings, "newer-run", machine), "a machine gets an older version without a warning"
+        if _names(warnings, "rollback-skipped", "undo"):
+            assert release.begun.difference(HANDLERS), "a run in which nothing began warns of its skipped rollback"
+            assert status is not Status.SUCCESS, "a green run warns of its skipped rollback"
         if status is Status.SUCCESS:
             assert "deploy" in release.begun, "a run succeeds without its work"
             if self.shape.deploy == "each":
@@ -197,8 +202,11 @@ class ReleaseModel:
         undo = self.shape.undo
         if undo == "reached" and "deploy" in begun and not release.to_undo - (self.world.machines - self.world.off):
             assert release.to_undo <= release.undo_tried, "a machine is not rolled back"
-        if undo == "each" and "deploy" in begun and not release.round.is_retry:
-            assert "undo" in begun, "a failed deploy is not rolled back"
+        named = {"staging", "deploy"} if self.shape.undo_needs_all else {"deploy"}
+        if undo == "each" and named & begun and not release.round.is_retry:
+            assert "undo" in begun, "a failed canary or deploy is not rolled back"
+        if release.round.undo_was_skipped and begun.difference(HANDLERS):
+            assert _names(warnings, "rollback-skipped", "undo"), "a rollback is skipped without a warning"
         may_run = release.round.had_turn and (release.approved or self.shape.approval != "job")
         if undo == "single" and may_run and not (release.round.is_retry or release.round.gave_up_in_line):
             assert "undo" in begun, "an alarm does not run after a first failure"

@@ -126,6 +126,7 @@ class ReleaseStory(Story):
                 self.green.add(release.id)
             failed = {step for run, step in map(self.locate, cluster.tasks(Status.FAILED)) if run is release}
             release.round.work_has_failed = bool(failed.difference(HANDLERS))
+            release.round.undo_was_skipped = self.is_undo_skipped(release)
             self.model.run_ends(release, status, cluster.warnings(release.id))
         self.model.pass_turn()
         working = {release for release, step in left if step not in HANDLERS or step in release.round.retried_steps}
@@ -134,6 +135,10 @@ class ReleaseStory(Story):
                 release.round.gave_up_in_line = True
         for task_id in self.requests:
             self.model.asks(*self.locate(task_id))
+
+    def is_undo_skipped(self, release: Release) -> bool:
+        run = self.cluster.service.workflow(release.id) or {}
+        return {task["skipped"] for task in run.get("tasks", ()) if task["name"].startswith("undo")} == {True}
 
     def find_new_runs(self) -> None:
         cluster = self.cluster
