@@ -1,6 +1,6 @@
 """Checks by the audit log that a secret was given only to tasks that may have it: I23. Internal.
 
-For secrets that went to an outdated revision, it checks the first start after a task's last retry, while the next
+For secrets that went to an outdated revision, it checks the first start after a task's last retry, while that
 revision is kept. It leaves out removed jobs.
 """
 
@@ -16,6 +16,7 @@ from common.domain.attempt import Attempt
 from common.domain.status import Verb
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.origin import Origin
+from common.features.stage5.jobs.rewording import differ_only_in_texts
 from common.features.stage5.trust import ORIGIN
 from common.store.keys import Keys
 from common.text.name_patterns import matches
@@ -111,10 +112,21 @@ def _why_outdated(lookup: Lookup, task: Mapping[str, str], entries: Sequence[Ent
     if task["workflow"] and task["trusted"] and not retried:
         created, trusted, job = lookup(f"workflow:{task['workflow']}", "createdAt", "trusted", "job")
         did = "kept waiting" if created == task["createdAt"] and not trusted and job != task["job"] else ""
-    (following,) = lookup(f"job:{task['job']}:revisions", f"{int(task['jobRevision']) + 1}:about") if did else ("",)
-    if following and to_seconds(json.loads(following)["updatedAt"]) < start.at:
+    if did and _was_changed(lookup, task["job"], int(task["jobRevision"]), start.at):
         return f"although its job had changed, and it was {did} without an admin naming it"
     return ""
+
+
+def _was_changed(lookup: Lookup, job_id: str, revision: int, before: float) -> bool:
+    """Return whether more than the job's titles and descriptions had changed between a revision and a time."""
+    key = f"job:{job_id}:revisions"
+    while True:
+        old, new, about = lookup(key, str(revision), str(revision + 1), f"{revision + 1}:about")
+        if not (old and about) or to_seconds(json.loads(about)["updatedAt"]) >= before:
+            return False
+        if not differ_only_in_texts([old, new]):
+            return True
+        revision += 1
 
 
 def _against_rules(

@@ -1,15 +1,19 @@
 """Checks who may use a secret: when a task is submitted, and again at the start gate. Internal."""
 
+import json
 from collections.abc import Iterable, Mapping
 
 from common.domain.errors import Rejected
 from common.domain.task import TaskSpec
 from common.features.notifications.receivers import NotifyValue, secrets_of_receivers
 from common.features.stage5.jobs.job_run import JobRun
+from common.features.stage5.jobs.rewording import differ_only_in_texts
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
 from common.text.phrases import phrase
+from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.store import Secret, SecretStore
+from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.jobs import JobHash, read_job
 
 
@@ -40,6 +44,23 @@ def present_revision(store: TaskStore, run: JobRun, since: str = "") -> str:
     return job.revision_text
 
 
+def is_only_reworded(store: TaskStore, job_id: str, revision: int, created_at: str = "") -> bool:
+    """Return whether the job has newer revisions, and all of them change only titles and descriptions.
+
+    A revision that was written after `created_at` is not the run's, but has got its number after a restore.
+    """
+    present = int(read_job(store, job_id, JobHash.revision_text).revision_text or 0)
+    key = JobKeys(store.keys).revisions(job_id)
+    with redis_errors():
+        about = store.redis.hget(key, f"{revision}:about")
+        if not about or present <= revision:
+            return False
+        if created_at and json.loads(about)["updatedAt"] > created_at:
+            return False
+        definitions = store.redis.hmget(key, [str(number) for number in range(revision, present + 1)])
+    return differ_only_in_texts([str(definition or "") for definition in definitions])
+
+
 def why_outdated(store: TaskStore, task_id: str, spec: TaskSpec, run: JobRun | None, created_at: str = "") -> str:
     """Return why this run does not get its secrets, if its job has changed since. Otherwise return ''.
 
@@ -49,6 +70,8 @@ def why_outdated(store: TaskStore, task_id: str, spec: TaskSpec, run: JobRun | N
     if not run or not spec.secret_names:
         return ""
     if present_revision(store, run, created_at) == str(run.revision):
+        return ""
+    if is_only_reworded(store, run.job_id, run.revision, created_at):
         return ""
     found = SecretStore(store).read(spec.secret_names)
     for name in spec.secret_names:

@@ -15,6 +15,7 @@ from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
+from stage5_ops.access.secrets.checks import is_only_reworded
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.protection import Protection
@@ -52,7 +53,8 @@ class Pins:
             if not earlier or earlier.job.digest() != kept["digest"]:
                 english = "this run uses revision {} of the job {}, which is no longer stored; start a new run"
                 raise InvalidWorkflow(phrase("nested.revision-gone", english, kept["number"], repr(job_id)))
-            if self.guards_secrets and any(task.secret_names for task in earlier.job.tasks.values()):
+            is_guarded = self.guards_secrets and any(task.secret_names for task in earlier.job.tasks.values())
+            if is_guarded and not is_only_reworded(store, job_id, kept["number"]):
                 english = "the job {} has secrets, and was changed since this run began; start a new run"
                 raise InvalidWorkflow(phrase("nested.revision-secrets", english, repr(job_id)))
             return replace(earlier.current, trusted=kept["trusted"])

@@ -156,7 +156,10 @@ def test_a_copy_brings_nothing_of_an_operators_revision_into_the_admins(office: 
     assert stored.workflow.notify is None
 
 
-def test_a_revision_whose_number_was_used_again_after_a_restore_is_an_older_one(office: Office) -> None:
+@pytest.mark.parametrize("description", ["", "Reworded"])
+def test_a_revision_whose_number_was_used_again_after_a_restore_is_an_older_one(
+    office: Office, description: str
+) -> None:
     """The archive can be newer than the backup. Then it has runs of revisions that the store has forgotten."""
     redis = office.store.redis
     backup = redis.hgetall("job:ship")
@@ -166,6 +169,7 @@ def test_a_revision_whose_number_was_used_again_after_a_restore_is_an_older_one(
     restored = office.store.now()
     until(lambda: office.store.now() > restored + 0.002, within=60)
     assert office.put("root", "jobs/ship", task=MENDED, approval={})["revision"] == 2
+    office.put("root", "jobs/ship", task=MENDED, approval={}, description=description)
 
     office.post("ann", f"tasks/{run}/retry")
 
@@ -184,3 +188,24 @@ def test_an_admin_who_stores_a_removed_job_again_decides_on_its_approval(office:
     office.put("root", "jobs/wipe", task=PLAIN)
 
     assert office.runs(run)
+
+
+def test_new_titles_and_descriptions_leave_a_retry_its_secret(office: Office) -> None:
+    day = {"optional": True}
+    office.put("root", "jobs/ship", task=SHIP, params={"day": day})
+    run = office.failed("ship")
+    office.put("root", "jobs/ship", task=SHIP, params={"day": day | {"description": "When"}}, title="Ship")
+
+    office.post("ann", f"tasks/{run}/retry")
+
+    assert office.given(run).secrets == KEY
+
+
+@pytest.mark.parametrize(
+    "change", [{"task": MENDED}, {"task": SHIP | {"env": {"title": "x"}}}, {"params": {"description": {}}}]
+)
+def test_a_new_description_hides_no_other_change(office: Office, change: dict[str, object]) -> None:
+    run = office.failed("ship")
+    for description in ("First", "Second"):
+        office.put("root", "jobs/ship", **{"task": SHIP, **change}, description=description)
+        assert "job ship" in office.refused("ann", "POST", f"tasks/{run}/retry")

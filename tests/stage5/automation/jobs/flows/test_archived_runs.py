@@ -14,7 +14,7 @@ from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.runs.recent import recent_tasks
-from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
+from tests.stage5.access.trust.office import KEY, MENDED, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting
 from tests.stage5.automation.notifications.test_causes import LINE, OPS, fail, messages, nested
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
@@ -117,6 +117,29 @@ def test_an_operator_cannot_keep_an_old_child_job_with_a_secret_waiting(office: 
     office.flow("release", {"a": MENDED})
     office.finish("w.a")
     assert office.now("w.go")["error"].endswith("was changed since this run began; start a new run")
+
+
+def child_of_go(office: Nesting, run: str) -> str:
+    office.settle()
+    return str(office.get(f"workflows/{run}")["tasks"][1]["child"])
+
+
+@pytest.mark.parametrize("had_started", [False, True])
+def test_a_new_description_does_not_stop_the_retry_of_a_child_with_a_secret(office: Nesting, had_started: bool) -> None:
+    office.flow("release", {"a": SHIP})
+    office.flow("outer", {"build": {}, "go": {"job": "release", "needs": ["build"]}})
+    run = office.start("outer")
+    office.given(f"{run}.build", fails=not had_started)
+    if had_started:
+        office.given(child_of_go(office, run) + ".a", fails=True)
+    office.settle()
+    office.flow("release", {"a": SHIP}, description="Ships it")
+
+    office.post("ann", f"workflows/{run}/retry")
+    if not had_started:
+        office.given(f"{run}.build")
+
+    assert office.given(child_of_go(office, run) + ".a").secrets == KEY
 
 
 def test_a_retried_child_run_asks_again_before_it_gets_its_secret(office: Nesting) -> None:
