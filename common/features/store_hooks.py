@@ -5,6 +5,7 @@ common/store/scripts/hooks.lua has the hooks of the scripts.
 """
 
 import json
+from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
@@ -89,6 +90,7 @@ def decode_state(fields: dict[str, str]) -> dict[str, Any]:
         "wait_until": "",
         "unreachable_since": "",
         "job": None,
+        "child_revisions": _child_revisions(fields.get("step", "")),
         "late_at": fields.get("lateAt", ""),
         "late": "late" in fields,
         "warnings": (),
@@ -137,3 +139,11 @@ def add_reasons(redis: "Redis", keys: "Keys", parked: list[dict[str, str]]) -> N
     from common.features.stage5.rate_waits import add_rate_reasons
 
     add_rate_reasons(redis, keys, parked)
+
+
+def _child_revisions(plan: str) -> dict[str, int]:
+    # Most steps have none, and their plans can be long. A task with a damaged plan can still be read.
+    if '"revisions"' in plan:
+        with suppress(ValueError, KeyError, TypeError, AttributeError):
+            return {job_id: kept["number"] for job_id, kept in json.loads(plan)["revisions"].items()}
+    return {}

@@ -6,7 +6,7 @@ from functools import cache, partial
 from typing import Any
 
 from common.domain.errors import DtsError
-from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
+from common.features.stage5.jobs.revisions import SEARCHED, older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import AT_START, NEWER_RUN, ROLLED_BACK
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.retry_progress import AFRESH, drops_progress
@@ -36,16 +36,21 @@ def revision_notes(connection: TaskConnection, *, task_ids: Sequence[str] = (), 
     def read_steps(run_id: str) -> WorkflowDocument | None:
         return with_steps(found) if (found := read_workflow(run_id)) else None
 
-    def runs() -> Iterator[Mapping[str, Any] | None]:
+    def runs(tasks: Sequence[Mapping[str, Any]]) -> Iterator[Mapping[str, Any] | None]:
         yield read_steps(workflow_id) if workflow_id else None
-        for task in filter(None, map(read_task, task_ids[:CHECKED])):
+        for task in tasks:
             yield task
             if task.get("workflow") and (around := read_workflow(task["workflow"])):
                 own = (entry for entry in around["tasks"] if entry["taskId"] == task["taskId"])
                 yield from (read_steps(entry["child"]) for entry in own if entry.get("child"))
 
     with suppress(DtsError):
-        parts = (part for run in runs() if run for part in retried_runs(run, read_task, read_steps))
+        tasks = list(filter(None, map(read_task, task_ids[:CHECKED])))
+        parts = [part for run in runs(tasks) if run for part in retried_runs(run, read_task, read_steps)]
+        # Tasks are looked up after their retry, when the steps behind them wait again.
+        run_ids = sorted({task["workflow"] for task in tasks if task.get("workflow")})
+        for run in filter(None, map(read_steps, run_ids[:SEARCHED])):
+            parts += retried_runs(run, read_task, read_steps, ("PENDING",))
         return older_revision_notes(parts, read_job)
     return []
 

@@ -13,6 +13,8 @@ class OtherFields(TypedDict):
     outputLimit: int
     retries: int
     logs: NotRequired[dict[str, Any]]
+    childRevisions: NotRequired[dict[str, int]]
+    """For a step that starts child runs: the revision of each job that they use."""
 
 
 @final

@@ -34,6 +34,8 @@ class Stage5State:
     """Internal. The task that has submitted it, and what it has submitted."""
     trust: Trust = field(default=UNTRUSTED, compare=False)
     """What the server has decided about it. Internal."""
+    child_revisions: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
+    """Internal. For a step that starts child runs: the revision of each job that they use."""
 
     @property
     def guest(self) -> str:

@@ -17,14 +17,16 @@ def commit_text(commit: str) -> str:
     return phrase("job.dirty-commit", "{} with uncommitted changes", short) if commit.endswith("-dirty") else short
 
 
-def retried_runs(run: Mapping[str, Any], read_task: Read, read_steps: Read) -> Iterator[Mapping[str, Any]]:
+def retried_runs(
+    run: Mapping[str, Any], read_task: Read, read_steps: Read, statuses: tuple[str, ...] = _RETRIED
+) -> Iterator[Mapping[str, Any]]:
     """Yield a run, and the steps and child runs that its retry would run.
 
-    `run` is a task, or a workflow with its `steps`.
+    `run` is a task, or a workflow with its `steps`. `statuses` are those of the steps that count.
     """
     yield run
-    for step in [step for step in run.get("steps", ()) if step["status"] in _RETRIED][:SEARCHED]:
-        task = next((task for task in step.get("tasks", ()) if task["status"] in _RETRIED), step)
+    for step in [step for step in run.get("steps", ()) if step["status"] in statuses][:SEARCHED]:
+        task = next((task for task in step.get("tasks", ()) if task["status"] in statuses), step)
         inner = read_steps(task["child"]) if task.get("child") else task.get("taskId") and read_task(task["taskId"])
         if inner:
             yield from retried_runs(inner, read_task, read_steps)
@@ -32,16 +34,23 @@ def retried_runs(run: Mapping[str, Any], read_task: Read, read_steps: Read) -> I
 
 def older_revision_notes(runs: Iterable[Mapping[str, Any]], read_job: Read) -> list[str]:
     """Return a note for each revision of these runs that is not the newest of its job."""
+    runs = list(runs)
     of_jobs = [run for run in runs if run.get("job")]
     # Their steps get the newest revisions at the first turn.
     in_line = {run["workflowId"] for run in of_jobs if _has_not_begun_in_line(run, read_job)}
-    revisions = [(run["job"]["jobId"], run["job"]["revision"]) for run in of_jobs if run.get("workflow") not in in_line]
+    revisions = [revision for run in runs if run.get("workflow") not in in_line for revision in _revisions_of(run)]
     english = "A retry of {} runs revision {}; the newest is {}. To use that one, start a new run."
     return [
         phrase("job.older-revision", english, job_id, revision, job["revision"])
         for job_id, revision in dict.fromkeys(revisions)
         if (job := read_job(job_id)) and job["revision"] > revision
     ]
+
+
+def _revisions_of(run: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
+    if job := run.get("job"):
+        yield job["jobId"], job["revision"]
+    yield from run.get("childRevisions", {}).items()
 
 
 def _has_not_begun_in_line(run: Mapping[str, Any], read_job: Read) -> bool:

@@ -6,7 +6,7 @@ from itertools import takewhile
 from common.domain.errors import DtsError
 from common.domain.status import Status
 from common.features.queries.answers import TaskDocument
-from common.features.stage5.jobs.answers import JobRunDocument
+from common.features.queries.documents import task_document
 from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.run_warnings import newer_run
 from common.features.workflows.answers import StepDocument, WorkflowDocument
@@ -22,9 +22,9 @@ def retry_notes(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> lis
     """Return the notes about older revisions, progress and newer rollouts for a retry of this task or workflow."""
     service = visit.context.service
 
-    def read_task(task_id: str) -> dict[str, JobRunDocument | str] | None:
+    def read_task(task_id: str) -> TaskDocument | None:
         task = service.get(task_id)
-        return {"job": task.job.document(), "workflow": task.workflow} if task and task.job else None
+        return task_document(task) if task else None
 
     def tasks_of(run_id: str) -> list[StepDocument]:
         return listed_tasks(child["steps"]) if (child := service.workflow_steps(run_id)) else []

@@ -99,3 +99,20 @@ def test_a_retry_names_the_older_revision_of_a_child_run(site: Site, client: Cli
 
     assert f"{job_id}-inner runs revision 1; the newest is 2" in said
     assert said.count("revision") == 1
+
+
+@pytest.mark.parametrize(("job_id", "step"), [("unstarted-whole", ""), ("unstarted-step", ".build")])
+def test_a_retry_names_the_older_revision_of_a_child_that_had_not_started(
+    site: Site, client: Client, job_id: str, step: str
+) -> None:
+    client.put_job(f"{job_id}-deep", task={"content": "echo old"})
+    client.put_job(f"{job_id}-inner", workflow={"tasks": {"a": {"job": f"{job_id}-deep"}}})
+    ship = {"job": f"{job_id}-inner", "needs": ["build"]}
+    client.put_job(job_id, workflow={"tasks": {"build": {"content": "exit 1"}, "ship": ship}})
+    site.dts("run", job_id, "--wait")
+    client.put_job(f"{job_id}-deep", task={"content": "echo new"})
+
+    said = site.dts("retry", f"{job_id}#1{step}").stderr
+
+    assert f"{job_id}-deep runs revision 1; the newest is 2" in said
+    assert said.count("revision") == 1
