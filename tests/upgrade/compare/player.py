@@ -61,6 +61,7 @@ class Player(Flows):
         self._paths: dict[str, str] = {}
         """The path in the API of each task and run, by its name."""
         self._origins: dict[str, str] = {}
+        self._retried: set[str] = set()
         self._messages: list[tuple[str, Mapping[str, Any]]] = []
         self._state: set[Fact] = set()
         self._facts: list[Fact] = []
@@ -93,9 +94,12 @@ class Player(Flows):
         self._origins[run_id] = origin
 
     def do_retry(self, name: str, machine: str = "") -> None:
-        if name in self._paths and machine:
+        if name not in self._paths:
+            return
+        self._retried.add(name.partition(".")[0])
+        if machine:
             self._request("POST", f"{self._paths[name]}/machines", {"machine": machine})
-        elif name in self._paths:
+        else:
             self._request("POST", f"{self._paths[name]}/retry")
 
     def do_cancel(self, name: str) -> None:
@@ -189,6 +193,8 @@ class Player(Flows):
                 yield Fact("message", event, f"{sorted(names)} to {receiver}")
                 continue
             origin = self._origins.get(run_id, "a scheduled run" if data.get("schedule") else "another run")
+            if self._name(run_id) in self._retried:
+                origin = "a retry"
             about = f"{self._name(run_id)} to {receiver}"
             yield Fact("message", f"{event} about {origin}", about)
             for line in message_lines(body)[1:]:
