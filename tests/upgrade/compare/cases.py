@@ -1,5 +1,6 @@
 """The cases of the comparison. Each is a list of events that stays playable if any of them is left out."""
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import product
@@ -18,7 +19,9 @@ CHAT = {"notify": [URL + "chat"]}
 WORK: Event = {"do": "work"}
 APPROVE: Event = {"do": "decide", "approve": True}
 MACHINES: list[Event] = [{"do": "machine", "name": name, "role": "web"} for name in ("web1", "web2")]
-SAMPLE_VALUES = {"date": "2027-01-01", "integer": 1, "boolean": True, "agent": "web1", "list": ["web1"]}
+SAMPLE_VALUES = {"date": "2027-01-01", "integer": 1, "boolean": True, "agent": "web1"}
+SAMPLE_TEXTS = ("abc1234", "1.4.2", "1.4")
+NEED_SETUP = ("files", "dependencies", "secrets", "calendar")
 OUTPUTS = (
     "3 invoices differ\n",
     "rm: cannot remove 'old.lock': No such file or directory\n3 invoices differ\n",
@@ -37,7 +40,12 @@ INTERPRETERS = (["sh", "-c"], ["sh", "-c", "--"], ["sh", "-c", 'echo "$1"', "--"
 def all_cases(seeds: int) -> Iterator[tuple[str, list[Event]]]:
     """Yield each case with its name."""
     for seed in range(seeds):
-        yield f"release {seed}", release_case(Random(seed))
+        random = Random(seed)
+        shape = Shape.generate(random)
+        yield f"release {seed}", release_case(shape, random)
+        for step in ("staging", "deploy", "check"):
+            if shape.undo and shape.place(step):
+                yield f"release {seed} fails in {step}", failing_step_case(shape, step)
         yield f"schedule {seed}", schedule_case(Random(seed))
     for page in sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("examples/**/*.yaml")]):
         text = page.read_text()
@@ -49,12 +57,22 @@ def all_cases(seeds: int) -> Iterator[tuple[str, list[Event]]]:
         yield f"command {number}", [*_start(definition), WORK]
 
 
-def release_case(random: Random) -> list[Event]:
+def failing_step_case(shape: Shape, step: str) -> list[Event]:
+    """Random events seldom let one step fail in an otherwise quiet run."""
+    work = WORK | {"code": 1, "only": step}
+    moves = [APPROVE, work] if shape.approval else [work]
+    return _first_release(shape) + moves * 7
+
+
+def _first_release(shape: Shape) -> list[Event]:
+    jobs = [_put(shape.job(job, 1) | CHAT) for job in ("install", "build", "release")]
+    return [*MACHINES, *jobs, {"do": "run", "job": "build" if shape.follower else "release", "params": {"version": 1}}]
+
+
+def release_case(shape: Shape, random: Random) -> list[Event]:
     """Up to three releases, while people interfere, and machines and revisions change."""
-    shape = Shape.generate(random)
-    start = {"do": "run", "job": "build" if shape.follower else "release"}
-    events = [*MACHINES, *(_put(shape.job(job, 1) | CHAT) for job in ("install", "build", "release"))]
-    events.append(start | {"params": {"version": 1}})
+    events = _first_release(shape)
+    start = events[-1]
     for number in range(2, 22):
         runs = sum(event["do"] == "run" for event in events)
         run = f"release#{random.randint(1, runs)}"
@@ -138,18 +156,20 @@ def _definitions(blocks: list[str]) -> Iterator[dict[str, Any]]:
 
 
 def _as_request(part: Any) -> Any:
-    """Leave out `files`, which a client uploads. PyYAML reads the key `on` as true."""
+    """Leave out the fields that need an upload or an admin. PyYAML reads the key `on` as true."""
     if isinstance(part, list):
         return list(map(_as_request, part))
     if isinstance(part, dict):
-        return {"on" if key is True else key: _as_request(value) for key, value in part.items() if key != "files"}
+        return {
+            "on" if key is True else key: _as_request(value) for key, value in part.items() if key not in NEED_SETUP
+        }
     return part
 
 
 def _manual_cases(page: str, definitions: list[dict[str, Any]]) -> Iterator[tuple[str, list[Event]]]:
     for number, definition in enumerate(definitions, 1):
         others = [job for job in definitions if "jobId" in job and job is not definition]
-        named = [_put(job) for job in others if f"'job': '{job['jobId']}'" in str(definition)]
+        named = map(_put, others) if "'job':" in str(definition) else ()
         start = [*MACHINES, *named, *_start(definition)]
         yield f"{page} {number}", [*start, *[APPROVE, WORK] * 4]
         yield f"{page} {number} fails", [*start, APPROVE, WORK | {"code": 1}, WORK]
@@ -161,8 +181,17 @@ def _start(definition: dict[str, Any]) -> list[Event]:
     if "jobId" not in definition:
         return [{"do": "submit", "definition": definition}]
     required = {name: rule for name, rule in definition.get("params", {}).items() if "default" not in rule}
-    params = {name: SAMPLE_VALUES.get(rule.get("type"), "1.4.2") for name, rule in required.items()}
+    params = {name: _sample_value(rule) for name, rule in required.items()}
     return [_put(definition), {"do": "run", "job": definition["jobId"], "params": params}]
+
+
+def _sample_value(rule: dict[str, Any]) -> Any:
+    if rule.get("type") == "list":
+        return [_sample_value(rule | {"type": rule.get("of")})]
+    if "choices" in rule:
+        return rule["choices"][0]
+    texts = (text for text in SAMPLE_TEXTS if re.fullmatch(rule.get("pattern", ".*"), text))
+    return SAMPLE_VALUES.get(rule.get("type", ""), next(texts, ""))
 
 
 def _put(definition: dict[str, Any]) -> Event:

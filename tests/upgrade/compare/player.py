@@ -6,6 +6,7 @@ The store, the API and the services are real. The machines only pretend to work.
 
 import json
 import logging
+import re
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -81,7 +82,9 @@ class Player(Flows):
 
     def do_put(self, definition: dict[str, Any]) -> None:
         kind = "job" if "jobId" in definition else "schedule"
-        self._request("PUT", f"{kind}s/{definition.get(f'{kind}Id')}", definition)
+        body = dict(definition)
+        name = body.pop(f"{kind}Id")
+        self._request("PUT", f"{kind}s/{name}", body)
 
     def do_submit(self, definition: dict[str, Any]) -> None:
         kind = "workflow" if "tasks" in definition else "task"
@@ -154,8 +157,11 @@ class Player(Flows):
     def _request(self, method: str, path: str, body: Any = None) -> dict[str, Any]:
         response = self._api.open(f"/api/v1/{path}", method=method, json=body)
         answer: dict[str, Any] = response.get_json(silent=True) or {}
+        detail = answer.get("detail", "")
         verdict = "accepted" if response.status_code < 300 else f"refused with {response.status_code}"
-        self._facts.append(Fact("answer", verdict, remark=answer.get("detail", "")))
+        if field := re.match(r"[\w.]+(?=:)", detail):
+            verdict += f" for {field[0]}"
+        self._facts.append(Fact("answer", verdict, remark=detail))
         return answer
 
     def _let_services_work(self) -> None:
@@ -173,7 +179,8 @@ class Player(Flows):
         tasks = [task for task in self.store.get_many(self._members(self.keys.all)) if task]
         for task in tasks:
             name = self._name(task.task_id)
-            yield Fact("status", f"{name} {task.status}", remark=task.result.error if task.result else "")
+            error = task.result.error if task.result else ""
+            yield Fact("status", f"{name}{_guarded_steps(task)} {task.status}", remark=error)
             for warning in task.warnings:
                 yield Fact("warning", warning.kind, name, warning.message)
         for run_id in {task.workflow for task in tasks if task.workflow}:
@@ -225,6 +232,14 @@ class Player(Flows):
 
     def _members(self, key: str) -> list[str]:
         return [str(member) for member in self.redis.zrange(key, 0, -1)]
+
+
+def _guarded_steps(task: Task) -> str:
+    """Rollbacks with different `needs` get different groups, so that a right skip does not hide a wrong one."""
+    if task.spec.when != "failure" or not task.workflow:
+        return ""
+    steps = {need.removeprefix(task.workflow).split(".")[1] for need in task.spec.needs}
+    return f" of {' and '.join(sorted(steps))}"
 
 
 def _command(task: Task) -> str:

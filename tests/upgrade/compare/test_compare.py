@@ -16,10 +16,10 @@ def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> N
     with comparing("6337be6a", "d10ab42c", tmp_path) as comparison:
 
         def first(kind: str, title: str) -> str:
-            differences = (comparison.differences(cases[name]) for name in cases if name.startswith(kind))
+            differences = (comparison.differences(cases[name]) for name in cases if kind in name)
             return next(str(found[key].lines) for found in differences for key in found if title in key)
 
-        assert "undo" in first("release", "work: status +release FAILED, +release.undo CANCELLED")
+        assert "has begun" in first("fails in staging", "deploy and staging CANCELLED")
         assert first("schedule", "message -failed about a scheduled run")
         assert "rm: cannot remove" in first("output", "line +output, -output")
         assert "accepted" in first("command", "submit: answer")
