@@ -1,11 +1,15 @@
 """Plan: what follows from one note. Internal."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any, ParamSpec, TypeVar, cast
 
 from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
 from stage5_ops.automation.notifications.streaks import FailureStreak
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 RECORD = "notified"
 """The field of a job, schedule or run that has its Record. For a step, a dot and the step's name follow."""
@@ -21,15 +25,28 @@ class Plan:
     notifications: list[Mapping[str, str]] = field(default_factory=list)
     counts: list[FailureCounter] = field(default_factory=list)
     assumed: dict[tuple[str, str], str] = field(default_factory=dict)
+    cache: dict[Hashable, Any] = field(default_factory=dict)
+    """What was read from the store. The plans of a batch can share it."""
 
     def is_outdated(self, written: Mapping[tuple[str, str], str]) -> bool:
         places = {(count.owner, count.field) for count in self.counts} | self.assumed.keys()
         return any(written[place] != self.assumed.get(place) for place in places & written.keys())
 
+    def restart(self, written: Mapping[tuple[str, str], str]) -> "Plan":
+        """Return an empty plan that has the reads of this one, with the values that earlier plans have written."""
+        assumed = {place: written.get(place, value) for place, value in self.assumed.items()}
+        return Plan(self.store, assumed=assumed, cache=self.cache)
+
+    def cached(self, key: Hashable, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Return `read(*args)`. The function is not called if the cache has its result for this key."""
+        if (read, key) not in self.cache:
+            self.cache[read, key] = read(*args, **kwargs)
+        return cast(T, self.cache[read, key])
+
     def read(self, key: str, name: str) -> str:
         """Return a field of a hash as it was before this plan. Raises Unavailable."""
         if (key, name) not in self.assumed:
-            self.assumed[key, name] = self.store.counted(FailureCounter(key, name)) or ""
+            self.assumed[key, name] = self.cached((key, name), self.store.counted, FailureCounter(key, name)) or ""
         return self.assumed[key, name]
 
     def write(self, key: str, name: str, value: str) -> None:

@@ -150,23 +150,25 @@ class NotificationRules:
         """Forget the receivers of projects, which may have changed. Call it between two batches."""
         self._defaults = DefaultReceivers(self._store, self._defaults.of_server)
 
-    def plan(self, note: str) -> Plan:
-        """Return what follows from a note; nothing if it is invalid. Raises Unavailable."""
+    def plan(self, note: str, empty: Plan) -> Plan:
+        """Return what follows from a note; nothing if it is invalid. Raises Unavailable.
+
+        The end of a run fills the `empty` plan. What each end reads goes through its cache, or a backlog would grow.
+        """
         try:
             payload = json.loads(note)
             if "remind" in payload:
                 return self._reminders(payload)
             if "event" in payload:
                 return self._reported(payload)
-            return self._missed(payload) if "schedule" in payload else self._ended(payload)
+            return self._missed(payload) if "schedule" in payload else self._ended(payload, empty)
         except (ValueError, KeyError, TypeError, CorruptTask, InvalidSchedule) as error:
             # Somebody has changed the data. Without this note, the others can be read.
             log.warning("a notification is not sent, because its data is invalid: %s", error)
             return Plan(self._notifications)
 
-    def _ended(self, payload: Mapping[str, Any]) -> Plan:
-        plan = Plan(self._notifications)
-        for end in self._ends(payload):
+    def _ended(self, payload: Mapping[str, Any], plan: Plan) -> Plan:
+        for end in plan.cached(json.dumps(payload), list[EndEvent], self._ends(payload)):
             plan.counts.extend(end.marks)
             if end.status is not Status.CANCELLED:
                 self._add_result(end, payload["at"], plan)
@@ -174,16 +176,19 @@ class NotificationRules:
 
     def _add_result(self, end: EndEvent, at: str, plan: Plan) -> None:
         """Add the messages about a failure or a success to the plan."""
-        ancestors = ancestors_of(self._store, end.whole_ref)
-        series = None if ancestors else find_series(self._store, end.whole_ref.id, end.whole, self._project_of)
+        ancestors = plan.cached(end.whole_ref, ancestors_of, self._store, end.whole_ref)
+        key = end.ref, end.data.get("attempt"), at
+        series = None
+        if not ancestors:
+            series = plan.cached(key, find_series, self._store, end.whole_ref.id, end.whole, self._project_of)
         schedule = series.id if series and series.schedule and RUN.fullmatch(end.run) else ""
-        cause = cause_fields(self._store, end.ref, end.data.get("attempt"), at) if end.status is Status.FAILED else {}
-        receivers = [*end.receivers, *self._added_receivers(end, series)]
+        cause = plan.cached(key, cause_fields, self._store, *key) if end.status is Status.FAILED else {}
+        receivers = [*end.receivers, *self._added_receivers(end, series, plan)]
         addressed = [
             (for_run(receiver, end.whole_ref.id), self._defaults.address_of(receiver)) for receiver in receivers
         ]
         position = Position(end.whole.created_at or at, end.whole.job_number, end.whole_ref.id)
-        branch = None if ancestors else self._branch_of(end, series)
+        branch = None if ancestors else plan.cached(key, self._branch_of, end, series)
         result = Result(
             position,
             cause_of({**end.data, **cause}),
@@ -229,12 +234,13 @@ class NotificationRules:
             return self._sorter(end, series).branch_of(end.whole_ref.id, end.whole.job_started_by, end.params)
         return child_branch(self._store, end.whole) if self._job_of(end) else None
 
-    def _added_receivers(self, end: EndEvent, series: Series | None) -> list[Notify]:
+    def _added_receivers(self, end: EndEvent, series: Series | None, plan: Plan) -> list[Notify]:
         """Return the receivers that the job has got since this run was created, like a corrected URL."""
         if not series or end.step or series.job_id != end.job:
             return []
         known = {self._defaults.address_of(receiver).exact for receiver in end.receivers}
-        present = series.definition(self._store, self._defaults.of(end.project))
+        defaults = self._defaults.of(end.project)
+        present = plan.cached((series.id, series.is_job), Series.definition, series, self._store, defaults)
         if present.trusted and not end.whole.trusted:
             # Somebody else wrote this run, and must not use an admin's headers or secret.
             return []
@@ -274,7 +280,7 @@ class NotificationRules:
         if result.position < job.newest:
             newer_status = Status.FAILED if job.failures else Status.SUCCESS
         if end.status is Status.FAILED:
-            self._allow_for_restore(job, result.at)
+            self._allow_for_restore(job, result.at, plan)
             events = on_failure(job, run, result, receivers)
             failures = job.failures if result.is_scheduled and not newer_status else run.failures
         else:
@@ -306,9 +312,12 @@ class NotificationRules:
             # The clock has gone back.
             job.newest = Position()
 
-    def _allow_for_restore(self, job: Record, now: float) -> None:
+    def _allow_for_restore(self, job: Record, now: float, plan: Plan) -> None:
         """Receivers may have got `recovered` after the backup was made, so the next failure is news to them."""
-        if job.reports and (restored_at := last_hold_began(self._store.redis, self._store.keys)) <= now:
+        if not job.reports:
+            return
+        restored_at = plan.cached("", last_hold_began, self._store.redis, self._store.keys)
+        if restored_at <= now:
             job.forget_causes_before(restored_at)
 
     def _reminders(self, payload: Mapping[str, Any]) -> Plan:

@@ -90,7 +90,7 @@ class Notifications(Service):
         if not self._store.any_work() or not self.takes_turn():
             return REST
         try:
-            rest = self._planner.step()
+            rest = self._planner.step(meanwhile=self._notifier.step)
         finally:
             # Also if a note stops the planner.
             more = self._notifier.step()

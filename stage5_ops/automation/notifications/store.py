@@ -178,11 +178,17 @@ class NotificationStore:
 
     def notice(self, note: str, outcome: Outcome, by: str) -> Answer:
         """Remove a note and store what follows from it. SAME if somebody else did. '' is no note."""
+        return self.notice_all([(note, outcome)], by)
+
+    def notice_all(self, decisions: Sequence[tuple[str, Outcome]], by: str) -> Answer:
+        """Like `notice` for each note, in one round trip. Stops at the first note that is SAME. Internal."""
         keys = [self._notes, self._keys.notifications_due, self._keys.notifications]
-        args: list[Any] = [note, milliseconds(RETENTION), len(outcome.counts)]
-        args += [part for count in outcome.counts for part in count]
-        for notification_id, fields in outcome.notifications.items():
-            args += [notification_id, 2 * len(fields), *(part for pair in fields.items() for part in pair)]
+        args: list[Any] = [milliseconds(RETENTION)]
+        for note, outcome in decisions:
+            args += [note, len(outcome.counts), len(outcome.notifications)]
+            args += [part for count in outcome.counts for part in count]
+            for notification_id, fields in outcome.notifications.items():
+                args += [notification_id, 2 * len(fields), *(part for pair in fields.items() for part in pair)]
         return Answer(self._scripts.call("create_notifications", by, keys, args))
 
     def deliver(self, limit: int, seconds: float, by: str, project: str = "") -> list[dict[str, str]]:

@@ -2,15 +2,23 @@
 
 import threading
 from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
+from typing import Any
 
 import pytest
 
 from common.domain.errors import Unavailable
-from common.domain.result import Reason, failure, success
+from common.domain.result import Reason, Result, failure, success
+from common.domain.status import Answer
 from common.features.workflows.workflow import Workflow
+from dts_tools.lab.until import until
 from stage5_ops.automation.notifications import planner
-from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
+from stage5_ops.automation.notifications.services import Notifications
+from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore, Outcome
 from tests.stage5.automation.notifications.conftest import NotificationHarness
+from tests.stage5.automation.notifications.receiver import WebhookReceiver
+from tests.stage5.automation.notifications.test_failing_jobs import TEAM, Site, both_kinds, broken
 from tests.stage5.automation.notifications.test_streaks import HOOK, events
 from tests.support.patience import PATIENCE
 
@@ -83,3 +91,68 @@ def test_a_workflow_that_is_retried_before_its_turn_is_reported(harness: Notific
     if succeeds:
         life.report(life.claim("flow.a").task_id, success())
     assert events(harness) == [("workflow.failed", "flow"), *[("workflow.recovered", "flow")] * succeeds]
+
+
+class InstantReaders(ThreadPoolExecutor):
+    """Has planned all notes before the first of them is stored."""
+
+    def submit(self, *args: Any, **kwargs: Any) -> Future[Any]:
+        future = super().submit(*args, **kwargs)
+        future.exception(PATIENCE)
+        return future
+
+
+@both_kinds
+@pytest.mark.parametrize("result", [success(), success().warn("lost", "a file"), broken()])
+def test_a_failure_waits_for_no_round_trip_of_each_run_before_it(
+    harness: NotificationHarness, monkeypatch: pytest.MonkeyPatch, kind: str, result: Result
+) -> None:
+    site = Site(harness)
+    site.job(kind=kind, params={"disk": {"default": "a"}})
+    site.scheduled(result)
+    monkeypatch.setattr(planner, "ALONE_FOR", 0)
+    monkeypatch.setattr(planner, "ThreadPoolExecutor", InstantReaders)
+    senders = []
+    connection = harness.redis.connection_pool.connection_class
+    send = connection.send_packed_command
+
+    def counted_send(*args: Any, **kwargs: Any) -> None:
+        senders.append(threading.current_thread())
+        send(*args, **kwargs)
+
+    def round_trips_behind(runs: int) -> int:
+        for _ in range(runs):
+            site.ends(site.run(*site.fire()), result)
+        site.job(f"other-{runs}", notify=TEAM, schedule=None)
+        site.ends(site.run(site.start(f"other-{runs}")), broken())
+        senders.clear()
+        harness.notices.step()
+        count = senders.count(threading.current_thread())
+        assert site.news() == [("failed", TEAM)]
+        return count
+
+    monkeypatch.setattr(connection, "send_packed_command", counted_send)
+    assert round_trips_behind(2) >= round_trips_behind(6) > 0
+
+
+def test_a_message_is_sent_before_the_rest_of_its_batch_is_planned(
+    harness: NotificationHarness, after_read: AfterRead, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(planner, "REST", 0)
+    harness.redis.delete(harness.store.keys.notable)
+    harness.ends("urgent", notify=receiver.url)
+    harness.ends("slow", notify=receiver.url)
+    after_read("slow", lambda: until(lambda: receiver.got, PATIENCE))
+    with closing(Notifications(NotificationStore(harness.store), harness.notices, harness.notifier)) as service:
+        service.step()
+    assert receiver.said[0]["data"]["taskId"] == "urgent"
+
+
+def test_decisions_are_stored_only_up_to_a_note_that_another_manager_took(harness: NotificationHarness) -> None:
+    for name in "abc":
+        harness.ends(name, notify=HOOK)
+    store = NotificationStore(harness.store)
+    notes = store.notable(3)
+    store.notice(notes[1], Outcome(), "manager-2")
+    assert store.notice_all([(note, Outcome()) for note in notes], "manager-1") is Answer.SAME
+    assert store.notable(3) == notes[2:]
