@@ -344,7 +344,8 @@ class NotificationRules:
         receivers = _warning_receivers(end.receivers) if warnings else []
         owner = ""
         if series and RUN.fullmatch(end.run):
-            owner = series.key(keys)
+            # A schedule has its own row, so that the warning of a run by hand does not hide those of scheduled runs.
+            owner = keys.schedule(series.id) if series.schedule else series.key(keys)
         elif end.job and not workflow_id and self._project_of(end.job) == end.project:
             owner = JobKeys(keys).job(end.job)
         if owner:

@@ -169,6 +169,18 @@ def test_a_corrected_url_gets_the_warning(site: Site) -> None:
         assert site.scheduled(success().warn("lost", "a file")) == [("warning", url)] * count
 
 
+@both_kinds
+def test_runs_by_hand_neither_hide_nor_repeat_the_warning_of_a_schedule(site: Site, kind: str) -> None:
+    site.job(kind=kind)
+    warned = success().warn("lost", "a file")
+    assert site.by_hand(warned) == [("warning", OPS)]
+    assert site.scheduled(warned) == [("warning", OPS)]
+    assert site.by_hand(success()) == []
+    site.job(kind=kind, description="edited")
+    assert site.scheduled(warned) == []
+    assert site.by_hand(warned) == [("warning", OPS)]
+
+
 def test_a_changed_secret_gets_the_failure_and_its_end(site: Site) -> None:
     site.set_secret("one", "backup")
     site.job(notify="secret:chat")
