@@ -13,6 +13,7 @@ import click
 
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.output.console import print_table
+from tests.chaos.grouping import grouped
 from tests.chaos.run import Plan, Run
 from tests.chaos.verdict import table_of
 
@@ -91,7 +92,8 @@ def chaos(
       python -m tests.chaos --stage 3 --profile embedded --only redis --seed 7
       python -m tests.chaos --profile embedded --only joined
 
-    Exit codes: 0 nothing was lost, and no invariant violated · 1 otherwise; each violation is shown with its evidence.
+    Exit codes: 0 nothing was lost, and no invariant violated · 1 otherwise. Equal violations are shown as a group;
+    violations.txt among the records has each with its evidence.
     """
     seed = secrets.randbelow(1_000_000) if seed is None else seed
     click.echo(f"seed {seed}", err=True)
@@ -112,7 +114,8 @@ def chaos(
     wrong += verdict.violations
     print_table(("fault", "times"), [(kind, str(times)) for kind, times in sorted(storm.counts().items())])
     print_table(("", "violations", "what holds"), table_of(verdict))
-    for sentence in wrong:
+    (records / "violations.txt").write_text("".join(f"{violation}\n" for violation in wrong))
+    for sentence in grouped(wrong):
         click.echo(sentence)
     click.echo(
         f"{len(storm.blows)} faults, {verdict.tasks:,} tasks: {verdict.lost} lost, {len(wrong)} violations; back "
