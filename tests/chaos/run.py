@@ -28,6 +28,7 @@ from dts_tools.lab.until import WaitTimeout
 from stage5_ops.history.archive.reading.store import open_store
 from tests.chaos import loud
 from tests.chaos.archive import RETENTION, ArchiveLoad
+from tests.chaos.background import loads_paused
 from tests.chaos.failing_service import FAILING_SERVICE, ServiceFaults
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
 from tests.chaos.flows.crashes import CRASHES, Crashes, crash_settings
@@ -116,8 +117,7 @@ class Run:
             jobs = JobLoad(admin, queue_client.store, journal, folder / "code" if records else None) if admin else None
             files = _archive_load(setting, load, cleanup) if records else None
             team = _team_load(setting, load, jobs, records, cleanup) if jobs else None
-            for one in filter(None, (jobs, load, files, team)):
-                one.start()
+            _start_together(jobs, load, files, team)
             try:
                 wrong = _inject(storm, wanted, plan)
             finally:
@@ -194,6 +194,13 @@ def _inject(storm: FaultLoop, wanted: list[FaultKind], plan: Plan) -> list[str]:
         return [f"a fault could not be done or healed: {error}"]
     click.echo("checking all records and all output, which takes about half as long as the faults", err=True)
     return []
+
+
+def _start_together(*loads: JobLoad | Load | ArchiveLoad | TeamLoad | None) -> None:
+    """On a slow machine, the first loads would otherwise delay the setup of the others by many minutes."""
+    with loads_paused():
+        for load in filter(None, loads):
+            load.start()
 
 
 def _api_client(cluster: Cluster, token: str = "") -> Client:
