@@ -71,7 +71,7 @@ class ArchiveLoad(BackgroundLoad):
     def problems(self, task_ids: Sequence[str]) -> Iterator[str]:
         """Yield what is wrong, when all tasks have ended and left Redis. `task_ids` are all confirmed ones."""
         yield from self.wrong
-        listed = Counter(task.task_id for task in self._client.tasks())
+        listed = answered(lambda: Counter(task.task_id for task in self._client.tasks()))
         yield from (f"the list has the task {one} {listed[one]} times" for one in task_ids if listed[one] != 1)
         if (counted := sum(self._store.counts().values())) != len(listed):
             yield f"{counted} tasks are counted, and {len(listed)} are listed"
