@@ -146,7 +146,7 @@ CONVERTED: list[tuple[str, str, Conversion]] = [
     ),
 ]
 """The same for names whose values differ from ours. Of the rows for a name, the most general is the last."""
-_STEP_SWITCHES = {"enabled": _flag(True, False), "disabled": _flag(False, True)}
+_STEP_SWITCHES = {"enabled": _flag(True, False), "disabled": _flag(False, True), "paused": _flag(False, True)}
 _WITHOUT_COUNTERPART = (
     "dagruntimeout heartbeattimeout scheduletoclosetimeout catchupwindow dontautoretryfor retryjitter priorityweight "
     "uses"

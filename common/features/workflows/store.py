@@ -41,6 +41,7 @@ from common.features.workflows.function_names import workflow_name
 from common.features.workflows.left_out import agent_of, joined_agents, left_out_warnings, returning_agents
 from common.features.workflows.plans import step_fields
 from common.features.workflows.rollouts import NOT_REACHED, OTHER_SKIPS
+from common.features.workflows.unused_rollbacks import unused_rollbacks
 from common.features.workflows.workflow import Workflow
 from common.store.base import decode_answers
 from common.store.codec import decode_error, encode_submission
@@ -160,7 +161,8 @@ class StoredWorkflow(StoredRun):
 
     def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
         """Return the workflow's own warnings, and the warnings of its tasks. Internal."""
-        return workflow_warnings(self.warnings_json, ((task.name, task.warnings) for task in tasks))
+        own = "".join(unused_rollbacks(tasks, self.each, self.warnings_json)) + self.warnings_json
+        return workflow_warnings(own, ((task.name, task.warnings) for task in tasks))
 
 
 class WorkflowOperations(TaskWriter):

@@ -67,10 +67,13 @@ local function examine(needs, workflow, since)
   return found
 end
 
--- A reference to a value adds its step to `needs`. That does not ask for the rollback of a build that has succeeded.
-local function only_supplies_value(id, workflow, plan)
-  local reference = '"task":' .. cjson.encode(step_of(id, workflow))
-  return string.find(plan, reference, 1, true) and hmget(space .. 'task:' .. id, 'status') == 'SUCCESS'
+-- Returns how many of the first needs the author has surely written. A reference to a value appends its step to `needs`.
+local function count_written(needs, workflow, plan)
+  local count = #needs
+  while count > 0 and string.find(plan, '"task":' .. cjson.encode(step_of(needs[count], workflow)), 1, true) do
+    count = count - 1
+  end
+  return count
 end
 
 -- Returns whether a rollback on machines would run if it had only one of its needs. So more needs never turn it off.
@@ -80,9 +83,13 @@ local function one_need_suffices(task, since)
   local question = since .. task.needs .. plan
   if verdicts[question] == nil then
     verdicts[question] = false
-    for _, id in ipairs(decoded(task.needs)) do
+    local needs = decoded(task.needs)
+    local written = count_written(needs, task.workflow, plan)
+    for at, id in ipairs(needs) do
+      -- Using the value of a build does not ask for its rollback.
+      local only_supplies_value = at > written and hmget(space .. 'task:' .. id, 'status') == 'SUCCESS'
       local before = examine(cjson.encode({ id }), task.workflow, since)
-      if guarded_work_began(before, true) and not only_supplies_value(id, task.workflow, plan) then
+      if guarded_work_began(before, true) and not only_supplies_value then
         verdicts[question] = true
         break
       end

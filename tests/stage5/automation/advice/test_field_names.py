@@ -67,6 +67,7 @@ task     | depends_on: [a]                     | {STEP}.needs: [a]
 workflow | concurrency: 1                      | oneAtATime: true
 {STEP}   | concurrency: 2                      | {STEP}.limits.KEY: 2
 {STEP}   | enabled: false                      | {STEP}.onlyIf: false
+{STEP}   | paused: true                        | {STEP}.onlyIf: false
 {STEP}   | disabled: true                      | {STEP}.onlyIf: false
 {STEP}   | max-parallel: 2                     | {STEP}.atOnce: 2
 {STEP}   | fail-fast: true                     | {STEP}.stopAfter: 1

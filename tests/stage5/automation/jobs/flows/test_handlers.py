@@ -198,6 +198,35 @@ def test_a_canary_is_rolled_back_if_nobody_approves_the_rest(flows: Flows) -> No
     assert nobody_decides(flows) == "back back"
 
 
+def test_a_named_canary_counts_although_the_rollback_uses_its_value(flows: Flows) -> None:
+    back = EACH | BACK | {"needs": ["canary", "go"], "params": {"previous": {"task": "canary"}}}
+    start(flows, {"canary": CANARY | {"returns": "json"}, "go": EACH | ASKS | {"needs": "canary"}, "back": back})
+    flows.finish_all("v1")
+    assert nobody_decides(flows) == "back back"
+
+
+@pytest.mark.parametrize("is_rejected", [True, False])
+def test_a_run_that_somebody_stops_after_its_canary_names_the_unused_rollback(flows: Flows, is_rejected: bool) -> None:
+    run = start_with_canary(flows, CANARY)
+    flows.finish_all()
+    if is_rejected:
+        flows.approvals.reject_task(requests(flows)[0], BOB)
+    else:
+        flows.service.cancel_workflow(run, ANN)
+    assert flows.ready() == []
+    (warning,) = warnings(flows, run)
+    assert warning.startswith("back was skipped, although canary, smoke had begun")
+
+
+def test_a_failed_check_that_the_rollback_does_not_need_is_no_silent_skip(flows: Flows) -> None:
+    run = start(flows, {"go": EACH, "smoke": {"needs": "go"}, "back": EACH | BACK})
+    play(flows, "smoke")
+    (warning,) = warnings(flows, run)
+    assert warning.startswith("back was skipped, although go had begun")
+    flows.service.retry_workflow(run, ANN)
+    assert (play(flows), warnings(flows, run)) == ("smoke", [])
+
+
 def test_a_canary_that_never_began_needs_no_rollback_and_no_warning(flows: Flows) -> None:
     run = start_with_canary(flows, CANARY | ASKS)
     assert (nobody_decides(flows), warnings(flows, run)) == ("", [])
