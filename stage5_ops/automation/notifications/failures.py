@@ -60,7 +60,8 @@ def cause_of(data: Mapping[str, Any]) -> Cause:
     step_name = re.split(r"[ .]", step)[0]
     exit_code = data.get("exitCode") or re.findall(r"^exit code (\d+)", step_error)
     kind = f"{step_name} {data.get('reason')} {exit_code}"
-    words = f"{step_error or data.get('error')} {data.get('lastLine', '')}".split()
+    # Chinese has no blanks, so a word also ends where ASCII begins or ends.
+    words = re.findall(r"[!-~]+|[^\s!-~]+", f"{step_error or data.get('error')} {data.get('lastLine', '')}")
     text = " ".join(word for word in words if not re.search(r"\d", word))
     return Cause(digest(kind), digest(f"{kind} {step} {text}"))
 

@@ -7,7 +7,7 @@ from typing import NamedTuple, Self
 
 from common.text.formatting import compact_json
 from stage5_ops.automation.notifications.streaks import digest
-from stage5_ops.automation.notifications.work import DATE, Work
+from stage5_ops.base.work import DATE, Work
 
 KEPT_RECEIVERS = 30
 """A record forgets the oldest receivers beyond this number. A job has at most ten at a time."""

@@ -67,9 +67,9 @@ from stage5_ops.automation.notifications.store import (
     notification,
 )
 from stage5_ops.automation.notifications.streaks import REMINDER, RUN, digest, for_run, webhook_body
-from stage5_ops.automation.notifications.work import Work
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
+from stage5_ops.base.work import Work
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 

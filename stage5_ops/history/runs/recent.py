@@ -24,6 +24,7 @@ from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
+from stage5_ops.base.work import Work
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 from stage5_ops.history.runs.store import read_json
@@ -178,7 +179,22 @@ def recovered_owners(store: TaskStore, failed: Mapping[Owner, Sequence[RecentTas
         last = results.get(task.owner)
         return bool(last and last.status is Status.SUCCESS and to_ms_or_zero(last.finished_at) >= task.at_ms)
 
-    return {owner for owner, group in failed.items() if has_recovered(group[0])}
+    recovered = {owner for owner, group in failed.items() if has_recovered(group[0])}
+    jobs = [owner for owner in recovered if owner.kind == "job"]
+    newest = RunReader(store).newest([owner.id for owner in jobs], whole=True)
+    return recovered - {owner for owner, runs in zip(jobs, newest, strict=True) if _schedule_still_fails(runs)}
+
+
+def _schedule_still_fails(runs: Sequence[Run]) -> bool:
+    """Return whether only other work, like a dry run, has succeeded since a scheduled failure. Newest runs first."""
+    done = []
+    for run in runs:
+        work = Work.without_dates(run.params)
+        if run.status is Status.SUCCESS:
+            done.append(work)
+        if run.started_by.startswith("schedule:") and run.status in (Status.SUCCESS, Status.FAILED):
+            return work not in done
+    return False
 
 
 def failures(

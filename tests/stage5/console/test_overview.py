@@ -86,6 +86,15 @@ def test_a_machine_that_was_rolled_back_and_redone_has_recovered(browser: Browse
     assert "one #1 Recovered" in card(browser.get("/").text, "failures")
 
 
+def test_a_dry_run_does_not_mark_a_failed_schedule_as_recovered(browser: Browser, backend: ConsoleBackend) -> None:
+    for job_id, dry in ("backup", True), ("sync", False):
+        put(backend, job_id, HOURLY | {"params": {"dry": {"type": "boolean", "default": False}}})
+        run = backend.service.run_schedule(job_id, "api-1/mia").document or {}
+        backend.ends(backend.run(run["taskId"]), failed(1, "disk full"))
+        play(backend, job_id, "+", dry=dry)
+    assert re.findall(r"(\w+) #1 Recovered", card(browser.get("/").text, "failures")) == ["sync"]
+
+
 def test_a_job_that_has_recovered_is_marked_and_listed_last(browser: Browser, backend: ConsoleBackend) -> None:
     for job_id, results in ("backup", "+->"), ("sync", "-+>"):
         put(backend, job_id, PLAIN)

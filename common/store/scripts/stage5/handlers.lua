@@ -1,6 +1,6 @@
 -- Skips handlers whose work never began. A handler is a step with `when: failure` or `when: always`.
 -- It guards the steps that it needs, and in place of a skipped one the steps that this one needs. A handler that works on
--- machines takes each need by itself, and guards the nearest rollouts that it leads to, if there are any.
+-- machines and follows rollouts guards the nearest of those, and the earlier steps that it names.
 -- Its field `undoesSince` is the time of the retry that it follows, and `undoneAt` that of the retry after its last success.
 local Beginnings = require 'stage5.beginnings'
 local Status = require 'lib.status'
@@ -36,7 +36,8 @@ local function add_names(found, names)
 end
 
 -- Describes what has begun since a time among the tasks that a field `needs` leads to: `any` of them, a `needed` one,
--- or a `rollout` or a step after it. `any` lists their steps. Machines have the same field, so it is examined once.
+-- one that is `named` there, or a `rollout` or a step after it. `any` lists their steps.
+-- Machines have the same field, so it is examined once.
 local examined = {}
 local function examine(needs, workflow, since)
   examined[since] = examined[since] or {}
@@ -55,6 +56,7 @@ local function examine(needs, workflow, since)
     local passes_on = is_idle or was_passed_over(task, workflow)
     add_names(found, began and { step_of(id, workflow) })
     add_names(found, before.any)
+    found.named = found.named or began
     found.needed = found.needed or began or passes_on and before.needed
     if not is_idle and Beginnings.is_rollout(id, workflow) then
       found.has_rollout = true
@@ -76,9 +78,10 @@ local function count_written(needs, workflow, plan)
   return count
 end
 
--- Returns whether a rollback on machines would run if it had only one of its needs. So more needs never turn it off.
+-- Returns whether a step before the rollouts has begun that a rollback names, like a canary. A skipped one does not stand
+-- for the step before it, which may be only a build.
 local verdicts = {}
-local function one_need_suffices(task, since)
+local function named_step_began(task, since)
   local plan = hmget(task.key, 'step') or ''
   local question = since .. task.needs .. plan
   if verdicts[question] == nil then
@@ -89,7 +92,7 @@ local function one_need_suffices(task, since)
       -- Using the value of a build does not ask for its rollback.
       local only_supplies_value = at > written and hmget(space .. 'task:' .. id, 'status') == 'SUCCESS'
       local before = examine(cjson.encode({ id }), task.workflow, since)
-      if guarded_work_began(before, true) and not only_supplies_value then
+      if before.named and not before.has_rollout and not only_supplies_value then
         verdicts[question] = true
         break
       end
@@ -188,7 +191,7 @@ local function why_needless(task, causes)
   elseif guarded_work_began(before, on_machines) then
     return
   elseif on_machines then
-    return not one_need_suffices(task, undone_at or '') and { why = NOTHING_BEGAN }
+    return not named_step_began(task, undone_at or '') and { why = NOTHING_BEGAN }
   end
   warn(task)
 end

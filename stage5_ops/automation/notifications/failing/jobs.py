@@ -24,9 +24,9 @@ from stage5_ops.automation.notifications.failing.sorting import RunSorter
 from stage5_ops.automation.notifications.plan import RECORD
 from stage5_ops.automation.notifications.record import Position, Record
 from stage5_ops.automation.notifications.streaks import RUN
-from stage5_ops.automation.notifications.work import Work
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.jobs import JobHash, read_job, read_jobs
+from stage5_ops.base.work import Work
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from common.features.notifications.receivers import Notify
 from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Position, Record
-from stage5_ops.automation.notifications.work import Work
+from stage5_ops.base.work import Work
 
 DAY = 86_400.0
 MOST_CAUSES = 3

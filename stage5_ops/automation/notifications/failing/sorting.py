@@ -28,7 +28,7 @@ from stage5_ops.automation.notifications.failing.rule import Others, Result
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.record import Record
 from stage5_ops.automation.notifications.streaks import RUN
-from stage5_ops.automation.notifications.work import Work
+from stage5_ops.base.work import Work
 
 ANY_DAY = date(2000, 1, 1)
 

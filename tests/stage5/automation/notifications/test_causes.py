@@ -197,3 +197,12 @@ def test_a_harmless_complaint_does_not_hide_the_new_failure_of_a_retry(office: N
         "3 invoices differ (↑ rm: cannot remove)",
         "the ledger is closed (↑ rm: cannot remove)",
     ]
+
+
+def test_a_digit_does_not_hide_a_chinese_sentence(office: Nesting) -> None:
+    office.post("ann", "tasks", taskId="t", content="x", notify=OPS)
+    for line in ("3张发票不一致", "4张发票不一致", "第2个数据库连接超时"):
+        fail(office, "t", line)
+        office.settle()
+        office.post("ann", "tasks/t/retry")
+    assert [body["data"]["lastLine"] for _, body in messages(office)] == ["3张发票不一致", "第2个数据库连接超时"]

@@ -176,16 +176,15 @@ def test_reached_tells_a_build_from_a_deploy_to_one_machine(flows: Flows, failin
     assert play(flows, failing) == ran
 
 
-def start_with_canary(flows: Flows, canary: dict[str, Any], named: str = "canary") -> str:
+def start_with_canary(flows: Flows, canary: dict[str, Any]) -> str:
     steps = {"canary": canary, "smoke": {"needs": "canary"}, "go": EACH | ASKS | {"needs": "smoke"}}
-    return start(flows, steps | {"back": EACH | BACK | {"needs": [named, "go"]}})
+    return start(flows, steps | {"back": EACH | BACK | {"needs": ["canary", "go"]}})
 
 
-@pytest.mark.parametrize("named", ["canary", "smoke"])
 @pytest.mark.parametrize("canary", [CANARY, {"forEach": [1]}, {"job": "steps"}])
-def test_a_failed_canary_is_rolled_back_each_time(flows: Flows, canary: dict[str, Any], named: str) -> None:
+def test_a_failed_canary_is_rolled_back_each_time(flows: Flows, canary: dict[str, Any]) -> None:
     flows.put_flow("steps", {"a": CANARY})
-    run = start_with_canary(flows, canary, named)
+    run = start_with_canary(flows, canary)
     for _ in range(2):
         flows.finish(flows.ready()[0], ok=False)
         assert (play(flows), warnings(flows, run)) == ("back.0 back.1", [])
@@ -196,6 +195,13 @@ def test_a_canary_is_rolled_back_if_nobody_approves_the_rest(flows: Flows) -> No
     start_with_canary(flows, CANARY)
     flows.finish_all()
     assert nobody_decides(flows) == "back back"
+
+
+def test_a_failed_build_before_a_canary_is_not_rolled_back(flows: Flows) -> None:
+    steps = {"build": {}, "canary": CANARY | {"needs": "build"}, "go": EACH | {"needs": "canary"}}
+    run = start(flows, steps | {"back": EACH | BACK | {"needs": ["canary", "go"]}})
+    assert play(flows, "build") == "build"
+    assert warnings(flows, run)[0].startswith("back was skipped, although build had begun")
 
 
 def test_a_named_canary_counts_although_the_rollback_uses_its_value(flows: Flows) -> None:

@@ -39,4 +39,6 @@ def _is_date(value: object) -> bool:
 
 
 def _digest(value: object) -> str:
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)
     return sha256(as_text(value).encode(errors="replace")).hexdigest()[:12]
