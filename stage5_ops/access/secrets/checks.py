@@ -11,10 +11,8 @@ from common.features.stage5.jobs.rewording import differ_only_in_texts
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
 from common.text.phrases import phrase
-from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.store import Secret, SecretStore
-from stage5_ops.base.job_keys import JobKeys
-from stage5_ops.base.store.jobs import JobHash, read_job
+from stage5_ops.base.store.jobs import JobHash, read_job, read_revisions
 
 
 def check_secrets(
@@ -50,15 +48,13 @@ def is_only_reworded(store: TaskStore, job_id: str, revision: int, created_at: s
     A revision that was written after `created_at` is not the run's, but has got its number after a restore.
     """
     present = int(read_job(store, job_id, JobHash.revision_text).revision_text or 0)
-    key = JobKeys(store.keys).revisions(job_id)
-    with redis_errors():
-        about = store.redis.hget(key, f"{revision}:about")
-        if not about or present <= revision:
-            return False
-        if created_at and json.loads(about)["updatedAt"] > created_at:
-            return False
-        definitions = store.redis.hmget(key, [str(number) for number in range(revision, present + 1)])
-    return differ_only_in_texts([str(definition or "") for definition in definitions])
+    (about,) = read_revisions(store, job_id, [f"{revision}:about"])
+    if not about or present <= revision:
+        return False
+    if created_at and json.loads(about)["updatedAt"] > created_at:
+        return False
+    numbers = [str(number) for number in range(revision, present + 1)]
+    return differ_only_in_texts(read_revisions(store, job_id, numbers))
 
 
 def why_outdated(store: TaskStore, task_id: str, spec: TaskSpec, run: JobRun | None, created_at: str = "") -> str:

@@ -1,6 +1,6 @@
 """JobHash: the fields of a job's hash. Internal. StoredJob in automation/jobs/store.py adds the parsed definition."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from common.features.stage5.teams.names import Names
@@ -48,6 +48,12 @@ def read_job(store: TaskStore, job_id: str, *fields: Field[object]) -> JobHash:
 def read_jobs(store: TaskStore, job_ids: Iterable[str], *fields: Field[object], strict: bool = True) -> list[JobHash]:
     """Return these fields of each job, in one round trip. See `read_fields` for `strict` and the errors."""
     return [*map(JobHash, read_fields(store.redis, map(JobKeys(store.keys).job, job_ids), fields, strict=strict))]
+
+
+def read_revisions(store: TaskStore, job_id: str, names: Sequence[str]) -> list[str]:
+    """Return these fields of a job's revisions; '' for a missing one. Raises Unavailable and CorruptTask."""
+    fields = read_row(store.redis, JobKeys(store.keys).revisions(job_id), [text_field(name) for name in names])
+    return [fields.get(name, "") for name in names]
 
 
 def field_of_jobs(store: TaskStore, field: Field[str], scope: frozenset[str] | None = None) -> dict[str, str]:
