@@ -10,7 +10,8 @@ local notes, due, all = unpack(KEYS, 8, 10)
 local kept_ms = ARGV[3]
 
 local next_argument = 4
-local function take(count)
+
+local function parse_next(count)
   next_argument = next_argument + count
   return unpack(ARGV, next_argument - count, next_argument - 1)
 end
@@ -30,18 +31,18 @@ end
 
 while next_argument <= #ARGV do
   -- `note` is as the caller read it; '' for a notification that needs none.
-  local note, field_count, notification_count = take(3)
+  local note, field_count, notification_count = parse_next(3)
   local is_listed = note ~= '' or redis.call('LINDEX', notes, 0) == ''
   if is_listed and redis.call('LREM', notes, 1, note) == 0 then
     return 'SAME'
   end
   for _ = 1, tonumber(field_count) do
-    write_field(take(3))
+    write_field(parse_next(3))
   end
   for _ = 1, tonumber(notification_count) do
     -- `length` arguments follow: field, value, ...
-    local id, length = take(2)
-    Notifications.add_notification(Shared.prefix, due, all, kept_ms, id, take(tonumber(length)))
+    local id, length = parse_next(2)
+    Notifications.add_notification(Shared.prefix, due, all, kept_ms, id, parse_next(tonumber(length)))
     Shared.enqueue_new(hmget(Shared.prefix .. id, 'project') or 'default')
   end
 end
