@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +16,7 @@ from dts_tools.lab.until import until
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from tests.conftest import OwnRedis
 from tests.stage5.agents.joined.servers import Site
-from tests.stage5.deploy.brokers import BrokerMachine, on_loopback, three_machines
+from tests.stage5.deploy.brokers import Broker, ZooKeeperNode, on_loopback, three
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import start
 from tests.support.doc_pages import ROOT
@@ -61,10 +62,10 @@ class Work:
 
 
 @pytest.fixture
-def machines(tmp_path: Path) -> Iterator[list[BrokerMachine]]:
+def machines(tmp_path: Path) -> Iterator[list[tuple[ZooKeeperNode, Broker]]]:
     try:
-        with three_machines(tmp_path) as started:
-            yield started
+        with three(ZooKeeperNode, tmp_path) as nodes, three(Broker, tmp_path) as brokers:
+            yield list(zip(nodes, brokers, strict=True))
     except MissingServer as error:
         skip_or_fail(error)
 
@@ -115,9 +116,9 @@ def replicated_topics(brokers: str) -> dict[str, list[dict[str, Any]]]:
 
 
 def test_no_task_is_lost_or_doubled_by_the_switch_or_by_the_death_of_a_machine(
-    machines: list[BrokerMachine], own_redis: OwnRedis, tmp_path: Path
+    machines: list[tuple[ZooKeeperNode, Broker]], own_redis: OwnRedis, tmp_path: Path
 ) -> None:
-    for machine in machines:
+    for machine in chain(*machines):
         assert {host for host, _ in machine.listening()} == {machine.host}
     settings = documented_settings()
     env = {"DTS_REDIS_URL": own_redis().url, "DTS_API_DRAIN": "0", "DTS_SESSION": "20", "DTS_SLOTS": "2"}
@@ -136,16 +137,19 @@ def test_no_task_is_lost_or_doubled_by_the_switch_or_by_the_death_of_a_machine(
         with direct_agent(second, tmp_path):
             replicated_topics(settings["DTS_KAFKA"])
             with work.going_on("joined", "direct"):
-                (leader,) = until(lambda: [machine for machine in machines if machine.leads_zookeeper()], within=60)
-                leader.kill()
-            leader.start()
+                (leader,) = until(lambda: [machine for machine in machines if machine[0].leads()], within=60)
+                for node in leader:
+                    node.kill()
+            for node in leader:
+                node.start()
             # The first machine may have led no partition that the agent uses.
             (orders,) = replicated_topics(settings["DTS_KAFKA"])[ORDERS]
             with work.going_on("joined", "direct"):
-                machines[orders["leader_id"] - 1].kill()
+                for node in machines[orders["leader_id"] - 1]:
+                    node.kill()
 
         with work.going_on("joined"):
             switch(servers, dict.fromkeys(settings, ""))
-            for machine in machines:
+            for machine in chain(*machines):
                 machine.kill()
         second.succeeds("doctor", "--history")
