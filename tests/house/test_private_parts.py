@@ -23,9 +23,11 @@ USED = {
         "kafka.coordinator.consumer:ConsumerCoordinator": "_join_task",
         "kafka.producer.sender:Sender": "_client",
     },
-    "common/registries/zookeeper/client.py": {
-        "kazoo.client:KazooClient": "_call _conn_retry _connection _stopped",
-        "kazoo.protocol.connection:ConnectionHandler": "_connect _connection_routine _invoke _read_socket _socket",
+    "common/registries/zookeeper/connection.py": {
+        "kazoo.client:KazooClient": "_call _conn_retry _connection _pending _session_timeout _stopped",
+        "kazoo.protocol.connection:ConnectionHandler": (
+            "_connect _connection_routine _expand_client_hosts _invoke _read _read_socket _socket _submit"
+        ),
     },
     "common/transports/redis/internals.py": {
         "redis:Connection": "_connect _parser _sock",

@@ -7,9 +7,7 @@ from contextlib import suppress
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from kazoo.client import KazooClient
 from kazoo.exceptions import (
-    ConnectionDropped,
     KazooException,
     NodeExistsError,
     NoNodeError,
@@ -17,17 +15,13 @@ from kazoo.exceptions import (
     RolledBackError,
     RuntimeInconsistency,
 )
-from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
 from kazoo.hosts import collect_hosts
-from kazoo.protocol.connection import CLOSE_RESPONSE, ConnectionHandler
-from kazoo.protocol.serialization import Connect, Create
 from kazoo.protocol.states import KazooState
-from kazoo.security import OPEN_ACL_UNSAFE
 
 from common.domain.errors import BadSetting, Unavailable
+from common.registries.zookeeper.connection import Kazoo
 from common.registries.zookeeper.errors import zookeeper_errors
 from common.text.decoding import strip_credentials
-from common.transports.tls import context_without_cas
 
 ANSWER_WITHIN = 3.0
 """The time limit of a request in seconds; less for short sessions."""
@@ -37,9 +31,6 @@ CLOSE_WITHIN = 2.0
 """The time limit for closing a session, in seconds. Without an answer, the session expires later."""
 
 log = logging.getLogger("dts.registry")
-_quiet = logging.getLogger("dts.registry.kazoo")
-# The client would log each lost connection and each attempt. dts logs an outage once.
-_quiet.setLevel(logging.CRITICAL)
 
 
 class Session(NamedTuple):
@@ -84,7 +75,7 @@ class ZooKeeperClient:
         self._closing = False
         self.before_create: Callable[[], None] = lambda: None
         self._lock = threading.Lock()
-        self.zk = _Client(hosts, seconds, access)
+        self.zk = Kazoo(hosts, seconds, access)
         self.zk.add_listener(self._changed)
         self._connected = self.zk.start_async()
 
@@ -198,7 +189,7 @@ class ZooKeeperClient:
         Raises Unanswered if the request may still be carried out. It will then run before all later requests.
         """
         with zookeeper_errors():
-            return pending.get(timeout=min(ANSWER_WITHIN, 2 / 3 * (self.zk.granted or self._requested_timeout)))
+            return pending.get(timeout=min(ANSWER_WITHIN, 2 / 3 * self.zk.session_seconds))
 
     def close(self) -> None:
         """End the session, which deletes all its ephemeral nodes. Blocks for up to CLOSE_WITHIN seconds."""
@@ -237,83 +228,6 @@ class ZooKeeperClient:
         with self._lock:
             if self.zk.gave_up and not self._closing:
                 self._connected = self.zk.start_async()
-
-
-class _Connection(ConnectionHandler):  # type: ignore[misc]
-    """Stores what kazoo does not keep: the granted session timeout, and whether the connection's thread still runs.
-
-    It also stores why there is no connection, for example an untrusted certificate.
-    """
-
-    @property
-    def over(self) -> bool:
-        """Return whether its thread has ended. kazoo's own flag is also set before the thread has started."""
-        routine = self._connection_routine
-        return routine is not None and not routine.is_alive()
-
-    def _connect(self, *args: Any) -> Any:
-        try:
-            found = super()._connect(*args)
-        except (ConnectionDropped, KazooTimeoutError) as error:
-            self.client.why = str(error).removeprefix("socket connection error: ")
-            raise
-        self.client.why = ""
-        return found
-
-    def _read_socket(self, read_timeout: float) -> Any:
-        """Read all answers that TLS has decrypted. kazoo reads one, and then waits for the socket, which is empty."""
-        answer = super()._read_socket(read_timeout)
-        while answer != CLOSE_RESPONSE and hasattr(self._socket, "pending") and self._socket.pending():
-            answer = super()._read_socket(read_timeout)
-        return answer
-
-    def _invoke(self, timeout: float, request: Any, xid: int | None = None) -> Any:
-        answer = super()._invoke(timeout, request, xid)
-        if isinstance(request, Connect):
-            self.client.granted = answer[0].time_out / 1000
-        return answer
-
-
-class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
-    def create_connection(self, *args: Any, **options: Any) -> Any:
-        """Connect, and trust only the CA file if there is one. kazoo would also trust this machine's CAs."""
-        if not (options.get("use_ssl") and options.get("ca")):
-            return super().create_connection(*args, **options)
-        context = context_without_cas()
-        context.load_verify_locations(options["ca"])
-        context.check_hostname = options["check_hostname"]
-        if options["certfile"]:
-            context.load_cert_chain(options["certfile"], options["keyfile"], options["keyfile_password"])
-        plain = super().create_connection(*args, **options | {"use_ssl": False})
-        return context.wrap_socket(plain, server_hostname=options["hostname"])
-
-
-class _Client(KazooClient):  # type: ignore[misc]
-    granted = 0.0
-    why = ""
-
-    def __init__(self, hosts: str, seconds: float, access: Mapping[str, Any]) -> None:
-        for_ever = {"max_tries": -1, "delay": 0.1, "backoff": 1.5, "max_delay": min(1.0, seconds / 6)}
-        super().__init__(
-            hosts,
-            timeout=seconds,
-            connection_retry=for_ever,
-            handler=_Handler(),
-            logger=_quiet,
-            **access,
-        )
-        self._connection = _Connection(self, self._conn_retry.copy(), logger=_quiet)
-
-    def create_outside(self, path: str) -> Any:
-        """Begin to create a node above the chroot. It is open to all users, so that others can have paths below it."""
-        pending = self.handler.async_result()
-        self._call(Create(path, b"", OPEN_ACL_UNSAFE, 0), pending)
-        return pending
-
-    @property
-    def gave_up(self) -> bool:
-        # Restarting a connection that has not started would wait for its end for ever.
-        return self._connection.over and not self._stopped.is_set()
 
 
 def check_hosts(hosts: str) -> None:

@@ -13,7 +13,7 @@ from common.registries.polling import unique_token
 from common.registries.zookeeper.client import Node, ZooKeeperClient
 
 TRUSTED = 2 / 3
-"""The part of a session for which leadership is certain: as long as kazoo takes to notice a lost server."""
+"""The part of a session for which leadership is certain. A lost connection ends it earlier."""
 
 _NUMBERED = re.compile(r"-(\d{10})$", re.ASCII)
 

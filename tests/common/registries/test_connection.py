@@ -5,7 +5,7 @@ import threading
 import pytest
 
 from common.domain.errors import Unavailable
-from common.registries.zookeeper.client import _Connection
+from common.registries.zookeeper.connection import _Connection
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.observers import GROUP, boots
 from tests.common.registries.registry_server import RegistryServer

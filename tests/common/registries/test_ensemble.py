@@ -1,63 +1,74 @@
-"""A ZooKeeper ensemble of three nodes: the registry continues when its leader is killed or a node frozen."""
+"""Three ZooKeeper nodes from the shipped file, and the default session: one node fails, and no session is lost."""
 
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from uuid import uuid4
 
 import pytest
 
-from dts_tools.lab.cluster.cluster import Cluster
-from dts_tools.lab.servers.zookeeper import mode_of
+from common.clock import SystemClock
+from common.process.settings import Settings
+from common.registries.zookeeper.registry import ZooKeeperRegistry
+from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
-from tests.common.registries.registry_server import SESSION, RegistryServer, of_zookeeper
+from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder
 from tests.common.registries.terms import led_one_after_the_other
+from tests.stage5.deploy.brokers import ZooKeeperNode, addresses, three, wait_until_serving
+from tests.support.needs import skip_or_fail
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
-WITHIN = 45.0
-"""Seconds; the election among three JVMs takes some time."""
-
-
-@pytest.fixture
-def backend(ensemble: Cluster) -> Iterator[RegistryServer]:
-    with of_zookeeper(ensemble.environment["DTS_ZOOKEEPER"]) as found:
-        yield found
+SESSION = Settings.load({}).session
+WITHIN = 30.0
 
 
-def leading_node(ensemble: Cluster) -> str:
-    """Return the node that leads the ensemble."""
-    return until(lambda: next((node.name for node in ensemble.members() if mode_of(node.port) == "leader"), ""), WITHIN)
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ZooKeeperNode]]:
+    try:
+        with three(ZooKeeperNode, tmp_path_factory.mktemp("ensemble")) as started:
+            yield started
+    except MissingServer as error:
+        skip_or_fail(error)
 
 
-@pytest.mark.parametrize(("fault", "cure"), [("kill", "start"), ("freeze", "thaw")])
-def test_if_the_ensemble_loses_its_leader_members_stay_and_a_scheduler_leads_with_a_larger_epoch(
-    ensemble: Cluster, backend: RegistryServer, fault: str, cure: str
+def sessions(registries: list[ZooKeeperRegistry]) -> list[int]:
+    return [registry._link.session(WITHIN).id for registry in registries]
+
+
+@pytest.mark.parametrize(("fault", "role"), [("freeze", "follower"), ("freeze", "leader"), ("kill", "leader")])
+def test_clients_leave_a_failed_node_in_time_to_keep_their_sessions(
+    nodes: list[ZooKeeperNode], monkeypatch: pytest.MonkeyPatch, fault: str, role: str
 ) -> None:
-    seen, everybody = WatchRecorder(), [TermRecorder() for _ in range(3)]
-    registries = [backend.handle(SESSION) for _ in everybody]
-    registrations = [
-        registry.register(GROUP, f"agent-{number}", {"boot": f"b{number}"})
-        for number, registry in enumerate(registries)
-    ]
-    present = {f"agent-{number}": f"b{number}" for number in range(len(registries))}
-    until(lambda: boots(registries[0]) == present)
-    registries[0].watch(GROUP, seen)
-    for number, (registry, leading) in enumerate(zip(registries, everybody, strict=True)):
-        registry.campaign(OFFICE, f"agent-{number}", leading)
-    until(lambda: seen.told and any(leading.leads for leading in everybody))
-    proofs = [registration.proved_until for registration in registrations]
-    lost = leading_node(ensemble)
-    ensemble.fault(fault, lost)
-    until(
-        lambda: (
-            any(leading.leads for leading in everybody)
-            and all(one.proved_until > before + SESSION for one, before in zip(registrations, proofs, strict=True))
-            and seen.told[-1] == present
-        ),
-        WITHIN,
-        what="all members to run again, and one to lead",
-    )
-    ensemble.fault(cure, lost)
-    until(lambda: boots(registries[1]) == present, WITHIN)
-    for registry in registries:
-        registry.close()
-    assert led_one_after_the_other(*everybody)
+    wait_until_serving(nodes)
+    failing = next(node for node in nodes if node.leads() == (role == "leader"))
+    # Chance always chooses the failing node.
+    monkeypatch.setattr("random.shuffle", lambda hosts: hosts.sort(key=lambda host: host[0] != failing.host))
+    hosts = f"{addresses(nodes)}/{uuid4().hex}"
+    with ExitStack() as stack:
+        registries = [stack.enter_context(closing(ZooKeeperRegistry(hosts, SESSION, SystemClock()))) for _ in range(3)]
+        idle_agent, *schedulers = registries
+        idle_agent.register(GROUP, "agent-1", {"boot": "b1"})
+        seen = WatchRecorder()
+        schedulers[0].watch(GROUP, seen)
+        candidates = [TermRecorder(), TermRecorder()]
+        for number, candidate in enumerate(candidates):
+            schedulers[number].campaign(OFFICE, f"scheduler-{number}", candidate)
+        first = until(lambda: [term for candidate in candidates for term in candidate.terms], WITHIN)[0]
+        before = sessions(registries)
+
+        def has_new_term() -> bool:
+            # A real scheduler has many threads that keep asking.
+            for scheduler in schedulers:
+                scheduler._link.zk.exists_async("/")
+            return first.lost.is_set() and any(candidate.leads for candidate in candidates)
+
+        getattr(failing, fault)()
+        stack.callback(failing.thaw if fault == "freeze" else failing.start)
+        until(has_new_term, WITHIN, every=0.2, what="a new term")
+        # Like `dts status`, which asks once.
+        with closing(ZooKeeperRegistry(hosts, SESSION, SystemClock())) as command:
+            assert list(command.members(GROUP)) == ["agent-1"]
+        idle_agent.register(GROUP, "agent-2", {"boot": "b2"})
+        until(lambda: seen.told[-1] == {"agent-1": "b1", "agent-2": "b2"}, WITHIN)
+        assert sessions(registries) == before
+    assert led_one_after_the_other(*candidates)

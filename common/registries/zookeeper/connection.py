@@ -1,0 +1,172 @@
+"""Changes to kazoo's connection, which needs its private parts. Above all, it leaves a silent server. Internal."""
+
+import logging
+import math
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import ConnectionDropped
+from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
+from kazoo.protocol.connection import CLOSE_RESPONSE, ConnectionHandler
+from kazoo.protocol.serialization import Connect, Create
+from kazoo.security import OPEN_ACL_UNSAFE
+
+from common.transports.tls import context_without_cas
+
+SILENCE_IN_ENSEMBLE = 1 / 4
+"""The part of a session after which an idle client pings, and after which it leaves a server that owes an answer.
+
+A follower may fail before it has reported our last ping to its leader. Then a quarter is still left to reconnect.
+"""
+SILENCE_OF_ONLY_SERVER = 2 / 3
+"""The limit if there is no other server. It is longer, because each reconnect ends the term of a leader."""
+FIRST_SERVER_WITHIN = 1.5
+"""Seconds for the first server that a new client tries, so that a command has time left for a second one."""
+
+_quiet = logging.getLogger("dts.registry.kazoo")
+# The client would log each lost connection and each attempt. dts logs an outage once.
+_quiet.setLevel(logging.CRITICAL)
+
+
+class _Connection(ConnectionHandler):  # type: ignore[misc]
+    """Limits the time for each answer. kazoo does that only for pings, and sends none while it sends requests.
+
+    It also stores the granted session timeout, and why there is no connection, for example an untrusted certificate.
+    """
+
+    _has_other_servers = False
+    _last_server: tuple[str, str, int] | None = None
+
+    @property
+    def over(self) -> bool:
+        """Return whether its thread has ended. kazoo's own flag is also set before the thread has started."""
+        routine = self._connection_routine
+        return routine is not None and not routine.is_alive()
+
+    def _expand_client_hosts(self) -> list[Any]:
+        """Return the servers to try, in random order. The one that has just failed comes last."""
+        servers = super()._expand_client_hosts()
+        self._has_other_servers = len(servers) > 1
+        return sorted(servers, key=lambda server: server == self._last_server)
+
+    def _silence_limit(self) -> float:
+        part = SILENCE_IN_ENSEMBLE if self._has_other_servers else SILENCE_OF_ONLY_SERVER
+        return float(part * self.client.session_seconds)
+
+    def _connect(self, host: str, address: str, port: int) -> tuple[float, float]:
+        self.handler.answer_due = math.inf
+        self.handler.silence_limit = self._silence_limit()
+        if self._has_other_servers and self._last_server is None:
+            self.handler.silence_limit = min(FIRST_SERVER_WITHIN, self._silence_limit())
+        self._last_server = (host, address, port)
+        try:
+            read_ms, write_ms = super()._connect(host, address, port)
+        except (ConnectionDropped, KazooTimeoutError) as error:
+            self.client.why = str(error).removeprefix("socket connection error: ")
+            raise
+        self.client.why = ""
+        self.handler.silence_limit = self._silence_limit()
+        # kazoo pings after half of its time limit for reading.
+        return min(read_ms, 2 * 1000 * self._silence_limit()), write_ms
+
+    def _submit(self, request: Any, timeout: float, xid: int | None = None) -> None:
+        super()._submit(request, timeout, xid)
+        self.handler.expect_answer()
+
+    def _read(self, length: int, timeout: float) -> Any:
+        data = super()._read(length, timeout)
+        self.handler.answer_due = math.inf
+        return data
+
+    def _read_socket(self, read_timeout: float) -> Any:
+        """Read all answers that TLS has decrypted. kazoo reads one, and then waits for the socket, which is empty."""
+        answer = super()._read_socket(read_timeout)
+        while answer != CLOSE_RESPONSE and hasattr(self._socket, "pending") and self._socket.pending():
+            answer = super()._read_socket(read_timeout)
+        if self.client.awaits_answers:
+            self.handler.expect_answer()
+        return answer
+
+    def _invoke(self, timeout: float, request: Any, xid: int | None = None) -> Any:
+        answer = super()._invoke(timeout, request, xid)
+        if isinstance(request, Connect):
+            self.client.granted = answer[0].time_out / 1000
+        return answer
+
+
+class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
+    """Opens sockets and waits for them, in the connection's thread."""
+
+    silence_limit = math.inf
+    """In seconds."""
+    answer_due = math.inf
+    """The monotonic time by which the server must send something."""
+
+    def expect_answer(self) -> None:
+        self.answer_due = min(self.answer_due, time.monotonic() + self.silence_limit)
+
+    def select(self, readers: list[Any], writers: list[Any], errors: list[Any], timeout: float) -> Any:
+        """Raises ConnectionDropped if an answer is overdue. kazoo passes the server's socket as the first reader."""
+        if not readers:
+            return super().select(readers, writers, errors, timeout)
+        left = max(0.0, self.answer_due - time.monotonic())
+        ready = super().select(readers, writers, errors, min(timeout, left))
+        # The socket is checked first, because this process may have been the frozen one.
+        if readers[0] not in ready[0] and time.monotonic() >= self.answer_due:
+            raise ConnectionDropped(f"no answer within {self.silence_limit:.3g} s")
+        return ready
+
+    def create_connection(self, *args: Any, **options: Any) -> Any:
+        """Connect, and trust only the CA file if there is one. kazoo would also trust this machine's CAs."""
+        # kazoo would wait for a whole session.
+        options["timeout"] = self.silence_limit
+        if not (options.get("use_ssl") and options.get("ca")):
+            return super().create_connection(*args, **options)
+        context = context_without_cas()
+        context.load_verify_locations(options["ca"])
+        context.check_hostname = options["check_hostname"]
+        if options["certfile"]:
+            context.load_cert_chain(options["certfile"], options["keyfile"], options["keyfile_password"])
+        plain = super().create_connection(*args, **options | {"use_ssl": False})
+        return context.wrap_socket(plain, server_hostname=options["hostname"])
+
+
+class Kazoo(KazooClient):  # type: ignore[misc]
+    """A client that reconnects for ever."""
+
+    granted = 0.0
+    why = ""
+
+    def __init__(self, hosts: str, seconds: float, access: Mapping[str, Any]) -> None:
+        for_ever = {"max_tries": -1, "delay": 0.1, "backoff": 1.5, "max_delay": min(1.0, seconds / 6)}
+        super().__init__(
+            hosts,
+            timeout=seconds,
+            connection_retry=for_ever,
+            handler=_Handler(),
+            logger=_quiet,
+            **access,
+        )
+        self._connection = _Connection(self, self._conn_retry.copy(), logger=_quiet)
+
+    def create_outside(self, path: str) -> Any:
+        """Begin to create a node above the chroot. It is open to all users, so that others can have paths below it."""
+        pending = self.handler.async_result()
+        self._call(Create(path, b"", OPEN_ACL_UNSAFE, 0), pending)
+        return pending
+
+    @property
+    def session_seconds(self) -> float:
+        """The granted session timeout, or the requested one while there is no session."""
+        return self.granted or self._session_timeout / 1000
+
+    @property
+    def awaits_answers(self) -> bool:
+        return bool(self._pending)
+
+    @property
+    def gave_up(self) -> bool:
+        # Restarting a connection that has not started would wait for its end for ever.
+        return self._connection.over and not self._stopped.is_set()
