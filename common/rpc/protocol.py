@@ -25,6 +25,7 @@ from common.domain.tracing import caller
 from common.process.logs import request
 from common.text.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from dts_client.bundle_format import InvalidBundle
+from dts_client.dialer import detect_lost_link
 
 REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.InvalidTask,
@@ -124,6 +125,8 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
     except (OSError, ValueError) as error:
         raise Unavailable(f"can't reach {address}: {error}") from error
     try:
+        # Otherwise, a call could be sent on an idle connection that the server has given up.
+        detect_lost_link(sock)
         if tls:
             sock = tls.wrap_socket(sock, server_hostname=host)
         client_handshake(sock, secret, service)

@@ -35,6 +35,7 @@ from common.rpc.protocol import (
     server_handshake,
 )
 from common.rpc.transport import ThreadPerConnection, connection
+from dts_client.dialer import detect_lost_link
 
 ACCEPT_WITHIN = 30.0
 """How many seconds one step waits for a connection."""
@@ -107,6 +108,8 @@ class RpcServer(Service):
         """Authenticate a connection, and answer its calls until it ends."""
         sock = accepted
         try:
+            # An idle client whose machine is gone would keep its thread, and one of MOST connections, for ever.
+            detect_lost_link(accepted)
             if self._tls:
                 # A client without TLS waits for our greeting. It must give up first, because its error names TLS.
                 accepted.settimeout(3 * WITHIN)
