@@ -21,8 +21,8 @@ from common.registries.presence import RegistryEntry
 from common.registries.watching import GroupView
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.blocking import Interruption
-from common.transports.redis.client import ReplicatedClient, redis_errors
+from common.transports.redis.client import ReplicatedClient
+from common.transports.redis.subscription import Subscription
 
 LISTEN = 0.3
 """How long one step listens, in seconds. It is short, so that a shutdown is noticed soon."""
@@ -117,29 +117,24 @@ class _Subscriber:
     """Listens on a channel in its own thread. Missed messages do no harm, because members are also polled."""
 
     def __init__(self, redis: Redis, channel: str, hint: Callable[[], None], clock: Clock) -> None:
-        self._channel, self._hint = channel, hint
-        # The confirmation of a subscription is a hint too, because changes before it were missed.
-        self._listening = redis.pubsub(ignore_subscribe_messages=False)
-        self._interrupt = Interruption()
+        self._hint = hint
+        self._subscription = Subscription(redis, channel, clock)
         self._seconds = LISTEN_LONG if isinstance(redis, ReplicatedClient) else LISTEN
-        self._loop = PeriodicThread(f"hints on {channel}", self._step, self._listening.close, clock)
+        self._loop = PeriodicThread(f"hints on {channel}", self._step, self._subscription.close, clock)
         self._loop.start()
 
     def close(self) -> None:
         self._loop.end()
         # Repeated, because the step may not have begun to wait yet.
         for _ in range(26):
-            self._interrupt()
+            self._subscription.interrupt()
             if self._loop.join(0.05):
                 return
 
     def _step(self) -> float:
-        with redis_errors():
-            if not self._listening.subscribed:
-                self._listening.subscribe(self._channel)
-            with self._interrupt.of(getattr(self._listening, "connection", None)):
-                if self._listening.get_message(timeout=self._seconds):
-                    self._hint()
+        # The confirmation of a subscription is a hint too, because changes before it were missed.
+        if self._subscription.receive(self._seconds):
+            self._hint()
         return 0
 
 

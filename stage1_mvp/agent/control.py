@@ -5,7 +5,7 @@ from redis import Redis
 from common.clock import Clock
 from common.process.service import Service
 from common.store.core import CoreStore
-from common.transports.redis.client import redis_errors
+from common.transports.redis.subscription import Subscription
 from stage1_mvp.agent.running_tasks import RunningTasks
 
 POLL_INTERVAL = 1.0
@@ -23,21 +23,17 @@ class CancelListener(Service):
         self._store = store
         self._runs = runs
         self._clock = clock
-        self._channel = store.keys.control(agent)
-        self._pubsub = redis.pubsub(ignore_subscribe_messages=True)
+        self._subscription = Subscription(redis, store.keys.control(agent), clock)
         self._poll_at = 0.0
 
     def step(self) -> float:
-        with redis_errors():
-            if not self._pubsub.subscribed:
-                self._pubsub.subscribe(self._channel)
-            hint = self._pubsub.get_message(timeout=LISTEN)
+        hint = self._subscription.receive(LISTEN)
         if self._clock.monotonic() >= self._poll_at:
             # Check the store regularly even while messages arrive, because other messages may have been lost.
             running_ids = {run.task.task_id for run in self._runs.running()}
             self._cancel_if_requested(sorted(running_ids))
             self._poll_at = self._clock.monotonic() + POLL_INTERVAL
-        elif hint:
+        elif hint and hint["type"] == "message":
             task_id = str(hint["data"])
             # Anybody can publish on the channel. Text that is not ASCII is not a task id, and can't be part of a key.
             if task_id.isascii():
@@ -45,7 +41,7 @@ class CancelListener(Service):
         return 0
 
     def close(self) -> None:
-        self._pubsub.close()
+        self._subscription.close()
 
     def _cancel_if_requested(self, task_ids: list[str]) -> None:
         if not task_ids:
