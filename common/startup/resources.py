@@ -52,7 +52,8 @@ class Resources:
         self.health: list[ServiceHealth] = []
         """An entry for each running service of this boot."""
         self._client, self._opened = client, ExitStack()
-        self._zookeeper: ZooKeeperRegistry | None = None
+        self.zookeeper: ZooKeeperRegistry | None = None
+        """The registry, once it is open, if it is in ZooKeeper. Internal."""
 
     def redis(self, **options: Any) -> "Redis":
         """Return a new client of Redis, with these options of `connect`."""
@@ -72,7 +73,7 @@ class Resources:
 
         registry = self.opened(create_registry(self.settings, self._client, self.clock))
         if self.settings.zookeeper and not self.settings.registry:
-            self._zookeeper = cast("ZooKeeperRegistry", registry)
+            self.zookeeper = cast("ZooKeeperRegistry", registry)
         return registry
 
     @cached_property
@@ -112,9 +113,9 @@ class Resources:
         with closing(self._client()) as redis:
             check = NeighbourCheck(settings, self.store(redis), self.registry, bus)
             admitted = check.admit(pause, self.clock)
-        if self._zookeeper and not check.saw_zookeeper:
-            later = NeighbourCheck(settings, self.store(), self._zookeeper, None)
-            self._zookeeper.guard(PathGuard(later, self.clock, lost))
+        if self.zookeeper and not check.saw_zookeeper:
+            later = NeighbourCheck(settings, self.store(), self.zookeeper, None)
+            self.zookeeper.guard(PathGuard(later, self.clock, lost))
         return admitted
 
     def opened(self, resource: C) -> C:

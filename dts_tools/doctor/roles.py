@@ -63,7 +63,10 @@ def _scheduler(store: TaskReader, registry: Registry, _: str) -> CheckResult:
     leader, standing = registry.leader("scheduler"), sorted(registry.members(SCHEDULERS))
     # Ask the registry again, because a newer leader may have been elected just now.
     if leader and (conflict := store.epoch_conflict(leader[1])) and registry.leader("scheduler") == leader:
-        return bad(NAMES[0], *conflict)
+        # Imported here, because loading the ZooKeeper client takes time.
+        from common.registries.zookeeper.registry import ZooKeeperRegistry
+
+        return bad(NAMES[0], conflict.cause, conflict.advice(in_zookeeper=isinstance(registry, ZooKeeperRegistry)))
     if leader:
         return ok(NAMES[0], f"{leader[0]} leads, epoch {leader[1]}; {len(standing)} running")
     if standing:

@@ -1,27 +1,37 @@
-"""ForeignEpoch: tells the operator what to do if the store would refuse all leaders of this registry. Internal."""
+"""ForeignEpoch: raises the epochs, or logs what to do, if the store would refuse all leaders. Internal."""
 
+import logging
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.term import Term
+from common.features.queries.epochs import EpochConflict
 from common.process.service import Service
 from common.store.tasks import TaskStore
+from stage2_zk.scheduler.scheduler import OFFICE
+
+if TYPE_CHECKING:
+    from common.registries.zookeeper.registry import ZooKeeperRegistry
+
+log = logging.getLogger("dts.scheduler")
 
 
 class ForeignEpoch(Service):
-    """Runs instead of a leader's services, until the stored epoch is deleted.
+    """Runs instead of a leader's services, while the store has a larger epoch than the leader.
 
-    An epoch is the number of a leader's term, and ZooKeeper and Redis count terms separately. So after a change of
-    the registry, the store may have an epoch that the terms of this registry don't reach.
+    An epoch is the number of a leader's term. After a change of the registry, or after ZooKeeper has lost its data,
+    the store may have an epoch that new terms don't reach.
 
-    It does not delete the epoch itself, because a scheduler of the other registry may still lead.
+    It never lowers the stored epoch, because that would let an old leader write again.
     """
 
     name = "scheduler"
 
-    def __init__(self, store: TaskStore, term: Term) -> None:
+    def __init__(self, store: TaskStore, term: Term, zookeeper: "ZooKeeperRegistry | None" = None) -> None:
         self._store = store
         self._term = term
+        self._zookeeper = zookeeper
 
     def found(self) -> bool:
         """Return whether the store refuses this term. If Redis is unreachable, a later term checks again."""
@@ -32,7 +42,18 @@ class ForeignEpoch(Service):
     def step(self) -> float:
         conflict = self._store.epoch_conflict(self._term.epoch)
         if conflict and not self._term.lost.is_set():
-            raise BadSetting("; ".join(conflict))
+            self._resolve(conflict)
         # This term has none of a leader's services, so end it. The next term starts them.
-        self._term.end("the stored epoch has changed")
+        self._term.end("the epoch has changed")
         return 1.0
+
+    def _resolve(self, conflict: EpochConflict) -> None:
+        """Let ZooKeeper count on from the stored epoch. Raises BadSetting if that is not possible now."""
+        problem = f"{conflict.cause}; {conflict.advice(in_zookeeper=self._zookeeper is not None)}"
+        if not (self._zookeeper and conflict.zookeeper_can_continue):
+            raise BadSetting(problem)
+        # The leaders of two registries would overtake each other for ever.
+        if elsewhere := self._store.running_schedulers().difference(self._zookeeper.members("live-schedulers")):
+            raise BadSetting(f"{problem}. Not in this ZooKeeper: {', '.join(sorted(elsewhere))}")
+        self._zookeeper.raise_epochs(OFFICE, conflict.stored)
+        log.warning("ZooKeeper is new or has lost data; its epochs now continue after %d", conflict.stored)

@@ -198,7 +198,7 @@ def scheduler_process(
     store = resources.store()
 
     def services(term: Term) -> Sequence[Service]:
-        foreign_epoch = ForeignEpoch(store, term)
+        foreign_epoch = ForeignEpoch(store, term, resources.zookeeper)
         if foreign_epoch.found():
             return [foreign_epoch]
         return duties(term)

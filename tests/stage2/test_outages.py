@@ -3,6 +3,7 @@
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,7 @@ from common.domain.status import Status
 from common.domain.task import Submission
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.leases import Leases
+from dts_tools.doctor.roles import role_checks
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
@@ -85,6 +87,42 @@ def test_running_tasks_survive_an_outage_of_zookeeper_and_new_ones_run_afterward
     client.succeeded(waiting)
     (ended,) = client.succeeded([task.task_id])
     assert (ended.attempt, ended.lost) == (1, 0)
+
+
+def test_work_goes_on_by_itself_after_zookeeper_has_lost_its_data(
+    client: Client, zookeeper: KazooClient, tmp_path: Path
+) -> None:
+    # An old ZooKeeper has counted more transactions than a new one reaches in this test.
+    for change in [zookeeper.set_async("/", b"") for _ in range(1000)]:
+        change.get()
+    delete_tree(zookeeper, "/scheduler")
+    zookeeper.stop()
+    until(lambda: client.leader() and client.store.epoch_conflict(1000), WITHIN, what="a large epoch")
+    task = client.running(f"until [ -e {tmp_path}/go ]; do sleep 0.2; done")
+    client.store.announce("scheduler elsewhere", [], None, 600)
+
+    client.cluster.fault("kill", "zookeeper")
+    client.cluster.start("zookeeper", fresh=True)
+
+    logs = [client.cluster.log(name) for name in ("scheduler-1", "scheduler-2")]
+    until(lambda: any("Not in this ZooKeeper: elsewhere" in log.read_text() for log in logs), WITHIN)
+    with closing(ZooKeeperRegistry(client.cluster.environment["DTS_ZOOKEEPER"], 60, SystemClock())) as registry:
+        until(lambda: "stop the schedulers that have" in next(role_checks(client.store, registry)).advice, WITHIN)
+    # That scheduler is killed, and its announcement expires.
+    client.store.announce("scheduler elsewhere", [], None, 0.001)
+    client.succeeded(client.submit(*["true"] * 4))
+    (tmp_path / "go").touch()
+    (ended,) = client.succeeded([task.task_id])
+    assert (ended.attempt, ended.lost) == (1, 0)
+    command = [
+        str(Path(sys.executable).with_name("dts")),
+        "doctor",
+        "--history",
+        "--redis-url",
+        client.cluster.redis_url,
+    ]
+    doctor = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert doctor.returncode == 0, doctor.stdout + doctor.stderr
 
 
 def test_processes_started_during_an_outage_of_zookeeper_wait_for_it(client: Client) -> None:

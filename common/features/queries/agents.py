@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from common.domain.status import IN_PROGRESS
+from common.features.queries.epochs import EpochConflict
 from common.features.queries.hold import Hold, read_hold
 from common.features.stage5.teams.projects import Ownership
 from common.features.stage5.teams.store import read_ownerships
@@ -40,8 +41,8 @@ class AgentReader(BaseReader):
         # A hold also sets `leader:epoch`, so during a hold only `leader:epoch:current` proves that a scheduler has led.
         return bool(current if held else fenced)
 
-    def epoch_conflict(self, epoch: int) -> tuple[str, str] | None:
-        """Return the cause and the fix if the store refuses the current leader, which has this epoch. Internal."""
+    def epoch_conflict(self, epoch: int) -> EpochConflict | None:
+        """Return the conflict if the store refuses the current leader, which has this epoch. Internal."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             pipe.get(self.keys.epoch)
             pipe.get(self.keys.current_epoch)
@@ -50,11 +51,7 @@ class AgentReader(BaseReader):
         key, newest = (self.keys.current_epoch, moved) if stored == "9" * 19 else (self.keys.epoch, stored)
         if not str(newest).isdecimal() or int(str(newest)) <= epoch:
             return None
-        cause = (
-            f"no task is assigned, because the leader's epoch {epoch} is below the one in Redis. "
-            "That one is from another registry, or from before this registry lost its data"
-        )
-        return cause, f"stop all schedulers that use another registry, then run: dts redis SET {key} 0"
+        return EpochConflict(epoch, int(str(newest)), key)
 
     def hold(self) -> Hold | None:
         """Return the hold that keeps a restored system from starting tasks; None if the system is not on hold."""

@@ -102,6 +102,14 @@ class Features(ClockOperations):
             announced = self._redis.hgetall(self.keys.announced_features)
         return {str(process): _boot_of(text) for process, text in announced.items()}
 
+    def running_schedulers(self) -> set[str]:
+        """Return the names of the schedulers whose announcements have not expired, whatever their registry."""
+        with redis_errors():
+            now, _ = self._redis.time()
+            announced = self._redis.hgetall(self.keys.announced_features)
+        running = [str(process) for process, text in announced.items() if _expiry_of(text) > now]
+        return {process.removeprefix("scheduler ") for process in running if process.startswith("scheduler ")}
+
     def _feature_keys(self) -> list[str]:
         return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
 
@@ -116,6 +124,12 @@ def _boot_of(announcement: str | bytes) -> str:
     with suppress(ValueError, TypeError, KeyError):
         return str(json.loads(announcement)["boot"])
     return ""
+
+
+def _expiry_of(announcement: str | bytes) -> float:
+    with suppress(ValueError, TypeError, KeyError):
+        return float(json.loads(announcement)["expires"]) / 1000
+    return 0.0
 
 
 def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:

@@ -165,6 +165,11 @@ class ZooKeeperClient:
                     raise error
         return None
 
+    def write(self, path: str, text: bytes) -> None:
+        """Change the data of a node, if it exists."""
+        with suppress(NoNodeError):
+            self._answer(self.zk.set_async(path, text))
+
     def delete(self, path: str) -> None:
         """Delete a node and its children, if it exists."""
         try:

@@ -38,6 +38,7 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
 
     _has_other_servers = False
     _last_server: tuple[str, str, int] | None = None
+    _heard_at = 0.0
 
     @property
     def over(self) -> bool:
@@ -61,6 +62,11 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         if self._has_other_servers and self._last_server is None:
             self.handler.silence_limit = min(FIRST_SERVER_WITHIN, self._silence_limit())
         self._last_server = (host, address, port)
+        if time.monotonic() - self._heard_at > self.client.session_seconds:
+            # A server silently refuses clients that have seen newer data than its own: for ever, if it has lost data.
+            # Without our number, it says whether our session still exists. If the server only lags, the session
+            # goes on, and `sync` keeps old data from our reads.
+            self.client.last_zxid = 0
         try:
             read_ms, write_ms = super()._connect(host, address, port)
         except (ConnectionDropped, KazooTimeoutError) as error:
@@ -78,6 +84,7 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
     def _read(self, length: int, timeout: float) -> Any:
         data = super()._read(length, timeout)
         self.handler.answer_due = math.inf
+        self._heard_at = time.monotonic()
         return data
 
     def _read_socket(self, read_timeout: float) -> Any:

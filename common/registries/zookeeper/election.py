@@ -1,7 +1,7 @@
 """Leader election in ZooKeeper: the candidate with the lowest ephemeral node leads.
 
 Each candidacy creates a new node. The id of the transaction that created it (czxid) is the epoch, because it
-increases with every term.
+increases with every term. A ZooKeeper that has lost its data counts from the start, so an offset is then added.
 """
 
 import re
@@ -16,6 +16,7 @@ TRUSTED = 2 / 3
 """The part of a session for which leadership is certain. A lost connection ends it earlier."""
 
 _NUMBERED = re.compile(r"-(\d{10})$", re.ASCII)
+_OFFSET = re.compile(rb"\d{1,15}")
 
 
 class Election:
@@ -48,13 +49,13 @@ class Election:
             # A live candidate has a lower number.
             return None
         # The epoch is the id of the transaction that created the node, so each leader has a larger one.
-        return Leadership(ours.made, sent + TRUSTED * session.seconds)
+        return Leadership(_epoch(self._link, self._office, ours), sent + TRUSTED * session.seconds)
 
     def resign(self) -> None:
+        # The prefix stays, so that we recognize a deleted node if ZooKeeper is restored from a backup.
         for path in _candidates(self._link, self._office):
             if path.startswith(self._prefix):
                 self._link.delete(path)
-        self._restart()
 
     def _restart(self) -> None:
         self._prefix = f"/{self._office}/election/{self._candidate}-{unique_token()}-"
@@ -63,7 +64,20 @@ class Election:
 def leader_of(link: ZooKeeperClient, office: str) -> tuple[str, int] | None:
     """Return the first candidate and its epoch."""
     first = next(iter(election_nodes(link, office).values()), None)
-    return (first.text.decode(errors="replace"), first.made) if first else None
+    return (first.text.decode(errors="replace"), _epoch(link, office, first)) if first else None
+
+
+def raise_epochs(link: ZooKeeperClient, office: str, above: int) -> None:
+    """Make the epochs of all later terms larger than `above`, unless they are already. Internal."""
+    leader = leader_of(link, office)
+    if leader and leader[1] < above:
+        link.write(f"/{office}/election", str(above).encode())
+
+
+def _epoch(link: ZooKeeperClient, office: str, candidate: Node) -> int:
+    (parent,) = link.nodes([f"/{office}/election"])
+    offset = int(parent.text) if parent and _OFFSET.fullmatch(parent.text) else 0
+    return offset + candidate.made
 
 
 def election_nodes(link: ZooKeeperClient, office: str) -> dict[str, Node]:

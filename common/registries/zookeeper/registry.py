@@ -1,6 +1,7 @@
 """A registry in ZooKeeper. Members and candidates are ephemeral nodes, which are deleted when their session ends.
 
     /<group>/<member>                          ephemeral: the member's info, JSON
+    /<office>/election                         empty, or a number that is added to the epochs
     /<office>/election/<candidate>-<id>-<n>    ephemeral, sequential: a candidate; the lowest leads
 
 A session is considered valid from the time before a successful request for one of its own nodes. These
@@ -24,7 +25,7 @@ from common.registries.polling import PollingRegistry
 from common.registries.presence import RegistryEntry
 from common.registries.watching import GroupView
 from common.registries.zookeeper.client import ANSWER_WITHIN, Node, Session, Watch, ZooKeeperClient
-from common.registries.zookeeper.election import Election, election_nodes, leader_of
+from common.registries.zookeeper.election import Election, election_nodes, leader_of, raise_epochs
 
 REREAD_EVERY = 60.0
 """Seconds after which all members are read again without a notification, because watches can be missed."""
@@ -56,6 +57,10 @@ class ZooKeeperRegistry(PollingRegistry):
         """Return the candidates' nodes by name, lowest first. Raises Unavailable. Internal."""
         self._link.session(within=ANSWER_WITHIN)
         return election_nodes(self._link, office)
+
+    def raise_epochs(self, office: str, above: int) -> None:
+        """Make the epochs of all later terms larger than `above`. Raises Unavailable. Internal."""
+        raise_epochs(self._link, office, above)
 
     def members(self, group: str) -> Mapping[str, Info]:
         self._link.session(within=ANSWER_WITHIN)

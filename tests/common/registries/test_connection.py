@@ -1,11 +1,14 @@
 """Connecting to ZooKeeper: slow connections are awaited, and failed ones started again."""
 
+import math
+import socket
 import threading
 
 import pytest
 
 from common.domain.errors import Unavailable
 from common.registries.zookeeper.connection import _Connection
+from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.observers import GROUP, boots
 from tests.common.registries.registry_server import RegistryServer
@@ -41,3 +44,25 @@ def test_a_failed_connection_is_started_again(in_zookeeper: RegistryServer, monk
     registry = in_zookeeper.handle()
     assert gave_up.wait(30)
     until(lambda: boots(registry) == {})
+
+
+@pytest.mark.long
+def test_a_server_that_only_lags_keeps_the_session_and_the_epoch(
+    in_zookeeper: RegistryServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    registry = in_zookeeper.handle()
+    assert isinstance(registry, ZooKeeperRegistry)
+    link = registry._link
+    session = link.session(within=30)
+    link.create("/scheduler/election/first-", b"first", sequence=True)
+    leader = registry.leader("scheduler")
+    assert leader
+
+    link.zk.last_zxid += 10**9
+    link.zk._connection._socket.shutdown(socket.SHUT_RDWR)
+    until(lambda: link.zk.why, what="the server to refuse a client that is ahead")
+    monkeypatch.setattr(link.zk._connection, "_heard_at", -math.inf)
+
+    assert link.session(within=30) == session
+    registry.raise_epochs("scheduler", above=leader[1])
+    assert registry.leader("scheduler") == leader
