@@ -9,7 +9,7 @@ is the store's check that an attempt may start, which an agent must pass before 
 
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import chain
 from operator import attrgetter
 from typing import Any, ClassVar, NamedTuple, Self, TypeVar
@@ -265,7 +265,7 @@ class Heartbeat:
     waiting: frozenset[tuple[str, int]]
     """Attempts that were assigned to it and have not started."""
     held: frozenset[tuple[str, int]]
-    """Attempts that run, or have ended but are not reported yet."""
+    """Attempts that run, or have ended but are not reported yet, or whose results are late on the bus."""
     part: int = 1
     parts: int = 1
     """A heartbeat with very many attempts is sent in several messages with the same number."""
@@ -273,6 +273,8 @@ class Heartbeat:
     """The free and the total bytes of the disk of its work directory, if they are known."""
     disk_path: str = ""
     """The directory that contains the work directories of its boots, if it is known."""
+    blocked: bool = field(default=False, kw_only=True)
+    """Whether it has just failed to send results, for example because the partition for their output is offline."""
 
     @property
     def busy(self) -> float:
@@ -318,6 +320,8 @@ class Heartbeat:
             payload["disk"] = self.disk
         if self.disk_path:
             payload["diskPath"] = self.disk_path
+        if self.blocked:
+            payload["blocked"] = True
         return to_json(payload)
 
     @classmethod
@@ -348,6 +352,7 @@ class Heartbeat:
             held=frozenset(map(_decode_numbered_attempt, held)),
             part=part,
             parts=parts,
+            blocked=message.get("blocked") is True,
         )
 
 

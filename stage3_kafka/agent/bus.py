@@ -6,11 +6,13 @@ TaskRunner of stage 1 runs the tasks. The sizes of messages are in batching.py.
 
 import logging
 import threading
-from collections.abc import Sequence
+import time
+from collections.abc import Callable, Sequence
 from itertools import chain
 
 from common.contracts import Inlet, Queue, Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
+from common.domain.errors import Unavailable
 from common.domain.messages import (
     Cancel,
     Dispatch,
@@ -33,6 +35,9 @@ from stage2_zk.agent.inbox import AssignedAttempts
 from stage3_kafka.agent.batching import BOUND, LISTEN, MESSAGES, PIECE, REST, split_output
 
 log = logging.getLogger("dts.listener")
+
+BLOCKED_FOR = 15.0
+"""For how many seconds heartbeats say that results could not be sent. The next try has ended by then."""
 
 
 class OrderListener(Service):
@@ -116,6 +121,14 @@ class BusReport:
         self._number = 0
         self._running: set[tuple[str, int]] = set()
         """The attempts whose start was sent, and whose result was not."""
+        self._blocked_until = 0.0
+        self.keep: Callable[[Sequence[FinishedAttempt], int], None] = lambda *_: None
+        """Internal. Called with the results that were sent, and the number of the last update."""
+
+    @property
+    def blocked(self) -> bool:
+        """Whether the bus has just failed to take results or their output."""
+        return time.monotonic() < self._blocked_until
 
     @property
     def sent(self) -> int:
@@ -134,9 +147,19 @@ class BusReport:
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         long_output, results = split_output(ends)
-        self.logs(long_output)
-        self._send([self._with_start(end) for end in results])
+        try:
+            self.logs(long_output)
+            self._send([self._with_start(end) for end in results])
+        except Unavailable:
+            self._blocked_until = time.monotonic() + BLOCKED_FOR
+            raise
+        if results:
+            self.keep(results, self._number)
         self._running.difference_update([(end.task.task_id, end.task.attempt) for end in results])
+
+    def send_empty(self) -> None:
+        """Send an update that has only a number. Once that is stored, no earlier update is on its way."""
+        self._send([[]])
 
     def _with_start(self, end: FinishedAttempt) -> list[Update]:
         """Return the updates for a result. If a short attempt ended before its start was sent, add that (F-AGT-05)."""

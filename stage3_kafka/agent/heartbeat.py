@@ -5,7 +5,7 @@ import os
 import shutil
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
@@ -117,6 +117,8 @@ class AgentState:
     report: BusReport
     listener: OrderListener
     load: LoadMeter
+    unstored: Callable[[], set[tuple[str, int]]] = field(default=set, kw_only=True)
+    """Returns the ended attempts whose results the agent may have to send again."""
 
     def heartbeat(self, number: int) -> Heartbeat:
         """Return the heartbeat with this number."""
@@ -124,6 +126,7 @@ class AgentState:
         # from `held` was reported in an update up to that number.
         waiting = self.assigned.waiting()
         held = self.runs.keys()
+        unstored = self.unstored()
         running = self.runs.busy()
         # Without tasks, there are no processes to search for.
         load = self.load.measure(tasks=not self.runs.quiet())
@@ -142,7 +145,8 @@ class AgentState:
             idle=round(self.assigned.idle(), 3),
             draining=self.listener.draining.is_set(),
             waiting=frozenset((attempt.task_id, attempt.attempt) for attempt in waiting),
-            held=frozenset((attempt.task_id, attempt.attempt) for attempt in held),
+            held=frozenset((attempt.task_id, attempt.attempt) for attempt in held) | unstored,
+            blocked=self.report.blocked,
         )
 
 

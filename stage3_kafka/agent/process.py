@@ -10,6 +10,8 @@ from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, Start
 from stage2_zk.agent.registration import AgentRegistration
 from stage3_kafka.agent.bus import BusReport, OrderListener
 from stage3_kafka.agent.heartbeat import AgentState, HeartbeatSender, LoadMeter
+from stage3_kafka.agent.resender import Resender
+from stage3_kafka.agent.sent_results import SentResults
 
 
 def bus_agent(
@@ -34,6 +36,10 @@ def bus_agent(
     settings = resources.settings
     bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot)
     report = metered(bus_report)
+    sent = resources.opened(SentResults(process.spool.directory, resources.boot, resources.clock))
+    bus_report.keep = sent.add
+    recovery = BootRecovery(process.workplace, process.spool, report)
+    resender = Resender(resources, sent, bus_report, inherited=recovery.unreported, hurry=signals.hurry)
     listener = OrderListener(bus.inbox(resources.member), assigned, runs, report)
     registration = AgentRegistration(
         resources.registry,
@@ -48,16 +54,17 @@ def bus_agent(
     # Without a fence, the root process may have children that are not tasks of this boot.
     boot_filter = "" if fence_link.fence else resources.boot
     meter = LoadMeter(fence_link.pid, process.workplace.path, boot=boot_filter)
-    state = AgentState(settings.slots, runs, assigned, bus_report, listener, meter)
+    state = AgentState(settings.slots, runs, assigned, bus_report, listener, meter, unstored=resender.unstored)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed, heartbeats
     # are sent, cancellations arrive, results are reported, and newly assigned tasks are returned.
     return process.serve(
         *first,
         process.lease(registration.proved_until, on_deadline),
         HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock),
+        resender,
         *process.reporting(report),
         *reporting(bus_report),
-        BootRecovery(process.workplace, process.spool, report),
+        recovery,
         listener,
         registration,
         process.task_runner(AssignedInbox(assigned, start, report)),

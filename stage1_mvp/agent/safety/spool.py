@@ -4,8 +4,8 @@ Each boot has a file, `<spool>/<boot>`, with one result per line. An empty line 
 stored. If an agent is killed while Redis is away, its next boot first reports the results in that file, and only then
 requeues the tasks of the killed boot.
 
-A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. "Stored" means
-that the result is in Redis, or on its way there on the bus, and not only in this file.
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. From stage 3
+on, a result that is on the bus moves to a file `<spool>/<boot>.<letter>` until it is in Redis.
 """
 
 import errno
@@ -14,6 +14,7 @@ import json
 import logging
 import os
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
@@ -40,7 +41,7 @@ class Spool:
     """
 
     def __init__(self, directory: Path, boot: str) -> None:
-        self._directory = directory
+        self.directory = directory
         self._path = directory / boot
         self._file: int | None = None
         self._size = 0
@@ -68,7 +69,7 @@ class Spool:
     def _append(self, lines: bytes) -> None:
         """Write whole lines to the file. The first call creates and locks the file. Raises OSError."""
         if self._file is None:
-            self._directory.mkdir(0o700, parents=True, exist_ok=True)
+            self.directory.mkdir(0o700, parents=True, exist_ok=True)
             self._file = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         written = os.write(self._file, lines)
@@ -131,15 +132,17 @@ class Spool:
         """Return the results that earlier boots have left for `replay`. Raises OSError."""
         ends: list[FinishedAttempt] = []
         for path in self._files_of_other_boots():
-            with path.open("rb") as file:
+            # `replay` may have deleted it meanwhile.
+            with suppress(FileNotFoundError), path.open("rb") as file:
                 ends += _read_unstored(file, path)
         return ends
 
     def _files_of_other_boots(self) -> list[Path]:
         try:
-            return sorted(path for path in self._directory.iterdir() if path != self._path)
+            others = [path for path in self.directory.iterdir() if path != self._path]
         except FileNotFoundError:
             return []
+        return sorted(path for path in others if not str(path).startswith(f"{self._path}."))
 
 
 def _read_unstored(file: IO[bytes], path: Path) -> list[FinishedAttempt]:

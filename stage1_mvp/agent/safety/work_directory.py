@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from common.contracts import Report
+from common.domain.attempt import FinishedAttempt
 from common.executors.containment.orphans import kill_marked
 from common.executors.containment.stale_groups import kill_recorded_groups, record_groups
 from common.executors.directory import ShortPathLink, lock_directory, remove_directory
@@ -127,3 +128,11 @@ class BootRecovery(Service):
             self._spool.replay(self._report)
             self.done.set()
         return 60.0
+
+    def unreported(self) -> list[FinishedAttempt]:
+        """Internal. Return the results that this service has yet to report. Thread-safe."""
+        try:
+            return [] if self.done.is_set() else self._spool.unreported()
+        except OSError:
+            # `step` gets the same error, and logs it.
+            return []

@@ -1,0 +1,115 @@
+"""Resender: checks in the store that the results which were sent have arrived, and sends lost ones again. Internal."""
+
+import logging
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from common.domain.attempt import FinishedAttempt
+from common.domain.errors import Unavailable
+from common.process.logs import task_fields
+from common.process.service import UNTIL_WOKEN, Service
+from common.startup.resources import Resources
+from stage1_mvp.agent.batching import CLOSE_WITHIN
+from stage3_kafka.agent.bus import BusReport
+from stage3_kafka.agent.sent_results import Key, SentResult, SentResults
+
+log = logging.getLogger("dts.reporter")
+
+EVERY = 0.25
+"""Seconds between two checks. Usually a check is one request, however many results were sent."""
+LATE_AFTER = 2.0
+"""After how many seconds a result that is not stored may be lost."""
+MAX_LOSSES = 5
+"""How often to send a result again. If it is still not stored, the task-managers refuse it."""
+
+
+class Resender(Service):
+    """A result is lost if the store still waits for it, although a later update of this boot is stored.
+
+    So while the task-managers are down or behind, no result is sent twice. `inherited` returns the results of
+    earlier boots that are not sent yet. `close` waits up to CLOSE_WITHIN seconds for the store, unless `hurry` is set.
+    """
+
+    name = "resender"
+
+    def __init__(
+        self,
+        resources: Resources,
+        sent: SentResults,
+        report: BusReport,
+        *,
+        inherited: Callable[[], Sequence[FinishedAttempt]],
+        hurry: threading.Event,
+    ) -> None:
+        self._hurry = hurry
+        self._store = resources.store()
+        self._agent = resources.member
+        self._boot = resources.boot
+        self._clock = resources.clock
+        self._sent = sent
+        self._report = report
+        self._inherited = inherited
+        self._check_at = 0.0
+        self._check_late_at = 0.0
+        self.wakeup = sent.first_added
+
+    def step(self) -> float:
+        now = self._clock.monotonic()
+        if now < self._check_at:
+            return self._check_at - now
+        self._check_at = now + EVERY
+        return UNTIL_WOKEN if self._check() else EVERY
+
+    def unstored(self) -> set[Key]:
+        """Return the attempts that heartbeats must list, so that the leader waits for their results. Thread-safe."""
+        keys = {(end.task.task_id, end.task.attempt) for end in self._inherited()}
+        # No scan misses a recent result of a live boot yet, and a busy agent has thousands of them.
+        for key, result in self._sent.all().items():
+            if self._is_late(result) or result.end.task.boot != self._boot:
+                keys.add(key)
+        return keys
+
+    def close(self) -> None:
+        deadline = self._clock.monotonic() + CLOSE_WITHIN
+        with suppress(Unavailable):
+            while not self._check() and self._clock.monotonic() < deadline:
+                if self._clock.wait(self._hurry, 0.05):
+                    break
+        if left := self._sent.all():
+            log.warning("%d results are sent, but may not be stored; the next boot will send them again", len(left))
+
+    def _check(self) -> bool:
+        """Forget stored results, and send lost ones again. Returns whether all are stored."""
+        results = self._sent.all()
+        if not results:
+            return True
+        (held_ids,) = self._store.held_ids([self._agent])
+        self._sent.remove(key for key, result in results.items() if result.end.task.task_id not in held_ids)
+        left = self._sent.all()
+        late = {key: result for key, result in left.items() if self._is_late(result)}
+        if late and self._clock.monotonic() >= self._check_late_at:
+            self._check_late_at = self._clock.monotonic() + LATE_AFTER / 2
+            self._check_late(late)
+        return not left
+
+    def _check_late(self, late: dict[Key, SentResult]) -> None:
+        # Read the number before the tasks. Otherwise a result that is stored in between would count as lost.
+        boot, applied = self._store.last_applied().get(self._agent, ("", 0))
+        awaited = {(task.task_id, task.attempt) for task in self._store.with_agent(self._agent)}
+        self._sent.remove(late.keys() - awaited)
+        missing = [key for key in late if key in awaited]
+        lost = [key for key in missing if boot == self._boot and late[key].number <= applied]
+        refused = [key for key in lost if late[key].losses >= MAX_LOSSES]
+        if refused:
+            log.error("results are given up, because the task-managers refuse them", extra=task_fields(refused))
+            self._sent.remove(refused)
+        elif lost:
+            log.warning("the bus has lost %d results; sending them again", len(lost), extra=task_fields(lost))
+            self._report.finished([late[key].end for key in lost])
+        elif missing:
+            # An idle agent sends no later update by itself.
+            self._report.send_empty()
+
+    def _is_late(self, result: SentResult) -> bool:
+        return self._clock.monotonic() >= result.first_sent_at + LATE_AFTER
