@@ -298,6 +298,10 @@ class Cluster:
         server.frozen = True
         return server.thaw
 
+    def _wipe(self, fault: Fault) -> Callable[[], None]:
+        self.servers[fault.target].call("DEL", self.keys.status_queue)
+        return lambda: None
+
     def _leap(self, fault: Fault) -> Callable[[], None]:
         """Set the clocks of the store and of the journal ahead, often by days."""
         self.servers["redis"].skew += fault.by or fault.seconds

@@ -196,6 +196,8 @@ class Load:
             fields["limits"] = {"shared": kind.limit}
         if kind.rate:
             fields["rates"] = {"shared": kind.rate}
+        if kind.timeout:
+            fields["timeout"] = kind.timeout
         if kind.waits:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
         return Submission.of(**fields), kind.cancelled

@@ -56,6 +56,7 @@ class Fault:
     leap: the clock of a server. outage: all processes and servers except the agents. power: an agent's machine is off.
     lost: the same, and an admin says so. revoke: a joined agent, which joins again afterwards.
     ahead: the store's clock jumps `by` seconds, and is corrected at the end.
+    wipe: the bus loses the status updates that no task-manager has read, as if their topic was deleted.
     """
     target: str = ""
     seconds: float = 0.0
@@ -94,6 +95,8 @@ class TaskKind:
     cancelled: bool = False
     rate: str = ""
     """The rate that such tasks share, like 2/s."""
+    timeout: int = 0
+    """Its time limit in seconds; 0 means the default."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +115,8 @@ class Plan:
     """If there are any, clients submit these in turn, instead of random tasks."""
     lists: int = 0
     """How many workflows with `forEach` the clients submit."""
+    only_delays: bool = field(default=False, kw_only=True)
+    """Whether its faults are no reason to repeat any command of a direct agent."""
 
     @classmethod
     def over_years(cls, seed: int, leaps: int = 60) -> "Plan":
@@ -137,6 +142,31 @@ class Plan:
         step = Fault(over + random.uniform(3, 20), "leap", "redis", -random.uniform(0.5, 12))
         times = {"every": "10s", "catchUp": random.choice(("last", "none"))}
         return cls(seed, stage, sizes, [wrong, *kills, step], times)
+
+    @classmethod
+    def with_broken_bus(cls, seed: int, stage: int = 4) -> "Plan":
+        """Return a plan in which no report arrives for over a minute. Meanwhile tasks end within their time limits."""
+        random = Random(f"bus {seed}")
+        at = random.uniform(7, 8)
+        seconds = random.uniform(65, 70)
+        frozen = Fault(at, "freeze", "manager-1", seconds)
+        wipe = Fault(at + seconds - 5, "wipe", "bus")
+        down = Fault(at, random.choice(("down", "stall")), "bus", seconds)
+        kinds = [TaskKind(10.0, timeout=12), TaskKind(95.0)]
+        variants = (
+            [down],
+            [frozen, wipe],
+            [down, Fault(at + seconds - 2, "kill", "scheduler-1", 1.0)],
+            [frozen, wipe, Fault(at + 20, "kill", DIRECT, 1.0)],
+            [frozen, wipe, Fault(at + 20, "stop", DIRECT)],
+            [down, Fault(at + 20, "kill", DIRECT, 1.0)],
+        )
+        faults = sorted(variants[seed % len(variants)])
+        if any(fault.target == DIRECT for fault in faults):
+            # A restart would rightly end the long tasks.
+            kinds.pop()
+        sizes = ClusterSize(agents=2, schedulers=1, managers=1, tasks=6)
+        return cls(seed, stage, sizes, faults, {"every": "1h"}, kinds=kinds, only_delays=True)
 
     @classmethod
     def of(cls, seed: int, stage: int = 4, sizes: ClusterSize = ClusterSize(), *, lists: bool = True) -> "Plan":

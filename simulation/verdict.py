@@ -93,6 +93,8 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
     if cluster.plan.has_wrong_clock:
         # These compare times of the store's clock from both sides of the jump, so they don't apply.
         found = [*(text for text in found if not text.startswith(("I12", "I13", "I14"))), *check_wrong_clock(cluster)]
+    if cluster.plan.only_delays:
+        found += _repeated(cluster)
     if cluster.plan.stage == 1:
         found += _forgotten(cluster, redis)
     if cluster.plan.stage == 5:
@@ -129,6 +131,14 @@ def _forgotten(cluster: Cluster, redis: DirectRedisClient) -> Iterator[str]:
         for raw in redis.lrange(cluster.keys.history(task_id), 0, -1):
             if '"verb":"requeue"' in raw and f'"attempt":{attempt},' in raw:
                 yield f"spool {task_id}: it ran again, although attempt {attempt} had already ended\n    {raw}"
+
+
+def _repeated(cluster: Cluster) -> Iterator[str]:
+    """Find tasks that started again after they had started on a direct agent."""
+    for task_id, lines in _by_task(cluster.journal).items():
+        starts = [line for line in lines if line.what == "start"]
+        if any(not cluster.plan.joins(line.host) for line in starts[:-1]):
+            yield f"repeated {task_id}: it started {len(starts)} times, although only the bus had a fault"
 
 
 def _not_outlasted(cluster: Cluster) -> Iterator[str]:

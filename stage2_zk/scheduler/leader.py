@@ -118,10 +118,13 @@ class Leader:
         busy: Callable[[Candidate], float] = lambda _: 0.0,
         spare: Callable[[Task], bool] = lambda _: False,
         settled: Callable[[Sequence[Task]], list[Task]] = list,
+        *,
+        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> list[Service]:
         """Return the services of one term.
 
-        `busy` is passed to Placement, `spare` to StuckTaskScan, and `settled` to LostAgentScan.
+        `busy` is passed to Placement, `spare` to StuckTaskScan, and `settled` to LostAgentScan. For `may_blame` see
+        OverdueTaskScan.
         """
         resources = self.resources
         store = self.store
@@ -137,7 +140,9 @@ class Leader:
         self._slot_hints.close()
         placement.slots = SlotWatch(store.keys, resources.clock, self._slot_hints)
         lost = LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)
-        overdue = OverdueTaskScan(store, term, grace=settings.grace, server_delay=self.server_delay)
+        overdue = OverdueTaskScan(
+            store, term, grace=settings.grace, server_delay=self.server_delay, may_blame=may_blame
+        )
         dependencies = DependencyScan(store, term.leader, self._wait_for_needs)
         due = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
         schedules = ScheduleScan(store, term, resources.clock, self._schedules_bell.wait)
@@ -167,7 +172,7 @@ class Leader:
             self.slowed(RedisFailoverScan(self._leases, term), 2),
             self.activity.wakes(live, 4, alone=4),
             self.activity.wakes(lost, alone=8),
-            self.resting(StuckTaskScan(store, dispatches, term, spare=spare)),
+            self.resting(StuckTaskScan(store, dispatches, term, spare=spare, may_blame=may_blame)),
             self.activity.wakes(overdue, alone=8),
             self.slowed(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
             self._unplaceable.wakes(parked),

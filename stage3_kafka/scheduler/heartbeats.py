@@ -68,6 +68,10 @@ class HeartbeatReader(Service):
         """Return whether the bus delivers heartbeats now."""
         return self._age(self._echo_name) < FRESH
 
+    def off_the_bus(self, agents: set[str]) -> set[str]:
+        """Return those of these agents that report without the bus. Only stage 5 has such agents. Internal."""
+        return set()
+
     def age(self, agent: str, boot: str) -> float:
         """Return the seconds since the last heartbeat of this boot, or infinity if no heartbeat has arrived."""
         if not self._has_heartbeat(agent, boot):

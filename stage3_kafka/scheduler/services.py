@@ -5,8 +5,8 @@ from common.domain.term import Term
 from common.process.service import Service
 from stage2_zk.scheduler.leader import Leader
 from stage2_zk.scheduler.live_agents import LiveAgents
+from stage3_kafka.scheduler.blame import BlameCheck
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
-from stage3_kafka.scheduler.last_reports import LastReports
 from stage3_kafka.scheduler.scans.agent_queues import QueueJanitor, QueueWarmer
 from stage3_kafka.scheduler.scans.commands import CommandSender
 from stage3_kafka.scheduler.scans.reconciliation import ReconciliationScan
@@ -19,15 +19,17 @@ def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, p
     store = leader.store
     clock = leader.resources.clock
     # Each term needs its own sender name, so that the markers of an earlier term don't count.
-    reports = LastReports(resources.status_updates, store, f"{resources.boot}-{term.epoch}", clock)
+    blame = BlameCheck(resources.status_updates, store, pulse, f"{resources.boot}-{term.epoch}", clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
     heartbeat_rest = 1.0 if resources.settings.kafka else 3.0
+    silent = SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock, may_blame=blame.may_blame)
     return [
-        *leader.duties(term, live, pulse.busy, pulse.may_have, reports.settle),
+        *leader.duties(term, live, pulse.busy, pulse.may_have, blame.settled, may_blame=blame.may_blame),
+        blame,
         leader.slowed(pulse, heartbeat_rest),
         leader.slowed(QueueWarmer(orders, agents=live.agents), 2.0),
-        leader.slowed(ReconciliationScan(store, orders, term, pulse, clock), 0),
+        leader.slowed(ReconciliationScan(store, orders, term, pulse, clock, may_blame=blame.may_blame), 0),
         leader.slowed(CommandSender(store, orders, pulse, clock), 2.0),
-        leader.slowed(SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock), 2.0),
+        leader.slowed(silent, 2.0),
         QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
     ]

@@ -126,3 +126,20 @@ with simulation():
         [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=True
     )
     assert ended.stderr == ""
+
+
+@pytest.mark.long
+def test_a_bus_that_is_down_or_loses_results_repeats_no_task() -> None:
+    program = """
+from simulation.plan import Plan
+from simulation.run import run_plan, simulation
+
+with simulation():
+    for seed, stage in enumerate((5, 3, 4, 4, 4, 3)):
+        violations = run_plan(Plan.with_broken_bus(seed, stage)).violations
+        assert not violations, (seed, violations)
+"""
+    ended = subprocess.run(
+        [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=False
+    )
+    assert ended.returncode == 0, ended.stderr

@@ -56,7 +56,7 @@ class LostAgentScan(Service):
         """`settled` gets the tasks of lost boots, and returns the tasks that may be taken back now.
 
         From stage 3 on, results wait in a queue, and `settled` leaves out each task whose result may still be there.
-        To find that out, it sends markers through the queue (LastReports).
+        To find that out, it sends markers through the queue (BlameCheck).
         """
         self._settled = settled
         self._store = store

@@ -1,7 +1,7 @@
 """OverdueTaskScan: evicts agents whose tasks run long after their time limit, because such an agent can't stop them."""
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from common.domain.status import Answer, Status
 from common.domain.task import Task
@@ -39,10 +39,15 @@ class OverdueTaskScan(Service):
         grace: float,
         margin: float = MARGIN,
         server_delay: Callable[[], float] = lambda: 0.0,
+        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """`server_delay` returns for how many seconds an overloaded server may delay the reports of agents now."""
+        """`server_delay` returns for how many seconds an overloaded server may delay the reports of agents now.
+
+        From stage 3 on, `may_blame` leaves out the tasks whose reports the bus may have delayed (BlameCheck).
+        """
         self._store = store
         self._term = term
+        self._may_blame = may_blame
         self._extra_time = grace + margin
         self._server_delay = server_delay
         self._read_at: dict[tuple[str, float], float] = {}
@@ -56,7 +61,7 @@ class OverdueTaskScan(Service):
         due = [run for run, read_at in self._read_at.items() if read_at < now]
         for first in range(0, len(due), BATCH):
             overdue = self._find_overdue(due[first : first + BATCH], now)
-            self._evict(overdue)
+            self._evict(self._may_blame(overdue))
         return EVERY + len(self._read_at) / 500
 
     def _find_overdue(self, runs: list[tuple[str, float]], now: float) -> list[Task]:

@@ -47,11 +47,16 @@ class StuckTaskScan(Service):
         tell_again: float = RESEND_AFTER,
         take_back: float = TAKE_BACK,
         spare: Callable[[Task], bool] = lambda _: False,
+        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """`spare` returns whether the agent may have started a task. Such a task is not taken back."""
+        """`spare` returns whether the agent may have started a task. Such a task is not taken back.
+
+        For `may_blame` see OverdueTaskScan.
+        """
         self._store = store
         self._dispatches = dispatches
         self._term = term
+        self._may_blame = may_blame
         self._resend_after = tell_again
         self._take_back_after = take_back
         self._may_have_started = spare
@@ -65,7 +70,10 @@ class StuckTaskScan(Service):
         self._send([*unsent, *sent_once])
         self._resent = {(task.task_id, task.attempt) for task in unstarted}
         late = self._store.lingering(Status.DISPATCHED, self._take_back_after, BATCH)
-        self._take_back([task for task in late if not self._may_have_started(task)])
+        # Ask before the tasks are late, because the answer takes some seconds.
+        blamed = self._may_blame([task for task in unstarted + late if not self._may_have_started(task)])
+        attempts = set(map(Attempt.of, blamed))
+        self._take_back([task for task in late if Attempt.of(task) in attempts])
         return EVERY
 
     def _send(self, tasks: Sequence[Task]) -> None:

@@ -1,7 +1,7 @@
 """ReconciliationScan: compares the tasks that the store lists for an agent with the tasks in the agent's heartbeats."""
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
 from common.clock import Clock
@@ -72,10 +72,14 @@ class ReconciliationScan(Service):
         term: Term,
         pulse: HeartbeatReader,
         clock: Clock,
+        *,
+        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
+        """For `may_blame` see BlameCheck."""
         self._store = store
         self._dispatches = dispatches
         self._term = term
+        self._may_blame = may_blame
         self._heartbeats = pulse
         self._clock = clock
         self._missing: dict[_MissingTask, _FirstSeen] = {}
@@ -107,11 +111,12 @@ class ReconciliationScan(Service):
             return
         found = self._store.each([suspect.task_id for suspect in suspects])
         now = self._store.now()
-        tasks = [
+        lost = [
             task
             for suspect, task in zip(suspects, found, strict=True)
             if isinstance(task, Task) and _is_lost(task, suspect, now)
         ]
+        tasks = self._may_blame(lost)
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
         for task, (answer, new_status) in zip(tasks, answers, strict=True):

@@ -20,10 +20,7 @@ EVICT_AFTER = 15.0
 
 
 class SilentAgentScan(Service):
-    """Ends the leases of agents that send no heartbeats. Without its lease, an agent stops its tasks and restarts.
-
-    The scan does nothing while the bus itself delivers no heartbeats.
-    """
+    """Ends the leases of agents that send no heartbeats. Without its lease, an agent stops its tasks and restarts."""
 
     name = "silent"
 
@@ -35,9 +32,12 @@ class SilentAgentScan(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
+        may_blame: Callable[[Sequence[Candidate]], list[Candidate]] | None = None,
     ) -> None:
+        """For `may_blame` see BlameCheck. Older programs don't pass it, and rely on the echo of heartbeats alone."""
         self._store = store
         self._term = term
+        self._may_blame = may_blame or (lambda suspects: list(suspects) if pulse.works() else [])
         self._heartbeats = pulse
         self._agents = agents
         self._clock = clock
@@ -45,11 +45,8 @@ class SilentAgentScan(Service):
 
     def step(self) -> float:
         now = self._clock.monotonic()
-        silent = {
-            (agent.agent, agent.boot)
-            for agent in self._agents()
-            if self._heartbeats.works() and self._heartbeats.age(agent.agent, agent.boot) > EVICT_AFTER
-        }
+        suspects = [agent for agent in self._agents() if self._heartbeats.age(agent.agent, agent.boot) > EVICT_AFTER]
+        silent = {(agent.agent, agent.boot) for agent in self._may_blame(suspects)}
         # The second wait counts from the first check, so a new agent has time for its first heartbeat.
         self._silent_since = {agent_boot: self._silent_since.get(agent_boot, now) for agent_boot in silent}
         for (agent, boot), since in self._silent_since.items():

@@ -17,6 +17,10 @@ class HeartbeatsWithJoined(HeartbeatReader):
         self._roster = roster
         self._joined_loads: tuple[RosterView | None, dict[str, float]] = None, {}
 
+    def off_the_bus(self, agents: set[str]) -> set[str]:
+        # An agent that was a direct one before it joined may still have reports on the bus.
+        return self._roster.joined(agents) - self._store.last_applied().keys()
+
     def age(self, agent: str, boot: str) -> float:
         """A joined agent is never evicted for silence: if it does not renew, its lease ends by itself."""
         return 0.0 if agent in self._roster.view.boots else super().age(agent, boot)

@@ -111,6 +111,14 @@ class Roster:
         beats = ((boot, boot.heartbeat) for boot in view.boots.values())
         return {boot.agent: (beat, max(0, view.now - boot.renewed) / 1000) for boot, beat in beats if beat}
 
+    def joined(self, agents: set[str]) -> set[str]:
+        """Return those of these agents that have joined, even if they are gone."""
+        names = sorted(agents)
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for name in names:
+                pipe.hexists(self._keys.joined_agents, name)
+            return {name for name, found in zip(names, pipe.execute(), strict=True) if found}
+
     def read(self) -> RosterView:
         """Return the present state."""
         with self._lock, redis_errors():
