@@ -148,18 +148,18 @@ class Plan:
         """Return a plan in which no report arrives for over a minute. Meanwhile tasks end within their time limits."""
         random = Random(f"bus {seed}")
         at = random.uniform(7, 8)
-        seconds = random.uniform(65, 70)
+        seconds = random.uniform(75, 80)
         frozen = Fault(at, "freeze", "manager-1", seconds)
         wipe = Fault(at + seconds - 5, "wipe", "bus")
         down = Fault(at, random.choice(("down", "stall")), "bus", seconds)
-        kinds = [TaskKind(10.0, timeout=12), TaskKind(95.0)]
+        kinds = [TaskKind(10.0, timeout=12), TaskKind(9.0, timeout=12), TaskKind(95.0)]
         variants = (
             [down],
             [frozen, wipe],
             [down, Fault(at + seconds - 2, "kill", "scheduler-1", 1.0)],
-            [frozen, wipe, Fault(at + 20, "kill", DIRECT, 1.0)],
-            [frozen, wipe, Fault(at + 20, "stop", DIRECT)],
-            [down, Fault(at + 20, "kill", DIRECT, 1.0)],
+            [frozen, wipe, Fault(at + 8, "kill", DIRECT, 1.0)],
+            [frozen, wipe, Fault(at + 8, "stop", DIRECT)],
+            [down, Fault(at + 8, "kill", DIRECT, 1.0)],
         )
         faults = sorted(variants[seed % len(variants)])
         if any(fault.target == DIRECT for fault in faults):

@@ -52,13 +52,17 @@ class Resender(Service):
         self._inherited = inherited
         self._check_at = 0.0
         self._check_late_at = 0.0
+        self._confirmed = 0
         self.wakeup = sent.first_added
 
     def step(self) -> float:
         now = self._clock.monotonic()
         if now < self._check_at:
             return self._check_at - now
+        has_slept = now > self._check_at + UNTIL_WOKEN / 2
         self._check_at = now + EVERY
+        if has_slept and not self._sent.all():
+            self._check_last_update()
         return UNTIL_WOKEN if self._check() else EVERY
 
     def unstored(self) -> set[Key]:
@@ -109,6 +113,16 @@ class Resender(Service):
             self._report.finished([late[key].end for key in lost])
         elif missing:
             # An idle agent sends no later update by itself.
+            self._report.send_empty()
+
+    def _check_last_update(self) -> None:
+        """Replace a last update that is not stored. The leader waits for it, even if it only returned tasks."""
+        number = self._report.sent
+        if number == self._confirmed:
+            return
+        if self._store.last_applied().get(self._agent) == (self._boot, number):
+            self._confirmed = number
+        else:
             self._report.send_empty()
 
     def _is_late(self, result: SentResult) -> bool:

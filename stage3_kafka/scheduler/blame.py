@@ -30,7 +30,7 @@ RESEND_AFTER = 2.0
 FORGET_AFTER = 30.0
 """For how many seconds a decision holds. In stage 5, a boot that was gone can come back and send more updates."""
 
-Suspect = TypeVar("Suspect", Task, Candidate)
+Suspect = TypeVar("Suspect", bound=Task | Candidate)
 
 
 class _Suspicion(NamedTuple):

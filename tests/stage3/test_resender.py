@@ -12,6 +12,7 @@ from common.domain.attempt import FinishedAttempt
 from common.domain.errors import Unavailable
 from common.domain.messages import Heartbeat, LogUpdate
 from common.domain.status import Status
+from common.process.service import UNTIL_WOKEN
 from common.process.settings import Settings
 from common.startup.resources import Resources
 from stage1_mvp.agent.safety.spool import Spool
@@ -90,6 +91,19 @@ def test_a_result_that_is_never_stored_is_left_to_the_leader(agent: Agent) -> No
         agent.manager.step()
         agent.check()
     assert agent.resender.unstored() == set()
+
+
+def test_the_leader_does_not_wait_for_ever_for_a_lost_return(agent: Agent, harness: BusLeaderHarness) -> None:
+    agent.manager.step()
+    agent.check()
+    (task_id,) = harness.given()
+    agent.report.returned([own(task_id)])
+    agent.lose_messages()
+    harness.clock.ahead += UNTIL_WOKEN
+    agent.check()
+    agent.manager.step()
+    harness.beat(told=agent.report.sent)
+    assert not harness.pulse.may_have(harness.task(task_id))
 
 
 def test_the_files_stay_short_although_a_result_is_always_on_its_way(agent: Agent) -> None:
