@@ -1,7 +1,8 @@
-"""Checks that nobody else uses our ZooKeeper path or Kafka topics, and that no topic or replica is missing."""
+"""Checks that nobody else uses our ZooKeeper path or Kafka topics, and that no node or topic is missing."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
+from typing import TYPE_CHECKING
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
@@ -10,13 +11,20 @@ from common.startup.neighbours import NeighbourCheck
 from common.store.tasks import TaskStore
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn
 
+if TYPE_CHECKING:
+    from common.messaging.kafka.replicas import Replicas
+
 TOPICS = "topics"
+BROKERS = "Kafka brokers"
+NODES = "ZooKeeper nodes"
 NAMED = 5
 """How many topics a warning lists."""
 
 
 def broker_checks(settings: Settings, store: TaskStore, registry: Registry) -> Iterator[CheckResult]:
-    """Yield a check of the topics if Kafka is used, and one for each server with another installation."""
+    """Yield checks of ZooKeeper's nodes and of Kafka, and one for each server with another installation."""
+    if settings.zookeeper and not settings.registry:
+        yield from _nodes(settings)
     if settings.bus or not settings.kafka:
         yield from _neighbours(NeighbourCheck(settings, store, registry, None), registry)
         return
@@ -28,10 +36,40 @@ def broker_checks(settings: Settings, store: TaskStore, registry: Registry) -> I
     link = KafkaConnections(settings.kafka, "doctor", kafka_access(settings))
     with closing(KafkaBus(link, settings.namespace, settings.session)) as bus:
         try:
-            yield _missing(link.uncreatable(bus.needed_topics())) or _replicas(bus.unreplicated(), link.brokers())
+            replicas = bus.replicas()
+            yield from _brokers(replicas)
+            if missing := _missing(link.uncreatable(bus.needed_topics())):
+                yield missing
+            elif not (replicas.lost or replicas.behind):
+                yield _replicas(replicas.unreplicated, replicas.brokers)
         except Unavailable as error:
-            yield warn(TOPICS, f"not checked: {error}", "check DTS_KAFKA and the settings of its login")
+            yield warn(TOPICS, f"not checked: {error}", "check that the brokers run, then DTS_KAFKA and its login")
         yield from _neighbours(NeighbourCheck(settings, store, registry, bus), registry)
+
+
+def _nodes(settings: Settings) -> Iterator[CheckResult]:
+    from common.registries.zookeeper.nodes import read_nodes
+
+    nodes = read_nodes(settings)
+    if nodes.lost:
+        seen = f"no answer from {', '.join(nodes.lost)}; nodes that serve: {len(nodes.serving)}"
+        yield warn(NODES, seen, "restart them, or correct DTS_ZOOKEEPER. ZooKeeper needs more than half of its nodes")
+    elif nodes.serving:
+        yield ok(NODES, f"all {len(nodes.serving)} in DTS_ZOOKEEPER serve")
+
+
+def _brokers(replicas: "Replicas") -> Iterator[CheckResult]:
+    if not (replicas.lost or replicas.behind):
+        return
+    facts = [f"{replicas.brokers} live"]
+    facts += [f"no answer from broker {name}" for name in replicas.lost]
+    facts += [f"broker {name} is not in sync" for name in replicas.behind]
+    seen = "; ".join(facts)
+    advice = "check them, and restart those that don't answer: `dts docs troubleshooting#redundancy-lost`"
+    if replicas.takes_reports:
+        yield warn(BROKERS, seen, advice)
+    else:
+        yield bad(BROKERS, f"{seen}; too few replicas are in sync to store the reports of agents", advice)
 
 
 def _missing(commands: Mapping[str, str]) -> CheckResult | None:
@@ -46,7 +84,7 @@ def _missing(commands: Mapping[str, str]) -> CheckResult | None:
     return bad(TOPICS, seen, advice)
 
 
-def _replicas(unreplicated: list[str], brokers: int) -> CheckResult:
+def _replicas(unreplicated: Sequence[str], brokers: int) -> CheckResult:
     if brokers == 1:
         return ok(TOPICS, "Kafka has one broker, so no replicas are expected")
     if not unreplicated:

@@ -22,8 +22,10 @@ from common.domain.messages import (
 )
 from common.messaging.kafka.dead_letters import DeadLetterReader
 from common.messaging.kafka.queue import DEAD, Codec, Headers, KafkaQueue, dead_letter_topic
+from common.messaging.kafka.replicas import Replicas, read_replicas
 from common.messaging.kafka.traffic import traffic
 from common.transports.kafka.client import KafkaConnections, Topic
+from common.transports.kafka.errors import raise_group_error
 
 T = TypeVar("T")
 
@@ -113,6 +115,7 @@ class KafkaBus:
         # The other group may also have the programs of learners.
         with self._link.admin() as admin:
             group = admin.describe_groups([self.logs_group])[self.logs_group]
+            raise_group_error(group["error"])
         return [member["client_id"] for member in group["members"]]
 
     def needed_topics(self) -> list[Topic]:
@@ -122,14 +125,11 @@ class KafkaBus:
         dead = map(dead_letter_topic, [self._status.name, self._logs.name, *inboxes])
         return [self._status, self._logs, self._beats, *dead]
 
-    def unreplicated(self) -> list[str]:
-        """Return the topics of this bus that have a partition with only one copy. Raises Unavailable. Internal."""
+    def replicas(self) -> Replicas:
+        """Return the state of the brokers that store the topics of this bus. Raises Unavailable. Internal."""
         ours = tuple(f"{self._prefix}{name}" for name in (DISPATCH, STATUS, LOGS, HEARTBEATS))
         with self._link.admin() as admin:
-            topics = [topic for topic in admin.describe_topics() if topic["name"].startswith(ours)]
-        return sorted(
-            {topic["name"] for topic in topics for part in topic["partitions"] if len(part["replica_nodes"]) == 1}
-        )
+            return read_replicas(admin, ours, self._status.name)
 
     def close(self) -> None:
         with self._looking:

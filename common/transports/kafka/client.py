@@ -240,11 +240,6 @@ class KafkaConnections:
         # Not every server reports permissions.
         return sorted(name for name, has in permissions.items() if not has or {"CREATE", "DELETE"} <= set(has))
 
-    def brokers(self) -> int:
-        """Return the number of live brokers. Raises Unavailable. Internal."""
-        with self.admin() as admin:
-            return len(admin.describe_cluster()["brokers"])
-
     @contextmanager
     def admin(self) -> Iterator[KafkaAdminClient]:
         """Yield the admin client, to one caller at a time. Raises Unavailable."""

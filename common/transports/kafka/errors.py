@@ -3,6 +3,7 @@
 https://kafka.apache.org/protocol#protocol_error_codes
 """
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -133,6 +134,16 @@ def kafka_errors() -> Iterator[None]:
         yield
     except KafkaError as error:
         raise translate_error(error) from error
+
+
+def raise_group_error(text: str | None) -> None:
+    """Raise the KafkaError that `describe_groups` returns as a text, unless the group was never used. Internal."""
+    if not text:
+        return
+    code = re.match(r"\[Error (-?\d+)]", text)
+    error = errors.for_code(int(code[1])) if code else KafkaError
+    if error is not errors.GroupIdNotFoundError:
+        raise error("the members of a consumer group are unknown")
 
 
 def translate_error(error: KafkaError) -> DtsError:

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from common.domain.errors import Unavailable
-from common.messaging.kafka.bus import LOGS, STATUS
+from common.messaging.kafka.bus import LOGS, STATUS, KafkaBus
 from common.process.settings import Settings
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.store.tasks import TaskStore
@@ -89,7 +89,7 @@ def second_broker(link: KafkaConnections, controller: int, directory: Path) -> I
     command = [*java("kafka", default_folder(), HEAP), "kafka.Kafka", str(config)]
     with subprocess.Popen(command) as broker, kill_when_we_die(broker.pid) as guard:
         try:
-            until(lambda: link.brokers() == 2, 150)
+            until(lambda: KafkaBus(link, "", 60).replicas().brokers == 2, 150)
             yield
         finally:
             broker.kill()

@@ -1,5 +1,6 @@
 """Real servers with authentication: dts uses the credentials in its settings, and others are refused."""
 
+import socket
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -20,6 +21,7 @@ from common.domain.term import Term
 from common.messaging.kafka.access import kafka_access
 from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS, KafkaBus
 from common.process.settings import Settings
+from common.registries.zookeeper.nodes import read_nodes
 from common.store.tasks import TaskStore
 from common.transports.kafka.client import KafkaConnections, Topic, end_offsets
 from common.transports.redis.client import check_server_safety, connect, redis_errors
@@ -180,6 +182,19 @@ def test_answers_of_zookeeper_that_arrive_in_one_tls_record_are_all_read(zookeep
         until(lambda: len(other.members("live-agents")) == 30)
 
 
+def test_nodes_are_checked_by_tls_without_a_login(
+    own_servers: OwnServers, ours: CertificateFiles, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    demanding = {**SETTINGS, "enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}
+    monkeypatch.setattr("dts_tools.lab.servers.zookeeper.SETTINGS", demanding)
+    port = int(own_servers("zookeeper").environment["DTS_ZOOKEEPER"].rpartition(":")[2])
+    with tls_proxy(port, ours) as by_tls, socket.create_server(("127.0.0.1", 0)) as silent:
+        serving = f"localhost:{by_tls}"
+        frozen = f"localhost:{silent.getsockname()[1]}"
+        settings = Settings.load({"DTS_ZOOKEEPER": f"{serving},{frozen}/dts", **files("ZOOKEEPER", ours)})
+        until(lambda: read_nodes(settings) == ([serving], [frozen]), WITHIN)
+
+
 def _lead(term: Term, terms: list[Term]) -> None:
     terms.append(term)
     term.lost.wait()
@@ -286,6 +301,8 @@ def test_without_the_permission_create_a_missing_topic_is_named_and_none_is_dele
             assert admin.uncreatable(bus.needed_topics()) == {}
         for_dead_letters = [f"managed-{name}.dlq" for name in (STATUS, LOGS, f"{DISPATCH}.agent-1")]
         assert list(guest.uncreatable(bus.needed_topics())) == for_dead_letters
+        until(lambda: bus.replicas().brokers == 1)
+        assert bus.replicas().takes_reports
 
 
 def test_stage_5_works_with_all_connections_secured_and_a_kafka_user_who_may_create_nothing(

@@ -1,0 +1,84 @@
+"""Reads which brokers have current copies of the topics of dts. It needs no permission on the cluster. Internal."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from kafka import KafkaAdminClient
+from kafka.admin import ConfigResource
+from kafka.errors import BrokerResponseError, KafkaError, RequestTimedOutError
+
+MINIMUM = "min.insync.replicas"
+
+
+@dataclass(frozen=True, slots=True)
+class Replicas:
+    """A broker is missed only while it is assigned a partition of dts, so one that was removed properly is not."""
+
+    brokers: int
+    """How many brokers are live."""
+    lost: Sequence[str]
+    """The brokers that are fenced or don't answer, like `2 (kafka2:9092)`."""
+    behind: Sequence[str]
+    """The live brokers that have a replica which is not in sync."""
+    unreplicated: Sequence[str]
+    """The topics that have a partition with only one assigned replica."""
+    takes_reports: bool
+    """Whether enough replicas are in sync to store the reports of all agents."""
+
+
+def read_replicas(admin: KafkaAdminClient, prefixes: tuple[str, ...], reports: str) -> Replicas:
+    """Check the topics whose names begin like this. `reports` is the topic for agents' reports. Raises KafkaError."""
+    registered = {broker["broker_id"]: broker for broker in admin.describe_cluster()["brokers"]}
+    topics = {
+        topic["name"]: topic["partitions"] for topic in admin.describe_topics() if topic["name"].startswith(prefixes)
+    }
+    minimum = _minimum_in_sync(admin, reports) if reports in topics else 1
+    assigned: set[int] = set()
+    behind: set[int] = set()
+    unreplicated = set()
+    for name, partitions in topics.items():
+        for partition in partitions:
+            replicas = set(partition["replica_nodes"])
+            assigned |= replicas
+            behind |= replicas.difference(partition["isr_nodes"])
+            if len(replicas) == 1:
+                unreplicated.add(name)
+    live = {number for number, broker in registered.items() if not broker.get("is_fenced")}
+    # Without a majority of controllers, Kafka fences nobody, and lists dead brokers as in sync.
+    live -= {number for number in live & assigned if not _answers(admin, number)}
+    return Replicas(
+        brokers=len(live),
+        lost=_names(assigned - live, registered),
+        behind=_names(behind & live, registered),
+        unreplicated=sorted(unreplicated),
+        takes_reports=all(_is_writable(partition, live, minimum) for partition in topics.get(reports, ())),
+    )
+
+
+def _is_writable(partition: Mapping[str, Any], live: set[int], minimum: int) -> bool:
+    # Kafka requires no more replicas than the partition has.
+    needed = min(minimum, len(partition["replica_nodes"]))
+    return len(live.intersection(partition["isr_nodes"])) >= needed
+
+
+def _minimum_in_sync(admin: KafkaAdminClient, topic: str) -> int:
+    """Returns 1 if our user may not read the topic's settings."""
+    found = admin.describe_configs([ConfigResource("topic", topic, [MINIMUM])], config_filter="all")
+    settings = found.get("topic", {}).get(topic, {})
+    return int(settings[MINIMUM]["value"]) if MINIMUM in settings else 1
+
+
+def _answers(admin: KafkaAdminClient, broker: int) -> bool:
+    try:
+        # Every user may send this request to a chosen broker, and the filter keeps the answer short.
+        admin.list_groups([broker], states_filter=["Dead"])
+    except KafkaError as error:
+        return isinstance(error, BrokerResponseError) and not isinstance(error, RequestTimedOutError)
+    return True
+
+
+def _names(numbers: set[int], registered: Mapping[int, Mapping[str, Any]]) -> list[str]:
+    """Before version 4, Kafka does not give the address of a fenced broker."""
+    known = {number: f"{number} ({broker['host']}:{broker['port']})" for number, broker in registered.items()}
+    return [known.get(number, str(number)) for number in sorted(numbers)]
