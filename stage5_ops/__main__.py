@@ -180,8 +180,9 @@ def compose_manager(
     from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
     from stage5_ops.automation.notifications.operations import StoreReceivers
     from stage5_ops.automation.webhooks.metrics import HookMetrics
-    from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
+    from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector, traffic_poller
     from stage5_ops.system.problems.finding.finder import ProblemFinder
+    from stage5_ops.system.problems.finding.nodes import NodeCheck
     from stage5_ops.system.problems.finding.redundancy import sentinel_poller
     from stage5_ops.system.problems.operations import StoreProblems
     from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
@@ -205,7 +206,9 @@ def compose_manager(
         resources.waker.work(ArchiveKeys(store.keys).queue).wakes(monitor, 4, alone=8)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
     sentinels = sentinel_poller(settings, resources.clock)
-    finder = ProblemFinder(store, settings, vitals, resources.registry, sentinels)
+    nodes = NodeCheck(settings, resources.clock)
+    traffic = traffic_poller(resources.bus, resources.clock) if settings.kafka else None
+    finder = ProblemFinder(store, settings, vitals, resources.registry, sentinels, nodes=nodes)
     problems = ProblemScan(store, finder.find, settings, resources.clock, name)
     refusal = NotificationSender(settings, resources.clock).refusal
     groups = (
@@ -224,13 +227,15 @@ def compose_manager(
         tasks.wakes(MetricsRecorder(store), 0, alone=16),
         tasks.wakes(keyring, 0, alone=2),
         *([StoreWatchdog(store, settings, resources.clock)] if watchdog else []),
-        SystemCollector(metrics, store, resources.bus, resources.clock),
+        *([traffic] if traffic else []),
+        SystemCollector(metrics, store, resources.bus, resources.clock, traffic=traffic),
         tasks.wakes(LogWriter(resources.bus.logs(name), store, name), 0),
         tasks.wakes(
             Manager(MeteredQueue(resources.bus.status(name), metrics), store, name, resources.clock, gated=True), 0
         ),
         *cluster.pollers,
         *([sentinels] if sentinels else []),
+        *nodes.pollers,
         problems,
         *plugin_services(resources, store),
         *(create(resources) for create in beside),

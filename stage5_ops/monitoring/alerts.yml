@@ -46,7 +46,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A server, a Redis replica or a Sentinel is away
+          summary: A server, Redis replica, Sentinel, ZooKeeper node or Kafka broker is away
           description: The next failure may stop everything. The command dts status names the missing ones.
           runbook_url: docs/runbooks.md#redundancylost
 
@@ -245,8 +245,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No task-manager could read the store for {{ $value | humanizeDuration }}
-          description: Redis or the message bus is unavailable. New tasks are refused with 503. Running tasks continue while their lease lasts.
+          description: Redis is unavailable. New tasks are refused with 503. Running tasks continue while their lease lasts.
           runbook_url: docs/runbooks.md#surveystale
+
+      - alert: KafkaUnavailable
+        expr: max(dts_kafka_down) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A task-manager can't use Kafka
+          description: Tasks are still accepted, and running ones continue. New tasks and results of direct agents may wait until Kafka is back.
+          runbook_url: docs/runbooks.md#kafkaunavailable
 
       - alert: StatusLagGrows
         expr: dts:bus_waiting:max > 1000 and deriv(dts:bus_waiting:max[5m]) > 0

@@ -566,6 +566,21 @@ tests:
         eval_time: 5m
         exp_samples: []
 
+  - name: Kafka replaces a broker within half a minute, and later is down for three minutes
+    interval: 15s
+    input_series:
+      - {series: 'dts_kafka_down{member="manager-1"}', values: '0 1x2 0x4 1x12 0x8'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="KafkaUnavailable", alertstate="firing"})
+        eval_time: 45s
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="KafkaUnavailable", alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="KafkaUnavailable"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="KafkaUnavailable", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+
   - name: The backlog of agents' reports grows for a quarter of an hour
     interval: 15s
     input_series:

@@ -15,6 +15,7 @@ from common.domain.errors import DtsError
 from common.process.service import UNTIL_WOKEN, Service, interrupt_of
 from common.rpc.server import Methods
 from common.store.tasks import TaskStore
+from stage4_api.manager.poller import Poller
 from stage5_ops.agents.unreachable.store import unreachable_agents
 from stage5_ops.automation.calendars.metrics import CalendarMetrics
 from stage5_ops.automation.late_runs.store import LateStore
@@ -41,7 +42,17 @@ class SystemCollector(Service):
 
     name = "survey"
 
-    def __init__(self, own: CollectorRegistry, store: TaskStore, bus: Bus, clock: Clock) -> None:
+    def __init__(
+        self,
+        own: CollectorRegistry,
+        store: TaskStore,
+        bus: Bus,
+        clock: Clock,
+        *,
+        traffic: Poller[Sequence[Traffic]] | None = None,
+    ) -> None:
+        """`traffic` reads the bus in the background, so that an outage of Kafka does not stop the store's metrics."""
+        self._traffic = traffic
         self._store, self._bus, self._clock = store, bus, clock
         self.wakeup: threading.Event = threading.Event()
         self._lock, self._read = threading.Lock(), threading.Event()
@@ -114,9 +125,12 @@ class SystemCollector(Service):
             self._clock.wait(self._read, FIRST_WITHIN)
 
     def _read_bus(self) -> None:
+        traffic = self._traffic.latest(LOOK_EVERY)[0] if self._traffic else self._bus.traffic()
+        if traffic is None:
+            return
         pushed = self._store.keys.tasks_queue
         letters = Traffic(self._store.keys.dead_letters(pushed), self._store.unread())
-        seen = {destination.name: destination.waiting for destination in [*self._bus.traffic(), letters]}
+        seen = {destination.name: destination.waiting for destination in [*traffic, letters]}
         # Remove destinations that no longer exist, or their last value would stay forever.
         for name in self._known - seen.keys():
             self._kind(name).remove(name)
@@ -126,6 +140,11 @@ class SystemCollector(Service):
 
     def _kind(self, name: str) -> Gauge:
         return self._dead if name.endswith(DEAD) else self._waiting
+
+
+def traffic_poller(bus: Bus, clock: Clock) -> Poller[Sequence[Traffic]]:
+    """Return the service for the argument `traffic` of SystemCollector. Internal."""
+    return Poller("traffic", bus.traffic, clock, first=FIRST_WITHIN / 2)
 
 
 class _OnRequest(Collector):

@@ -1,4 +1,4 @@
-"""The metric of problems. Internal."""
+"""The metrics of problems. Internal."""
 
 from collections import Counter
 
@@ -6,6 +6,7 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from common.store.tasks import TaskStore
 from stage5_ops.base.problems import ProblemKind
+from stage5_ops.system.problems.finding.survey import KAFKA_DOWN
 from stage5_ops.system.problems.store import ABANDONED, ProblemStore
 
 
@@ -15,11 +16,14 @@ class ProblemMetrics:
     def __init__(self, own: CollectorRegistry, store: TaskStore) -> None:
         self._store, self._problems = store, ProblemStore(store)
         self._gauge = Gauge("dts_problems", "Problems that need a person.", ["kind", "silenced"], registry=own)
+        self._kafka = Gauge("dts_kafka_down", "1 while a task-manager can't use Kafka.", registry=own)
 
     def read(self) -> None:
         """Raises Unavailable."""
         scan = self._problems.read()
-        counts = Counter((problem.kind, bool(problem.silenced_until)) for problem in scan.listed().problems)
+        problems = scan.listed().problems
+        self._kafka.set(any(problem.id == KAFKA_DOWN for problem in problems))
+        counts = Counter((problem.kind, bool(problem.silenced_until)) for problem in problems)
         if abs(self._store.now() - scan.at) > ABANDONED:
             counts[ProblemKind.CHECK_FAILING, False] += 1
         for kind in ProblemKind:

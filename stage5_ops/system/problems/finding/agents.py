@@ -15,6 +15,7 @@ from stage5_ops.agents.presence.store import STALLED
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import LOSES_LEASE, QUARANTINED, Agent, Fleet, FleetReader, State
+from stage5_ops.system.problems.finding.registrations import UNREGISTERED, RegistrationCheck
 from stage5_ops.system.problems.finding.survey import API_DOWN, Survey, in_project, listed, minute, sentences
 from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, holding_up
 
@@ -24,7 +25,8 @@ AT_FAULT = {State.LOST: Kind.AGENT_LOST, State.UNREADY: Kind.AGENT_UNREADY}
 class AgentCheck:
     """Each waiting task belongs to one problem at most: that of the agent that is nearest to running it."""
 
-    def __init__(self, agents: FleetReader, tasks: WaitingReader) -> None:
+    def __init__(self, agents: FleetReader, tasks: WaitingReader, registrations: RegistrationCheck) -> None:
+        self._registrations = registrations
         self._agents, self._tasks = agents, tasks
         self.fleet = Fleet({})
         """The project's agents, as they were last read."""
@@ -33,7 +35,7 @@ class AgentCheck:
         """The waiting tasks that fit an agent which is ready."""
 
     def find(self, survey: Survey) -> Iterator[Problem]:
-        fleet = survey.once("fleet", lambda: self._agents.read(survey.now, survey.known_anywhere))
+        fleet = survey.once("fleet", lambda: self._read_fleet(survey))
         self.fleet, self.placeable = fleet.serving(survey.project, survey.machines), []
         self._offered = [
             (agent, machine)
@@ -58,6 +60,10 @@ class AgentCheck:
         if agent.state in AT_FAULT:
             return survey.found.get(f"{AT_FAULT[agent.state]}:{agent.name}")
         return survey.found.get(API_DOWN) if agent.name in self.fleet.cut_off else None
+
+    def _read_fleet(self, survey: Survey) -> Fleet:
+        fleet = self._agents.read(survey.now, survey.known_anywhere)
+        return self._registrations.marked(fleet, survey)
 
     def _by_cause(self, survey: Survey, tasks: Sequence[Waiting]) -> Iterator[Problem]:
         nearest, subject_of = cache(self._nearest), cache(partial(_subject, survey))
@@ -170,25 +176,33 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
         yield holding_up(survey, _lost(survey, agent, max((task.wait_until for task in awaited), default="")), tasks)
         yield from survey.reported(Kind.AGENT_UNREADY, name)
     elif agent.state is State.UNREADY:
-        summary = phrase("found.unready", "Agent {} can't start tasks: {}.", name, agent.unready)
-        if agent.unready == QUARANTINED:
-            text = "Read its log on the machine {}, and remove the cause. Then run `dts agent resume {}`."
-            advice = phrase("found.quarantined-do", text, agent.host, name)
-        elif agent.unready == LOSES_LEASE:
-            summary = phrase("found.lapses", "Agent {} keeps losing its lease, which interrupts its work.", name)
-            text = "Check the network and any proxy between the machine {} and the servers, and read the agent's log."
-            advice = phrase("found.lapses-do", text, agent.host)
-        elif agent.unready == STALLED:
-            text = "Read its log on the machine {}. The agent accepts tasks again when its requests are answered."
-            advice = phrase("found.not-fetching-do", text, agent.host)
-        else:
-            text = "Fix that on the machine {}. The agent then accepts tasks again by itself."
-            advice = phrase("found.unready-do", text, agent.host)
-        yield holding_up(survey, Problem(Kind.AGENT_UNREADY, name, summary, advice, page=f"/agents/{name}"), tasks)
+        yield holding_up(survey, _unready(agent), tasks)
     elif agent.state is State.UNKNOWN:
         survey.explained.update(waiting.run.member for waiting in tasks)
         for kind in (*AT_FAULT.values(), Kind.NO_AGENT_FITS, Kind.AGENT_FULL):
             yield from survey.earlier(kind, name)
+
+
+def _unready(agent: Agent) -> Problem:
+    name = agent.name
+    summary = phrase("found.unready", "Agent {} can't start tasks: {}.", name, agent.unready)
+    if agent.unready == QUARANTINED:
+        text = "Read its log on the machine {}, and remove the cause. Then run `dts agent resume {}`."
+        advice = phrase("found.quarantined-do", text, agent.host, name)
+    elif agent.unready == LOSES_LEASE:
+        summary = phrase("found.lapses", "Agent {} keeps losing its lease, which interrupts its work.", name)
+        text = "Check the network and any proxy between the machine {} and the servers, and read the agent's log."
+        advice = phrase("found.lapses-do", text, agent.host)
+    elif agent.unready == UNREGISTERED:
+        text = "Read its log on the machine {}. Check that it has the servers' DTS_ZOOKEEPER, and can reach it."
+        advice = phrase("found.unregistered-do", text, agent.host)
+    elif agent.unready == STALLED:
+        text = "Read its log on the machine {}. The agent accepts tasks again when its requests are answered."
+        advice = phrase("found.not-fetching-do", text, agent.host)
+    else:
+        text = "Fix that on the machine {}. The agent then accepts tasks again by itself."
+        advice = phrase("found.unready-do", text, agent.host)
+    return Problem(Kind.AGENT_UNREADY, name, summary, advice, page=f"/agents/{name}")
 
 
 def _lacks_its_server(survey: Survey, agent: Agent) -> bool:

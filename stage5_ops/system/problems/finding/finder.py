@@ -32,8 +32,10 @@ from stage5_ops.system.problems.finding import (
 from stage5_ops.system.problems.finding.agents import AgentCheck
 from stage5_ops.system.problems.finding.definitions.check import DefinitionCheck
 from stage5_ops.system.problems.finding.fleet import FleetReader
+from stage5_ops.system.problems.finding.nodes import NodeCheck
 from stage5_ops.system.problems.finding.notifications import NotificationCheck
 from stage5_ops.system.problems.finding.owners import for_project, is_of_server, with_work_of
+from stage5_ops.system.problems.finding.registrations import RegistrationCheck
 from stage5_ops.system.problems.finding.schedules import ScheduleCheck, SuspectReader
 from stage5_ops.system.problems.finding.settings import find_settings
 from stage5_ops.system.problems.finding.survey import Survey
@@ -44,7 +46,7 @@ log = logging.getLogger("dts.problems")
 _ORDER = {kind: rank for rank, kind in enumerate(Kind)}
 _OF_SERVER = (
     *("hold", "cluster", "clock", "steps", "memory", "archive", "settings"),
-    *("certificates", "redundancy", "two-servers", "overload"),
+    *("certificates", "redundancy", "two-servers", "overload", "nodes"),
 )
 """These checks run once, together with those of `default`. All others run for each project."""
 
@@ -67,17 +69,22 @@ class ProblemFinder:
         state: Callable[[], FullCluster],
         registry: Registry | None = None,
         sentinels: redundancy.SentinelPoller | None = None,
+        *,
+        nodes: NodeCheck | None = None,
     ) -> None:
         self._store, self._settings, self._state = store, settings, state
         self._last: list[Problem] = []
         self._disks: dict[str, ServerDisk] = {}
         self._registry, self._sentinels = registry, sentinels
+        self._nodes = nodes
+        self._registrations = RegistrationCheck(registry)
         self._fleet, self._waiting, self._suspects = FleetReader(store), WaitingReader(store), SuspectReader(store)
         self._definitions, self._notifications = DefinitionCheck(), NotificationCheck(store)
         self._checks: dict[str, list[Check]] = {}
 
     def _checks_of(self, project: str) -> list[Check]:
-        agents, sentinels = AgentCheck(self._fleet, self._waiting), self._sentinels
+        agents = AgentCheck(self._fleet, self._waiting, self._registrations)
+        sentinels = self._sentinels
         registry = self._registry if project == DEFAULT_PROJECT else None
         schedules = ScheduleCheck(self._store, agents, self._suspects)
         # Causes come first, so that the later checks can leave out their effects.
@@ -85,6 +92,7 @@ class ProblemFinder:
             Check("hold", cluster.hold, [Kind.ON_HOLD]),
             Check("leader", lambda survey: cluster.foreign_leader(survey, registry), [Kind.NO_LEADER]),
             Check("cluster", cluster.servers, [Kind.SERVER_DOWN, Kind.NO_LEADER]),
+            *([Check("nodes", self._nodes.find, [Kind.REDUNDANCY_LOST])] if self._nodes else []),
             Check("clock", clock.jump, [Kind.CLOCK_JUMPED]),
             Check("overload", lambda survey: overload.find_overload(survey.store, survey.now), [Kind.OVERLOADED]),
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),

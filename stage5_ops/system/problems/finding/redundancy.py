@@ -44,13 +44,14 @@ def lost(survey: Survey, sentinels: SentinelPoller | None) -> Iterator[Problem]:
         _drop_idle_agent(survey, server.agent)
     if survey.cluster["managers"] is None or (sentinels and not redis):
         # A missing answer is not a repair.
-        yield from (problem for problem in survey.known.values() if problem.kind is Kind.REDUNDANCY_LOST)
+        known = (problem for problem in survey.known.values() if problem.kind is Kind.REDUNDANCY_LOST)
+        yield from (problem for problem in known if problem.id not in survey.found)
     if not any(server.private_address for server in expected):
-        yield from _problem("", _facts(servers, redis), _advice(servers, redis))
+        yield from lost_redundancy("", _facts(servers, redis), _advice(servers, redis))
     elif len(expected) > 1:
         for server in expected:
             facts = _facts([server] if server in servers else [], _losses_of(server, redis))
-            yield from _problem(server.name, facts, _member_advice(server))
+            yield from lost_redundancy(server.name, facts, _member_advice(server))
 
 
 class PairCheck:
@@ -75,7 +76,8 @@ class PairCheck:
             yield Problem(Kind.REDUNDANCY_LOST, known or PAIR, summary, advice, page="/system")
 
 
-def _problem(subject: str, facts: Iterable[str], advice: Iterable[str]) -> Iterator[Problem]:
+def lost_redundancy(subject: str, facts: Iterable[str], advice: Iterable[str]) -> Iterator[Problem]:
+    """Yield one problem with these sentences, or none if there are no facts."""
     if found := list(facts):
         summary = sentences(phrase("found.redundancy", "The system has lost redundancy."), reduce(sentences, found))
         yield Problem(Kind.REDUNDANCY_LOST, subject, summary, reduce(sentences, advice), page="/system")

@@ -20,6 +20,7 @@ T = TypeVar("T")
 DAY = 86_400.0
 API_DOWN = "server-down:API"
 """The id of a problem that stops only the joined agents."""
+KAFKA_DOWN = "server-down:Kafka"
 NAMED = 3
 """How many names a sentence lists."""
 

@@ -28,11 +28,13 @@ from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
+from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.metrics.agent import AgentMetrics, MeteredReport
 from stage5_ops.system.metrics.base import LogMetrics, create_registry
-from stage5_ops.system.metrics.manager import RpcMetrics, SystemCollector
+from stage5_ops.system.metrics.manager import RpcMetrics, SystemCollector, traffic_poller
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
+from stage5_ops.system.problems.scan import ProblemScan
 from tests.support.doc_pages import ROOT
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
@@ -100,6 +102,18 @@ def test_the_survey_exports_the_tasks_and_the_wait_of_the_next_one(redis: Redis,
     assert own.get_sample_value("dts_tasks", {"status": "FAILED"}) == 0
     assert 60 <= (own.get_sample_value("dts_next_waits_seconds") or 0) < 90
     assert own.get_sample_value("dts_bus_waiting", {"destination": "queue:status"}) == 0
+
+
+def test_the_survey_goes_on_while_kafka_does_not_answer(redis: Redis, own: CollectorRegistry) -> None:
+    store = TaskStore(redis, Keys())
+    clock = SystemClock()
+    bus = RedisBus(lambda **_: redis, store.keys, IdGenerator(clock), 10.0)
+    never_answers = traffic_poller(bus, clock)
+    outage = Problem(ProblemKind.SERVER_DOWN, "Kafka", "It is down.", "Start it.")
+    assert ProblemScan(store, lambda _: [outage], Settings(), clock, "manager-1").scan()
+    SystemCollector(own, store, bus, clock, traffic=never_answers).step()
+    assert own.get_sample_value("dts_survey_timestamp_seconds")
+    assert own.get_sample_value("dts_kafka_down") == 1
 
 
 def test_the_survey_rests_until_metrics_are_requested(
