@@ -10,10 +10,14 @@ from common.domain.term import Term
 from common.domain.tracing import as_server
 from common.process.service import Service
 from common.store.tasks import TaskStore
+from stage2_zk.scheduler.live_agents import GROUP
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
 from stage5_ops.automation.notifications.delivery.proxies import Proxies
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent, WebhookClient
+from stage5_ops.base.store.leases import StoredLease
+from stage5_ops.system.problems.finding.survey import API_DOWN, KAFKA_DOWN
 from stage5_ops.system.problems.outside.store import check_writable, first_due_schedule
+from stage5_ops.system.problems.store import ProblemStore
 
 log = logging.getLogger("dts.ping")
 
@@ -55,7 +59,25 @@ class Ping(Service):
             return "no task-manager is running"
         if self._schedules_stalled():
             return "the leader does not handle the schedules that are due"
+        if reason := self._why_no_agent_is_reachable():
+            return reason
         return "this scheduler no longer leads" if self._term.lost.is_set() else ""
+
+    def _why_no_agent_is_reachable(self) -> str:
+        """Returns '' if a task can reach some agent, or if dts works and all agents are off."""
+        stored = self._store.leases(self._store.agents())
+        leases = {name: StoredLease(fields) for name, fields in stored.items() if fields}
+        if any(lease.joined for lease in leases.values()):
+            # Joined agents need neither Kafka nor a registration.
+            return ""
+        problems = {problem.id for problem in ProblemStore(self._store).read().listed().problems}
+        if KAFKA_DOWN in problems:
+            return "Kafka is unavailable"
+        if not leases:
+            return "the API does not answer the joined agents" if API_DOWN in problems else ""
+        if leases.keys().isdisjoint(self._registry.members(GROUP)):
+            return "all running agents are missing from the registry"
+        return ""
 
     def _schedules_stalled(self) -> bool:
         """Return whether the schedule that was due first at the last check is still due."""

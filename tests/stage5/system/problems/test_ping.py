@@ -3,16 +3,20 @@
 from contextlib import closing
 
 import pytest
+from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.term import Term
 from common.process.settings import Settings
 from common.registries.redis_lease import RedisLeaseRegistry
+from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.until import until
+from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.outside.ping import INTERVAL, RECHECK_INTERVAL, Ping
+from stage5_ops.system.problems.scan import ProblemScan
 from tests.conftest import OwnRedis
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.support.patience import PATIENCE
@@ -47,6 +51,34 @@ def test_the_ping_stops_whenever_nothing_would_start(own_redis: OwnRedis, caplog
             assert ping.step() == RECHECK_INTERVAL
         assert len(receiver.pings) == 2
         assert "room=1" not in caplog.text
+
+
+def test_the_ping_stops_while_no_running_agent_can_be_reached(redis: Redis) -> None:
+    store = TaskStore(redis)
+    leases = Leases(redis, store.keys)
+
+    def scan_finds_down(*servers: str) -> None:
+        found = [Problem(ProblemKind.SERVER_DOWN, name, "It is down.", "Start it.") for name in servers]
+        assert ProblemScan(store, lambda _: found, Settings(), SystemClock(), "manager-1").scan()
+
+    with receiving() as receiver, closing(RedisLeaseRegistry(redis, store.keys, 600, SystemClock())) as registry:
+        ping = Ping(receiver.url, store, registry, Term("scheduler-1", 1))
+        registry.register("live-managers", "manager-1", {"boot": "1"})
+        until(lambda: ping.step() == INTERVAL)
+        scan_finds_down("API")
+        assert ping.step() == RECHECK_INTERVAL
+
+        scan_finds_down()
+        leases.take("direct", "b", 600, {"slots": 1})
+        assert ping.step() == RECHECK_INTERVAL
+        registry.register("live-agents", "direct", {"boot": "b"})
+        until(lambda: ping.step() == INTERVAL)
+
+        scan_finds_down("Kafka")
+        assert ping.step() == RECHECK_INTERVAL
+        leases.take("joined", "b", 600, {"slots": 1, "joined": "1"})
+        assert ping.step() == INTERVAL
+        until(lambda: len(receiver.pings) == 3)
 
 
 @pytest.mark.parametrize(
