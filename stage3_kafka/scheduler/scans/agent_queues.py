@@ -7,6 +7,7 @@ from common.clock import Clock
 from common.contracts import Bus, Candidate, Orders
 from common.process.service import Service
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_none
 
 log = logging.getLogger("dts.scans")
 
@@ -53,9 +54,21 @@ class QueueJanitor(Service):
         # A name with "~" is not an agent: a leader sends heartbeats to itself under such a name (HeartbeatReader).
         # The bus in Redis lists it here, because it lists all senders of heartbeats.
         gone = [agent for agent in with_queue if agent not in live and not leases[agent] and not agent.startswith("~")]
-        self._gone_since = {agent: self._gone_since.get(agent, now) for agent in gone}
-        old = [agent for agent, since in self._gone_since.items() if now - since >= self._after]
+        # Only agents that the last step missed too: after a long stop of the whole system, they need time to start.
+        old = [agent for agent, since in self._gone_since.items() if agent in gone and now - since >= self._after]
+        self._gone_since = {agent: since for agent, since in self._gone_since.items() if agent in gone}
+        self._note_gone([agent for agent in gone if agent not in self._gone_since], now)
         if old:
             self._bus.forget(old)
             log.info("deleted the queues of agents that are gone: %s", ", ".join(old))
         return min(60.0, self._after / 4)
+
+    def _note_gone(self, agents: Sequence[str], now: float) -> None:
+        """Count each absence from the last renewal of the agent's lease, so that an election does not restart it."""
+        if not agents:
+            return
+        seen = self._store.seen_agents()
+        store_time = self._store.now()
+        for agent in agents:
+            renewed_at = to_seconds_or_none(seen.get(agent, {}).get("at")) or store_time
+            self._gone_since[agent] = now - max(0.0, store_time - renewed_at)
