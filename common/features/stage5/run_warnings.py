@@ -24,6 +24,7 @@ SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 PARTIAL_ARTIFACTS = "partial-artifacts"
 TWO_RATES = "two-rates"
+OUTPUT_LOST = "output-lost"
 ALLOWED_FAILURE = "allowed-failure"
 NOTHING_BEGUN = "nothing-begun"
 ROLLBACK_SKIPPED = "rollback-skipped"
@@ -55,13 +56,23 @@ def task_warnings(fields: Mapping[str, str]) -> Warnings:
     warnings = decode_warnings(fields.get("warnings"))
     if fields.get("status") == "SUCCESS" or not warnings:
         return warnings
-    return tuple(warning for warning in warnings if warning.kind in (DROPPED, TWO_RATES, ROLLBACK_SKIPPED, *AT_START))
+    in_any_status = (DROPPED, TWO_RATES, ROLLBACK_SKIPPED, OUTPUT_LOST, *AT_START)
+    return tuple(warning for warning in warnings if warning.kind in in_any_status)
 
 
 def upload_lost(agent: str) -> str:
     """Return the message about files that have not arrived."""
     english = "agent {} stopped sending its artifacts; start that agent if it is off, or else run the task again"
     return phrase("run-warning.upload-lost", english, agent)
+
+
+def output_lost() -> str:
+    """Return the message about a gap in a log."""
+    english = (
+        "a part of its output was lost: the message bus deleted it before a task-manager had read it, "
+        "or Redis lost its last changes"
+    )
+    return phrase("run-warning.output-lost", english)
 
 
 def clean_up_skipped(step: str, when: str) -> str:
@@ -144,6 +155,8 @@ def _message(record: Mapping[str, Any]) -> str:
 
 
 def _from_executor(record: Mapping[str, Any]) -> str:
+    if record["kind"] == OUTPUT_LOST:
+        return output_lost()
     message = str(record["message"])
     if record["kind"] in (BACKGROUND_KILLED, SHELL_ERROR):
         return read_attempt_warning(record["kind"], message)

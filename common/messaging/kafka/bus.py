@@ -37,6 +37,8 @@ MANAGERS = "task-manager"
 """The consumer group of the task-managers, which share the agents' reports."""
 PARTITIONS = 4
 """The number of partitions, and so of task-managers that can share the work. Each agent's reports stay in order."""
+PARTITION_BYTES = 2**30
+"""The size limit for each partition of the two topics that carry output."""
 HOUR, DAY = 3600.0, 86_400.0
 BATCH_SIZE = 2000
 
@@ -49,7 +51,7 @@ class KafkaBus:
         self._given: list[KafkaQueue[Any]] = []
         self._prefix = _prefix(namespace)
         self._status = status_topic(namespace)
-        self._logs = Topic(f"{self._prefix}{LOGS}", PARTITIONS, DAY)
+        self._logs = Topic(f"{self._prefix}{LOGS}", PARTITIONS, DAY, keep_bytes=PARTITION_BYTES)
         self._beats = Topic(f"{self._prefix}{HEARTBEATS}", 1, HOUR)
         self.logs_group = f"{self._prefix}{MANAGERS}-logs"
         self._letters, self._looking = DeadLetterReader(link, bodies=False), threading.Lock()
@@ -233,7 +235,7 @@ def _checksum(agent: str) -> str:
 
 def status_topic(namespace: str) -> Topic:
     """Return the topic for agents' reports."""
-    return Topic(f"{_prefix(namespace)}{STATUS}", PARTITIONS, 7 * DAY)
+    return Topic(f"{_prefix(namespace)}{STATUS}", PARTITIONS, 7 * DAY, keep_bytes=PARTITION_BYTES)
 
 
 def _prefix(namespace: str) -> str:

@@ -492,6 +492,11 @@ function Hooks.reported.dropped_progress(key, warning)
   Warnings.add_warnings(key, warning)
 end
 
+-- Output has arrived, but not all output before it.
+function Hooks.reported.lost_output(key)
+  Warnings.add_warnings(key, '{"kind":"output-lost","message":"a part of its output was lost"}\n')
+end
+
 -- If the log of the attempt has left Redis, returns the function that appends to it.
 function Hooks.reported.output(task, attempt)
   return task.outputLeft and Archived.log_has_moved(attempt, task.outputLeft) and Archived.append_later

@@ -38,7 +38,10 @@ local function write(task, log, attempt, agent, boot, offset, text, progress)
   if append_elsewhere then
     append_elsewhere(task.key, attempt, offset, text)
   else
-    Attempts.append(log, tonumber(offset), text)
+    local have, length = Attempts.append(log, tonumber(offset), text)
+    if have < length and text ~= '' then
+      Hooks.reported.lost_output(task.key)
+    end
   end
   if Status.final[task.status] then
     Hooks.changed.ended_task(task.id, task.key)

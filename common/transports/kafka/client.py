@@ -7,7 +7,7 @@ import logging
 import threading
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Any
 
@@ -19,7 +19,7 @@ from common.domain.errors import BadMessage, BadSetting, Unanswered, Unavailable
 from common.transports.kafka.bootstrap import bootstrap
 from common.transports.kafka.errors import kafka_errors, translate_error
 from common.transports.kafka.internals import Consumer, Producer
-from common.transports.kafka.topic_settings import NEEDED, correct_settings
+from common.transports.kafka.topic_settings import NEEDED, add_size_limit, correct_settings, is_replaceable, size_limit
 
 CONNECT_WITHIN = 3.0
 """The time limit for the first connection, in seconds."""
@@ -65,6 +65,8 @@ class Topic:
     partitions: int
     keep: float
     otherwise: str = ""
+    keep_bytes: int = field(default=0, kw_only=True)
+    """The size of a partition beyond which its oldest messages are deleted; 0 for the default of the broker."""
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -79,6 +81,7 @@ class Topic:
                 # Kafka deletes whole segments, so with segments of a week, messages would be kept for a week.
                 "segment.ms": max(60_000, retention_ms // 4),
                 "max.message.bytes": LARGEST,
+                **size_limit(self.keep_bytes),
             },
         }
 
@@ -182,6 +185,9 @@ class KafkaConnections:
             admin.wait_for_topics(names, timeout_ms=int(ANSWER_WITHIN * 1000))
             if existing:
                 correct_settings(admin, existing, LARGEST, self._servers[0])
+            for topic in missing:
+                if topic.keep_bytes and topic.name in existing:
+                    add_size_limit(admin, topic.name, topic.settings["configs"], self._servers[0])
         self._made.update(topic.name for topic in missing)
 
     def uncreatable(self, topics: Sequence[Topic]) -> dict[str, str]:
@@ -236,9 +242,7 @@ class KafkaConnections:
     def replaceable_topics(self) -> list[str]:
         """Return the names of the topics that our user may delete and create again. Raises Unavailable. Internal."""
         with self.admin() as admin:
-            permissions = {found["name"]: found.get("authorized_operations") for found in admin.describe_topics()}
-        # Not every server reports permissions.
-        return sorted(name for name, has in permissions.items() if not has or {"CREATE", "DELETE"} <= set(has))
+            return sorted(found["name"] for found in admin.describe_topics() if is_replaceable(found))
 
     @contextmanager
     def admin(self) -> Iterator[KafkaAdminClient]:

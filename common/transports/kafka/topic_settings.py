@@ -32,8 +32,44 @@ def correct_settings(admin: KafkaAdminClient, names: Sequence[str], largest: int
     # A topic whose settings we may not read is listed without any.
     found = admin.describe_configs(queries, config_filter="all").get("topic", {})
     changes = {name: wanted for name, has in found.items() if has and (wanted := _changes(has, largest))}
-    if not changes:
+    if changes:
+        _alter(admin, changes, broker)
+
+
+def size_limit(keep_bytes: int) -> dict[str, int]:
+    """Return the settings that limit each partition to about this size; none for 0. Internal."""
+    if not keep_bytes:
+        return {}
+    # Kafka deletes whole segments, so a partition exceeds its limit by up to one segment.
+    return {"retention.bytes": keep_bytes, "segment.bytes": keep_bytes // 8}
+
+
+def add_size_limit(admin: KafkaAdminClient, name: str, wanted: Mapping[str, Any], broker: str) -> None:
+    """Limit a topic that an earlier version of dts has created. Raises KafkaError. Internal.
+
+    `wanted` are the settings of a new topic. If somebody else manages the topic or has chosen its retention, it stays
+    as it is, because a limit deletes messages.
+    """
+    query = ConfigResource("topic", name, list(wanted))
+    has = admin.describe_configs([query], config_filter="all").get("topic", {}).get(name, {})
+    own = {key: setting["value"] for key, setting in has.items() if setting["config_source"] == "DYNAMIC_TOPIC_CONFIG"}
+    limit = {key: str(value) for key, value in size_limit(wanted["retention.bytes"]).items()}
+    has_our_times = all(own.get(key) == str(wanted[key]) for key in ("retention.ms", "segment.ms"))
+    is_unlimited = has.get("retention.bytes", {}).get("value") == "-1"
+    if not has_our_times or not is_unlimited or own.keys() & limit.keys():
         return
+    if all(map(is_replaceable, admin.describe_topics([name]))):
+        _alter(admin, {name: limit}, broker)
+
+
+def is_replaceable(description: Mapping[str, Any]) -> bool:
+    """Return whether our user may delete and create this topic. If not, somebody else manages it. Internal."""
+    permissions = description.get("authorized_operations")
+    # Not every server reports permissions.
+    return not permissions or {"CREATE", "DELETE"} <= set(permissions)
+
+
+def _alter(admin: KafkaAdminClient, changes: Mapping[str, dict[str, str]], broker: str) -> None:
     resources = [ConfigResource("topic", name, wanted) for name, wanted in changes.items()]
     for name, answer in admin.alter_configs(resources, raise_on_unknown=False)["topic"].items():
         listed = ",".join(f"{key}={value}" for key, value in changes[name].items())

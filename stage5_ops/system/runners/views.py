@@ -23,6 +23,7 @@ from common.features.stage5.run_warnings import (
     NOTHING_BEGUN,
     OLDER_REVISION,
     OTHER_MACHINE,
+    OUTPUT_LOST,
     OVERLAP,
     PARTIAL_ARTIFACTS,
     RESTARTED,
@@ -32,6 +33,7 @@ from common.features.stage5.run_warnings import (
     STALE_VALUE,
     Warnings,
     not_scheduled,
+    output_lost,
     partial_artifacts,
     restored,
 )
@@ -111,6 +113,7 @@ _WARNINGS = {
     DROPPED: phrase("runner.progress", "a progress value was dropped; an operator can see why"),
     ARGS_DROPPED: dropped_arguments_warning(),
     GUEST: phrase("runner.guest", "it ran on a borrowed machine"),
+    OUTPUT_LOST: output_lost(),
     PARTIAL_ARTIFACTS: partial_artifacts(),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
 }

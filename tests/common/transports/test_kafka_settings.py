@@ -3,6 +3,7 @@
 import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from kafka.admin import (
     ACLFilter,
     ACLOperation,
     ACLPermissionType,
+    ConfigResource,
     ResourcePattern,
     ResourcePatternFilter,
     ResourceType,
@@ -61,6 +63,11 @@ class Broker:
             pattern = ResourcePatternFilter(topic.resource_type, topic.resource_name, topic.pattern_type)
             of_topic = ACLFilter(None, None, ACLOperation.ANY, ACLPermissionType.ANY, pattern)
             until(lambda: len(admin.describe_acls(of_topic)[0]) == len(rules), WITHIN, what="the rules at the broker")
+
+    def setting(self, key: str) -> str:
+        query = ConfigResource("topic", self.topic.name, [key])
+        with self.operator.admin() as admin:
+            return str(admin.describe_configs([query], config_filter="all")["topic"][self.topic.name][key]["value"])
 
     def round_trip(self, messages: list[str]) -> list[str]:
         self.queue.open()
@@ -114,4 +121,32 @@ def test_a_user_who_may_not_change_a_topic_is_told_the_cause(broker: Broker, cap
 def test_a_user_needs_no_permission_to_read_the_settings_of_a_topic(broker: Broker) -> None:
     broker.operator.make([broker.topic])
     broker.forbid(ACLOperation.DESCRIBE_CONFIGS)
+    broker.operator.doubt(broker.topic)
+    broker.operator.make([replace(broker.topic, keep_bytes=2**30)])
     assert broker.round_trip(["hello"]) == ["hello"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("chosen", "forbidden", "limit"),
+    [
+        ({}, None, 2**30),
+        ({"retention.bytes": -1}, None, -1),
+        ({"retention.bytes": 2**40}, None, 2**40),
+        ({"retention.ms": 999_000}, None, -1),
+        ({}, ACLOperation.DELETE, -1),
+        ({}, ACLOperation.ALTER_CONFIGS, -1),
+    ],
+)
+def test_an_old_topic_gets_a_size_limit_unless_somebody_else_manages_it(
+    broker: Broker, chosen: dict[str, int], forbidden: ACLOperation | None, limit: int
+) -> None:
+    configs = broker.topic.settings["configs"] | chosen
+    broker.create_by_hand(configs=configs)
+    if forbidden:
+        broker.forbid(forbidden)
+    broker.operator.make([replace(broker.topic, keep_bytes=2**30)])
+    # A broker applies changes in their order, so with this topic it also has any new limit.
+    broker.operator.make([Topic(f"{broker.topic.name}-later", 1, 60.0)])
+    assert broker.setting("retention.bytes") == str(limit)
+    assert broker.setting("retention.ms") == str(configs["retention.ms"])
