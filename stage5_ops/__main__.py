@@ -49,6 +49,8 @@ from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.agents.gateway.scheduling.gathering import Gathering
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.output.poller import PacePoller
+from stage5_ops.agents.output.store import PaceStore
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
 from stage5_ops.agents.submits.wiring import support_submits
@@ -102,8 +104,9 @@ def compose_agent(
     wait = support_wait(agent_process, assigned, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
     seen.start_at_zero(agent_process.executors)
-    first = [*first, uploader, janitor, *wait.services]
-    return bus_agent(
+    pace = PacePoller(PaceStore(resources.redis(), resources.keys), resources.member, resources.clock)
+    first = [*first, uploader, janitor, pace, *wait.services]
+    bus_agent(
         agent_process,
         assigned,
         wait.start,
@@ -112,6 +115,9 @@ def compose_agent(
         first=first,
         reporting=wait.reporting,
     )
+    agent_process.reporter.output_is_due = pace.is_due
+    agent_process.reporter.may_be_watched = pace.may_be_watched
+    return agent_process
 
 
 def compose_scheduler(

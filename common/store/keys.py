@@ -58,6 +58,8 @@
     agents:drained             set      ids of drained agents
     agents:quarantined         zset     ids of agents that get no tasks for a while, by when that ends (ms)
     agents:evicted             zset     boots that may not have a lease again, by when this entry can be deleted (ms)
+    agents:printing            zset     direct agents, by when they last had output to send (ms); only a hint
+    agents:watched             zset     direct agents, by when one of their logs was last read (ms); only a hint
     control:<agentId>          channel  ids of tasks that this agent should stop; only a hint, the hash decides
     schedule:<id>              hash     a schedule: its fields (spec, JSON), its next time, its waiting and running runs
     schedule:<id>:history      list     one JSON entry per change and per time, the newest 1000, oldest first
@@ -129,6 +131,8 @@ class Keys:
         self.drained = f"{namespace}agents:drained"
         self.quarantined = f"{namespace}agents:quarantined"
         self.evicted = f"{namespace}agents:evicted"
+        self.printing_agents = f"{namespace}agents:printing"
+        self.watched_agents = f"{namespace}agents:watched"
         self.bell = f"{namespace}bell:pending"
         self.ended = f"{namespace}tasks:ended"
         self.needs_bell = f"{namespace}bell:needs"

@@ -113,7 +113,7 @@ class KeySpace:
             **dict.fromkeys([keys.quarantined, keys.evicted, keys.cancelling, keys.expiring, keys.schedules], "zset"),
             keys.unreachable: "zset",
             **dict.fromkeys([keys.unplaceable, keys.workflows, keys.agent_lines, keys.limit_lines], "zset"),
-            **dict.fromkeys([keys.rate_lines, keys.last_starts], "zset"),
+            **dict.fromkeys([keys.rate_lines, keys.last_starts, keys.printing_agents, keys.watched_agents], "zset"),
             keys.line_reasons: "hash",
             keys.retry_reserved: "hash",
             **dict.fromkeys(

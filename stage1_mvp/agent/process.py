@@ -202,6 +202,7 @@ class AgentProcess:
         spooler = Spooler(self.runs, self.spool, outbox)
         reporter = Reporter(self.runs, report, outbox, spooler, clock=self.resources.clock, hurry=self.signals.hurry)
         self.runs.deliver = reporter.deliver
+        self.reporter = reporter
         return spooler, reporter
 
     def serve(self, *services: Service) -> "AgentProcess":

@@ -44,9 +44,10 @@ class WatchOperations(TaskReader):
         return list(found[1]) if found else []
 
     def note_reader(self, task_id: str) -> None:
-        """Internal. Ask the task's agent, if it has joined (stage 5), to send output at once for a while."""
+        """Internal. Ask the task's agent of stage 5 to send output at once for a while."""
         keys = self.keys
         used = [keys.task(task_id), keys.agent(""), keys.joined("leases"), keys.joined("wakeups")]
+        used += [keys.printing_agents, keys.watched_agents]
         # It is only a hint, and logs must stay readable in a store that refuses writes.
         with suppress(DtsError):
             self._stage5_scripts.call("note_reader", "", used, [SMALL_FLEET, milliseconds(WATCHED_FOR)])

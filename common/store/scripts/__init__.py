@@ -32,6 +32,7 @@ READING = frozenset(
         "lines",
         "audit",
         "note_reader",
+        "note_output",
         "read_tail",
     }
 )

@@ -29,8 +29,8 @@ from stage5_ops.agents.joined.exchange import Exchange
 from stage5_ops.agents.joined.http import Connection
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.agents.joined.orders import OrderPoller, Orders
-from stage5_ops.agents.joined.output_pacer import OutputPacer
 from stage5_ops.agents.joined.report import GatewayReport
+from stage5_ops.agents.output.pacer import OutputPacer
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
 from stage5_ops.agents.submits.executor import FindApi
@@ -91,8 +91,9 @@ def compose(
     leases.before_take = partial(process.spool.replay, report)
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
     spooler, reporter = process.reporting(report)
-    reporter.output_is_due = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock).is_due
-    reporter.may_be_watched = lambda: poller.watched or not leases.output_every
+    pacer = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock)
+    reporter.output_is_due = pacer.is_due
+    reporter.may_be_watched = pacer.may_be_watched
     exchange = Exchange(asking, backend, assigned, process.runs, reporter)
     exchange.on_few_left, poller.waiting = poller.wakeup.set, assigned
     wait = support_wait(process, assigned, exchange.start, backend.confirm)

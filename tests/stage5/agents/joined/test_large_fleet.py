@@ -27,7 +27,7 @@ from stage4_api.api.output import WITH_HINTS
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.joined.http import Response
 from stage5_ops.agents.joined.orders import WATCHED_WAIT, OrderPoller
-from stage5_ops.agents.joined.output_pacer import MUCH, OutputPacer
+from stage5_ops.agents.output.pacer import MUCH, OutputPacer
 from stage5_ops.base.agent_api.errors import Overloaded
 from stage5_ops.base.agent_api.news import has_news
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, OUTPUT, POLL, REPORT, PollRequest

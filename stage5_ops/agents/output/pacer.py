@@ -12,7 +12,7 @@ MUCH = 65_536
 
 
 class OutputPacer:
-    """Use `is_due` in one thread. `every` returns the server's `outputEvery`, and `watched` that field of a poll."""
+    """Use `is_due` in one thread. Output may wait for `every()` seconds, unless it is `watched()`."""
 
     def __init__(self, every: Callable[[], float], watched: Callable[[], bool], clock: Clock) -> None:
         self._every = every
@@ -22,6 +22,10 @@ class OutputPacer:
         self._jitter = 0.8 + 0.4 * random.random()
         self._since: dict[tuple[str, int, int], float] = {}
         """When each waiting chunk was first seen, by its attempt and offset."""
+
+    def may_be_watched(self) -> bool:
+        """Return whether somebody may follow the output. In a small fleet, readers are not recorded."""
+        return self._watched() or not self._every()
 
     def is_due(self, chunks: Sequence[LogChunk]) -> bool:
         """Return whether to send these chunks now. They are all output that is not stored yet."""
