@@ -1,9 +1,10 @@
-"""Measures `dts server` with a fleet of joined agents that work. Most are simulated, and all have four slots.
+"""Measures dts with a fleet of agents that work. Most are simulated, and all have four slots.
 
 \b
 python -m benchmarks.fleet idle rollout chatty
 python -m benchmarks.fleet overload restart --https --ignore-output-every
 python -m benchmarks.fleet rollout --agents 200 --against HEAD
+python -m benchmarks.fleet rollout chatty leader --direct --agents 300
 
 \b
 idle      no tasks
@@ -11,6 +12,7 @@ rollout   a task of one second on each agent, all at once
 chatty    two tasks on each agent print a line a second; how soon does a new task start?
 overload  measures the capacity, and offers three times as much; takes about 8 minutes
 restart   stops and starts the server under the load of `chatty`
+leader    kills the leading scheduler under that load, and starts a rollout; needs --direct
 
 The scenarios run in the given order on one fleet. The exit code is 1 if a promise was broken: a lease was lost, a task
 was lost or repeated, output is missing, or the server did not cope with the overload. Run it as root to see the memory.
@@ -32,9 +34,12 @@ from pathlib import Path
 
 import click
 
+from benchmarks.fleet.direct.fleet import DirectFleet
 from benchmarks.fleet.fleet import Fleet, Plan, Stalled
+from benchmarks.fleet.joined import JoinedFleet
 from benchmarks.fleet.meter import show
 from benchmarks.fleet.scenarios import SCENARIOS
+from common.features.workflows.step_spec import MAX_TASKS
 from tests.upgrade.releases import unpack
 
 RELEASED = "6337be6a"
@@ -46,6 +51,7 @@ COMPILED = {"PYTHONDONTWRITEBYTECODE": ""}
 @click.command(help=__doc__)
 @click.argument("scenarios", metavar="SCENARIO...", nargs=-1, required=True, type=click.Choice(list(SCENARIOS)))
 @click.option("--agents", type=click.IntRange(3), default=1000, show_default=True, help="Two of them are real.")
+@click.option("--direct", is_flag=True, help="Use direct agents on ZooKeeper and Kafka, not `dts server`.")
 @click.option("--servers", type=click.IntRange(1, 5), default=1, help="Spread the agents over a cluster.")
 @click.option("--https", is_flag=True)
 @click.option("--ignore-output-every", "released", is_flag=True, help="Use agents like those of version 0.16.")
@@ -60,11 +66,19 @@ def main(
     against: str | None,
     logs: Path | None,
     *,
+    direct: bool,
     https: bool,
     released: bool,
 ) -> None:
+    needs_server = servers > 1 or https or released or against or {"overload", "restart"} & set(scenarios)
+    if direct and (needs_server or agents > MAX_TASKS):
+        raise click.UsageError(
+            f"--direct takes only idle, rollout, chatty, leader, --seconds, --logs, and --agents up to {MAX_TASKS}."
+        )
+    if "leader" in scenarios and not direct:
+        raise click.UsageError("The scenario leader needs --direct.")
     _prepare_process()
-    plan = Plan(agents, servers=servers, https=https, released=released, server_env=COMPILED)
+    plan = Plan(agents, direct=direct, servers=servers, https=https, released=released, server_env=COMPILED)
     with tempfile.TemporaryDirectory() as folder:
         if against:
             env = COMPILED | {"PYTHONPATH": str(unpack(against, Path(folder, "against")))}
@@ -93,7 +107,8 @@ def _measure(version: str, plan: Plan, scenarios: Sequence[str], seconds: float 
             cleanup.callback(_copy_logs, Path(home), logs / version)
         try:
             click.echo(f"{version}: {plan.agents} agents join")
-            fleet = Fleet(plan, Path(home), cleanup)
+            kind = DirectFleet if plan.direct else JoinedFleet
+            fleet = kind(plan, Path(home), cleanup)
             for name in scenarios:
                 click.echo(f"{version}: {name}")
                 broken.extend(f"{name}: {promise}" for promise in _play(fleet, name, seconds))

@@ -3,7 +3,6 @@
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator
 from contextlib import suppress
 from statistics import median
 from typing import Self
@@ -41,7 +40,7 @@ class Meter:
     def __enter__(self) -> Self:
         self._fleet.ledger.traffic = self.traffic
         self._began = time.monotonic()
-        self._before = {process: _processor_seconds(process) for _, process in self._processes()}
+        self._before = {process: _processor_seconds(process) for _, process in self._fleet.processes()}
         self._own_before = time.process_time()
         self._store_before = self._fleet.store.redis.info()
         for thread in self._threads:
@@ -76,20 +75,13 @@ class Meter:
     def _count_threads(self) -> None:
         while not self._over.wait(2):
             with suppress(psutil.NoSuchProcess):
-                threads = [process.num_threads() for name, process in self._processes() if name.endswith("dts-api")]
+                threads = [process.num_threads() for name, process in self._fleet.processes() if "api" in name]
                 self._api_threads = max([self._api_threads, *threads])
-
-    def _processes(self) -> Iterator[tuple[str, psutil.Process]]:
-        for number, server in enumerate(self._fleet.servers, 1):
-            assert server.process
-            with suppress(psutil.NoSuchProcess):
-                for process in (psutil.Process(server.process.pid), *server.descendants()):
-                    yield f"server {number}/{process.name()}", process
 
     def _show_processes(self, seconds: float) -> None:
         used: Counter[str] = Counter()
         memory: Counter[str] = Counter()
-        for name, process in self._processes():
+        for name, process in self._fleet.processes():
             spent = _processor_seconds(process) - self._before.get(process, 0)
             pss = _pss(process)
             for row in (name.partition("/")[0], name):
@@ -112,6 +104,8 @@ class Meter:
     def _show_traffic(self, seconds: float) -> None:
         traffic = self.traffic
         show("agents' requests a second", _by_name(traffic.answered, seconds))
+        if self._fleet.plan.direct:
+            return
         show("new connections a second", f"{traffic.connections / seconds:.0f}")
         show("timeouts", _by_name(traffic.timeouts))
         show("refusals", _by_name(traffic.refusals))

@@ -8,7 +8,9 @@ from statistics import median
 from typing import NamedTuple
 
 from benchmarks.fleet.agent import SLOTS
+from benchmarks.fleet.direct.fleet import DirectFleet
 from benchmarks.fleet.fleet import ANSWER_WITHIN, Fleet
+from benchmarks.fleet.joined import JoinedFleet
 from benchmarks.fleet.ledger import ENDLESS, Work
 from benchmarks.fleet.meter import Meter, show
 from benchmarks.fleet.speed_probe import SpeedProbe
@@ -52,7 +54,7 @@ def chatty(fleet: Fleet, seconds: float = 30) -> Iterator[str]:
     yield from _unanswered(meter)
 
 
-def restart(fleet: Fleet, seconds: float = 30) -> Iterator[str]:
+def restart(fleet: JoinedFleet, seconds: float = 30) -> Iterator[str]:
     with _chatting(fleet):
         with Meter(fleet):
             began = time.monotonic()
@@ -66,6 +68,23 @@ def restart(fleet: Fleet, seconds: float = 30) -> Iterator[str]:
         _time_starts(fleet, 3)
     if code:
         yield f"the server stopped with exit code {code}"
+
+
+def leader(fleet: DirectFleet, seconds: float = 30) -> Iterator[str]:
+    with _chatting(fleet), Meter(fleet) as meter:
+        printing = fleet.unfinished()
+        old_leader = fleet.cluster.meant("leader")
+        killed_at = time.monotonic()
+        fleet.cluster.fault("kill", old_leader)
+        fleet.submit_on_each(Work(0))
+        fleet.wait(lambda: fleet.unfinished() <= printing, WITHIN, "a new leader has reached all agents")
+        delays = [at - killed_at for at in fleet.ledger.started_at.values() if at > killed_at]
+        show("the first task started after", f"{min(delays):.1f} s")
+        show("each agent had started one after", f"{max(delays):.1f} s")
+        # The new leader's scans need time to give up an agent by mistake.
+        fleet.pause(seconds)
+    fleet.cluster.start(old_leader)
+    yield from _unanswered(meter)
 
 
 def overload(fleet: Fleet, seconds: float = 120) -> Iterator[str]:
@@ -90,7 +109,7 @@ def overload(fleet: Fleet, seconds: float = 120) -> Iterator[str]:
         yield f"{len(unfit)} agents get no tasks, such as {unfit[0]}"
 
 
-SCENARIOS = {scenario.__name__: scenario for scenario in (idle, rollout, chatty, overload, restart)}
+SCENARIOS = {scenario.__name__: scenario for scenario in (idle, rollout, chatty, overload, restart, leader)}
 
 
 @contextmanager

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks.fleet.fleet import Fleet, Plan
+from benchmarks.fleet.joined import JoinedFleet
 from benchmarks.fleet.ledger import ENDLESS, Work
 from common.features.upgrades.versions import FEATURES, LONG_LEASES, STAGE_5_FEATURES
 from dts_tools.lab.until import until
@@ -31,7 +32,7 @@ def is_overloaded(fleet: Fleet) -> bool:
 
 def test_an_overload_is_reported_loses_nothing_and_ends_by_itself(tmp_path: Path, cleanup: ExitStack) -> None:
     plan = Plan(agents=20, real=1, released=True, server_env={"DTS_JOINED_LEASE": "45"})
-    fleet = Fleet(plan, tmp_path, cleanup)
+    fleet = JoinedFleet(plan, tmp_path, cleanup)
     fleet.submit_on_each(Work(ENDLESS, prints=True))
     fleet.wait(lambda: fleet.running() == plan.agents, WITHIN, "each agent runs a task")
     fleet.submit(Work(2, prints=True), 200)
@@ -53,7 +54,7 @@ def test_an_overload_is_reported_loses_nothing_and_ends_by_itself(tmp_path: Path
 @pytest.mark.timed
 def test_tasks_outlast_a_planned_restart_that_takes_longer_than_a_lease(tmp_path: Path, cleanup: ExitStack) -> None:
     plan = Plan(agents=5, real=1, released=True, server_env={"DTS_JOINED_LEASE": "12"})
-    fleet = Fleet(plan, tmp_path, cleanup)
+    fleet = JoinedFleet(plan, tmp_path, cleanup)
     fleet.submit_on_each(Work(ENDLESS, prints=True))
     fleet.wait(lambda: fleet.running() == plan.agents, WITHIN, "each agent runs a task")
     assert fleet.servers[0].stop() == 0
@@ -69,7 +70,7 @@ def test_tasks_outlast_a_planned_restart_that_takes_longer_than_a_lease(tmp_path
 
 
 def test_leases_keep_their_length_while_an_older_task_manager_runs(tmp_path: Path, cleanup: ExitStack) -> None:
-    fleet = Fleet(Plan(agents=1, real=0, server_env={"DTS_JOINED_LEASE": "45"}), tmp_path, cleanup)
+    fleet = JoinedFleet(Plan(agents=1, real=0, server_env={"DTS_JOINED_LEASE": "45"}), tmp_path, cleanup)
     fleet.submit(Work(ENDLESS), 1)
     fleet.wait(fleet.running, WITHIN, "the task runs")
     fleet.store.announce("manager old", [*STAGE_5_FEATURES, *FEATURES.keys() - {LONG_LEASES}], [], 600)

@@ -1,0 +1,1 @@
+"""A fleet of direct agents, on Redis, ZooKeeper and Kafka."""
