@@ -93,7 +93,7 @@ class Fleet(ABC):
                 return call()
             except Unavailable as error:
                 if time.monotonic() > end:
-                    raise Stalled(f"the API has served no request for {ANSWER_WITHIN:g} s: {error}") from error
+                    raise Stalled(f"no request was served for {ANSWER_WITHIN:g} s: {error}") from error
                 threading.Event().wait(1)
 
     def submit(self, work: Work, tasks: int, **fields: Any) -> list[str]:

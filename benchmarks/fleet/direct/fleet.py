@@ -4,6 +4,7 @@ import logging
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
+from functools import partial
 from pathlib import Path
 from shutil import copy
 
@@ -73,7 +74,7 @@ class DirectFleet(Fleet):
         cleanup.callback(_close_together, groups)
         for first in range(0, len(names), GROUP_SIZE):
             groups.append(ExitStack())
-            AgentGroup(names[first : first + GROUP_SIZE], settings, self.ledger, groups[-1])
+            self.insist(partial(AgentGroup, names[first : first + GROUP_SIZE], settings, self.ledger, groups[-1]))
             self.pause(0.01)
 
     def _keep_logs(self, folder: Path, cleanup: ExitStack) -> None:
