@@ -101,6 +101,8 @@ class KafkaConnections:
         self._options = {**_COMMON, **access}
         self._lock = threading.Lock()
         self._producer: Producer | None = None
+        # A lock of its own, so that no message waits for a request to a silent broker.
+        self._admin_lock = threading.Lock()
         self._admin: KafkaAdminClient | None = None
         self._made: set[str] = set()
         self._called: dict[str, str] = {}
@@ -113,8 +115,7 @@ class KafkaConnections:
         """
         if not messages:
             return
-        with kafka_errors():
-            producer = self._sending()
+        producer = self._sending()
         sent = 0
         try:
             confirmations = []
@@ -141,6 +142,28 @@ class KafkaConnections:
                 thread.start()
             for thread in threads:
                 thread.join(CONNECT_WITHIN)
+
+    def producer(self, *, idempotent: bool) -> Producer:
+        """Create a producer, which the caller must discard. Raises Unavailable. Internal.
+
+        If an `idempotent` one repeats a message, that is stored once, and in order. But one failure makes it useless.
+        """
+        with kafka_errors():
+            return bootstrap(
+                Producer,
+                self._servers,
+                client_id=self._name,
+                acks="all",
+                enable_idempotence=idempotent,
+                delivery_timeout_ms=int(SAFE_WITHIN * 1000),
+                max_block_ms=int(CONNECT_WITHIN * 1000),
+                max_request_size=LARGEST,
+                batch_size=131_072,
+                linger_ms=0,
+                allow_auto_create_topics=False,
+                **self._options,
+                **_QUIET,
+            )
 
     def consumer(self, group: str | None = None, session: float = 10.0) -> Consumer:
         """Create a consumer, which the caller must close. It is not thread-safe. Raises Unavailable.
@@ -247,7 +270,7 @@ class KafkaConnections:
     @contextmanager
     def admin(self) -> Iterator[KafkaAdminClient]:
         """Yield the admin client, to one caller at a time. Raises Unavailable."""
-        with self._lock, kafka_errors():
+        with self._admin_lock, kafka_errors():
             if self._admin is None:
                 self._admin = bootstrap(KafkaAdminClient, self._servers, client_id=self._name, **self._options)
             try:
@@ -264,6 +287,7 @@ class KafkaConnections:
             if self._producer:
                 self._producer.discard()
                 self._producer = None
+        with self._admin_lock:
             if self._admin:
                 self._admin.close()
                 self._admin = None
@@ -283,22 +307,7 @@ class KafkaConnections:
     def _sending(self) -> Producer:
         with self._lock:
             if self._producer is None:
-                self._producer = bootstrap(
-                    Producer,
-                    self._servers,
-                    client_id=self._name,
-                    acks="all",
-                    # If the producer repeats a message, it is stored once, and in order.
-                    enable_idempotence=True,
-                    delivery_timeout_ms=int(SAFE_WITHIN * 1000),
-                    max_block_ms=int(CONNECT_WITHIN * 1000),
-                    max_request_size=LARGEST,
-                    batch_size=131_072,
-                    linger_ms=0,
-                    allow_auto_create_topics=False,
-                    **self._options,
-                    **_QUIET,
-                )
+                self._producer = self.producer(idempotent=True)
             return self._producer
 
 

@@ -1,8 +1,9 @@
-"""The consumer and the producer of kafka-python, with what dts changes in them.
+"""The connections, the consumer and the producer of kafka-python, with what dts changes in them.
 
 No other file uses private parts of that library. tests/house/test_private_parts.py lists them.
 """
 
+import random
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -11,11 +12,48 @@ from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer
 from kafka.errors import KafkaConnectionError, KafkaError, KafkaTimeoutError, UnknownTopicOrPartitionError
+from kafka.net.manager import KafkaConnectionManager
 
 SHORTEST = 50
 """The least time to wait for an answer of the group, in milliseconds."""
 RECONNECT_EVERY = 100
 """The longest pause of a producer that waits to connect again, in milliseconds."""
+
+
+class ConnectionManager(KafkaConnectionManager):  # type: ignore[misc]  # kafka-python has no types
+    """The connections of one client, which gives up a silent broker. Internal."""
+
+    def __init__(self, net: Any, **config: Any) -> None:
+        super().__init__(net, **config)
+        self._failed_at: dict[int | str, float] = {}
+        """When the last connection to each broker failed, unless a later one has worked."""
+
+    def least_loaded_node(self) -> Any:
+        """Return a broker for a request that any of them can answer, or None.
+
+        kafka-python (3.0.13) prefers one without open requests. For a consumer that is always the silent one, because
+        it waits for messages at the others. So it would never learn which broker has taken over.
+        """
+        chosen = super().least_loaded_node()
+        if chosen not in self._failed_at:
+            return chosen
+        nodes = [broker.node_id for broker in self.cluster.brokers() if not self.connection_delay(broker.node_id)]
+        random.shuffle(nodes)
+        return min(nodes, key=lambda node: self._failed_at.get(node, 0.0), default=None)
+
+    async def _connect(self, node: Any, conn: Any, **options: Any) -> None:
+        def give_up() -> None:
+            if conn.initializing:
+                conn.close(KafkaConnectionError(f"{node.host}:{node.port} does not answer"))
+
+        def note_failure(_error: Exception) -> None:
+            self._failed_at[node.node_id] = time.monotonic()
+
+        conn.init_future.add_callback(lambda _: self._failed_at.pop(node.node_id, None))
+        conn.close_future.add_errback(note_failure)
+        # kafka-python (3.0.13) waits up to 30 s for a connection, and for ever for its TLS handshake.
+        self._net.call_later(self.config["request_timeout_ms"] / 1000, give_up)
+        await super()._connect(node, conn, **options)
 
 
 class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no types
