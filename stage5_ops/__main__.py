@@ -152,6 +152,7 @@ def compose_scheduler(
         rates = RateScan(leader.store, term.leader)
         leader.on_held_back = rates.wakeup.set
         return [
+            *joined.sending(leader.store, term, live),
             leader.activity.wakes(absence, 4, alone=4),
             leader.slowed(unstarted),
             leader.activity.wakes(inventory, 4, alone=8),

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any, TypeVar
 from zlib import crc32
 
+from common.clock import Clock
 from common.contracts import Beats, Inlet, Orders, Queue, Traffic
 from common.domain.errors import BadMessage
 from common.domain.messages import (
@@ -21,6 +22,7 @@ from common.domain.messages import (
     join_heartbeat,
 )
 from common.messaging.kafka.dead_letters import DeadLetterReader
+from common.messaging.kafka.outbox import KafkaOutbox
 from common.messaging.kafka.queue import DEAD, Codec, Headers, KafkaQueue, dead_letter_topic
 from common.messaging.kafka.replicas import Replicas, read_replicas
 from common.messaging.kafka.traffic import traffic
@@ -58,6 +60,10 @@ class KafkaBus:
 
     def orders(self) -> Orders:
         return KafkaOrders(self._link, self._inbox)
+
+    def outbox(self, clock: Clock) -> KafkaOutbox:
+        """Like `orders`, for a sender that must not wait. The caller runs it as a service. Internal."""
+        return KafkaOutbox(self._link, self._inbox, lambda order: headers_of(order.agent, order.tasks), clock)
 
     def inbox(self, agent: str) -> Inlet[Order]:
         return self._kept(KafkaQueue(self._link, self._inbox(agent), "", Codec(Order.encode, decode_order)))

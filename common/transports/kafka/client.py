@@ -201,11 +201,14 @@ class KafkaConnections:
                 self._called |= _renamed(missing, admin.list_topics())
             names = [self.called(topic) for topic in missing]
             # Kafka checks the permission to create a topic before it checks whether the topic exists.
-            existing = [found["name"] for found in admin.describe_topics(names) if found["partitions"]]
+            described = admin.describe_topics(names)
+            existing = [found["name"] for found in described if found["partitions"]]
             if new := {name: topic for name, topic in zip(names, missing, strict=True) if name not in existing}:
                 _create(admin, new, self._servers[0])
+            # A wait for an offline partition would hold back all other partitions and topics.
+            offline = {found["name"] for found in described for part in found["partitions"] if part["leader_id"] < 0}
             # A client that asks for the topic before all brokers know it would cache the answer that it does not exist.
-            admin.wait_for_topics(names, timeout_ms=int(ANSWER_WITHIN * 1000))
+            admin.wait_for_topics(set(names) - offline, timeout_ms=int(ANSWER_WITHIN * 1000))
             if existing:
                 correct_settings(admin, existing, LARGEST, self._servers[0])
             for topic in missing:

@@ -164,6 +164,14 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
                 raise UnknownTopicOrPartitionError(topic) from error
             raise
 
+    def knows(self, topic: str) -> bool:
+        """Return whether it has a topic's metadata, so that `send` won't block. If not, it begins to load that."""
+        if self._metadata.partitions_for_topic(topic) is not None:
+            return True
+        self._sender.add_topic(topic)
+        self._metadata.request_update()
+        return False
+
     def look_up(self, topic: str) -> None:
         """Load the metadata of a topic. If that fails, the first message tries again."""
         with suppress(KafkaError, RuntimeError):

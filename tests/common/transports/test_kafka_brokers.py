@@ -10,6 +10,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from kafka.net.selector import NetworkSelector
 
 from common.domain.errors import Unavailable
 from common.messaging.kafka.bus import LOGS, STATUS, KafkaBus
@@ -17,6 +18,7 @@ from common.process.settings import Settings
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.store.tasks import TaskStore
 from common.transports.kafka.client import _COMMON, KafkaConnections, Topic
+from common.transports.kafka.internals import ConnectionManager
 from common.transports.redis.client import connect
 from dts_tools.doctor.brokers import broker_checks
 from dts_tools.doctor.verdicts import CheckResult, Verdict
@@ -68,6 +70,20 @@ def test_clients_that_reach_no_host_leave_no_threads(frozen: str, monkeypatch: p
             with pytest.raises(Unavailable, match="Kafka is away"):
                 request()
     until(lambda: set(threading.enumerate()) <= before)
+
+
+@pytest.mark.parametrize("protocol", ["PLAINTEXT", "SSL"])
+def test_a_broker_that_does_not_answer_is_given_up_and_others_are_asked(frozen: str, protocol: str) -> None:
+    with closing(NetworkSelector()) as selector, socket.create_server((LOOPBACK, 0)) as other:
+        servers = [frozen, f"{LOOPBACK}:{other.getsockname()[1]}"]
+        options = {"security_protocol": protocol, "request_timeout_ms": 100, "reconnect_backoff_ms": 0}
+        with closing(ConnectionManager(selector, bootstrap_servers=servers, **options)) as manager:
+            manager.cluster.brokers = manager.cluster.bootstrap_brokers
+            silent, untried = (broker.node_id for broker in manager.cluster.brokers())
+            connection = manager.get_connection(silent, timeout_ms=600_000, refresh_metadata_on_err=False)
+            selector.poll(timeout_ms=30_000, future=connection.close_future)
+            assert connection.closed
+            assert {manager.least_loaded_node() for _ in range(50)} == {untried}
 
 
 @contextmanager

@@ -1,6 +1,8 @@
 """JoinedScheduling: connects the parts of this folder with a scheduler. Internal."""
 
+from collections.abc import Iterable, Mapping
 from functools import partial
+from typing import TYPE_CHECKING
 
 from common.domain.messages import Heartbeat
 from common.domain.term import Term
@@ -16,10 +18,14 @@ from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.gateway.scheduling.start_limit_store import StartLimit
+from stage5_ops.agents.gateway.scheduling.unreachable import UNREACHABLE, UnreachableScan
 from stage5_ops.agents.gateway.scheduling.unstarted import UnstartedScan
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.store.loans import ownerships_for_placement
+
+if TYPE_CHECKING:
+    from common.messaging.kafka.outbox import KafkaOutbox
 
 
 class JoinedScheduling:
@@ -31,7 +37,9 @@ class JoinedScheduling:
         self._resources, self._store = resources, resources.store(redis)
         self._roster, self._presence, self._wakeups = Roster(redis, keys), Presence(redis, keys), Wakeups(redis, keys)
         resources.registry = self._registry = RegistryWithJoined(resources.registry, self._roster, self._store.leases)
-        self.orders = OrdersWithJoined(resources.bus.orders(), self._wakeups, self._roster, self._store.leases)
+        self._outbox = _kafka_outbox(resources)
+        direct = self._outbox or resources.bus.orders()
+        self.orders = OrdersWithJoined(direct, self._wakeups, self._roster, self._store.leases)
         self.start_limit = StartLimit(self._store, self._roster)
 
     def server_delay(self) -> float:
@@ -41,7 +49,7 @@ class JoinedScheduling:
     def live(self) -> LiveAgents:
         """Return the list of live agents of both kinds, for one term."""
         ownerships = partial(ownerships_for_placement, self._store)
-        return LiveAgents(self._registry, self._registry.leases, self._resources.clock, STORED_BY_AGENT, ownerships)
+        return LiveAgents(self._registry, self._leases, self._resources.clock, STORED_BY_AGENT, ownerships)
 
     def heartbeats(self, term: Term) -> HeartbeatsWithJoined:
         """Return the reader of heartbeats, for one term."""
@@ -59,3 +67,29 @@ class JoinedScheduling:
             UnstartedScan(store, term, roster=self._roster, presence=self._presence),
             InventoryScan(store, term, roster=self._roster, presence=self._presence, wakeups=self._wakeups),
         ]
+
+    def sending(self, store: TaskStore, term: Term, live: LiveAgents) -> list[Service]:
+        """Return the services that keep a fault of Kafka from stopping other agents' work, for one term."""
+        if self._outbox is None:
+            return []
+        return [self._outbox, UnreachableScan(store, term, self._outbox, agents=live.agents)]
+
+    def _leases(self, agents: Iterable[str]) -> Mapping[str, Mapping[str, str]]:
+        """Return what LiveAgents needs of leases. A direct agent is unready while Kafka does not store its orders."""
+        leases = dict(self._registry.leases(agents))
+        if self._outbox:
+            for agent in self._outbox.unreachable() & leases.keys():
+                # It may have come back as a joined agent.
+                if not leases[agent].get("joined"):
+                    leases[agent] = {**leases[agent], "unready": UNREACHABLE}
+        return leases
+
+
+def _kafka_outbox(resources: Resources) -> "KafkaOutbox | None":
+    if not resources.settings.kafka:
+        return None
+    # Imported here, because loading the Kafka client takes time.
+    from common.messaging.kafka.bus import KafkaBus
+
+    bus = resources.bus
+    return bus.outbox(resources.clock) if isinstance(bus, KafkaBus) else None

@@ -1,0 +1,202 @@
+"""KafkaOutbox: sends the leader's orders without waiting for Kafka, and finds the agents it can't reach. Internal."""
+
+import logging
+import threading
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from kafka.errors import KafkaError
+from kafka.future import Future
+
+from common.clock import Clock
+from common.domain.errors import BadMessage, Unavailable, Unready
+from common.domain.messages import Cancel, Order
+from common.process.service import Service
+from common.transports.kafka.client import KafkaConnections, Topic
+from common.transports.kafka.errors import translate_error
+from common.transports.kafka.internals import Producer
+
+log = logging.getLogger("dts.outbox")
+
+UNREACHABLE_AFTER = 3.0
+"""An agent is unreachable while an order for it has had no confirmation for so many seconds."""
+RECONNECT_AFTER = 10.0
+"""Seconds between two new producers while an agent is unreachable. Its topic may be gone, or the brokers have moved."""
+EVERY = 0.5
+"""Seconds between two checks of the confirmations."""
+LOOKUP_EVERY = 0.02
+"""The same while an order waits for the metadata of its topic."""
+
+
+@dataclass(slots=True)
+class _Message:
+    order: Order
+    since: float
+    confirmation: Future | None = None
+    """None until the producer has the message."""
+
+    @property
+    def is_stored(self) -> bool:
+        return self.confirmation is not None and bool(self.confirmation.succeeded())
+
+
+class KafkaOutbox(Service):
+    """Keeps each order until Kafka confirms it. Thread-safe, and only `step` blocks.
+
+    Repeated orders do no harm. So the producer need not be idempotent, and one partition's failure affects no other.
+    """
+
+    name = "outbox"
+
+    def __init__(
+        self,
+        link: KafkaConnections,
+        topic: Callable[[str], Topic],
+        headers: Callable[[Order], list[tuple[str, bytes]]],
+        clock: Clock,
+    ) -> None:
+        self._link = link
+        self._topic = topic
+        self._headers = headers
+        self._clock = clock
+        self.wakeup: threading.Event = threading.Event()
+        self._lock = threading.RLock()
+        self._producer: Producer | None = None
+        self._reconnect_at = 0.0
+        self._topic_names: dict[str, str] = {}
+        """The topic of each agent; '' until it is known to exist."""
+        self._messages: dict[bytes, _Message] = {}
+        """The unconfirmed orders by their bodies, so that an order which the scans repeat is kept only once."""
+        self._cause = ""
+
+    def publish(self, orders: Sequence[Order]) -> None:
+        """Begin to send these orders."""
+        parts = {part.encode().encode(): part for order in orders for part in order.parts()}
+        with self._lock:
+            for body, order in parts.items():
+                if body in self._messages and not self._messages[body].is_stored:
+                    continue
+                message = _Message(order, self._clock.monotonic())
+                self._messages[body] = message
+                self._topic_names.setdefault(order.agent, "")
+                self._send(body, message)
+                if message.confirmation is None:
+                    self.wakeup.set()
+
+    def warm(self, agents: Sequence[str]) -> None:
+        """Begin to look up the topics of these agents."""
+        with self._lock:
+            for agent in agents:
+                self._topic_names.setdefault(agent, "")
+        self.wakeup.set()
+
+    def unreachable(self) -> set[str]:
+        """Return the agents whose orders Kafka does not confirm."""
+        limit = self._clock.monotonic() - UNREACHABLE_AFTER
+        with self._lock:
+            messages = self._messages.values()
+            return {message.order.agent for message in messages if message.since < limit and not message.is_stored}
+
+    def probe(self) -> None:
+        """Send all agents an order that they ignore, so that `unreachable` also finds those without tasks."""
+        with self._lock:
+            self.publish([Cancel(agent, boot="") for agent in self._topic_names])
+
+    def retain(self, live: Collection[str]) -> None:
+        """Forget all other agents. One that is stopping still gets its orders, unless it is unreachable."""
+        with self._lock:
+            sending = {message.order.agent for message in self._messages.values()} - self.unreachable()
+            kept = sending.union(live)
+            self._topic_names = {agent: name for agent, name in self._topic_names.items() if agent in kept}
+            self._messages = {body: message for body, message in self._messages.items() if message.order.agent in kept}
+
+    def step(self) -> float:
+        """Raises Unavailable while an agent is unreachable, so that the outage is logged and reported."""
+        # First, because the rest may block or fail.
+        self._send_again()
+        self._connect()
+        self._make_topics()
+        has_unsent = self._send_again()
+        if unreachable := self.unreachable():
+            cause = self._cause or "Kafka did not confirm"
+            raise Unavailable(f"{len(unreachable)} agent(s) get no tasks, such as {min(unreachable)}: {cause}")
+        self._cause = ""
+        return LOOKUP_EVERY if has_unsent else EVERY
+
+    def close(self) -> None:
+        """Drop all orders, because the next leader's scans repeat them. A later term may use the outbox again."""
+        with self._lock:
+            self._replace_producer(None)
+            self._messages.clear()
+            self._topic_names.clear()
+
+    def _send(self, body: bytes, message: _Message) -> None:
+        message.confirmation = None
+        name = self._topic_names[message.order.agent]
+        if self._producer and name and self._producer.knows(name):
+            # The next step tries again.
+            with suppress(KafkaError):
+                message.confirmation = self._producer.send(name, body, None, self._headers(message.order))
+
+    def _send_again(self) -> bool:
+        """Drop the stored messages, and send the failed and unsent ones. Returns whether any are still unsent."""
+        with self._lock:
+            for body, message in list(self._messages.items()):
+                if message.is_stored:
+                    del self._messages[body]
+                elif message.confirmation is None:
+                    self._send(body, message)
+                elif message.confirmation.failed():
+                    self._after_failure(body, message, message.confirmation.exception)
+            return any(message.confirmation is None for message in self._messages.values())
+
+    def _after_failure(self, body: bytes, message: _Message, failure: KafkaError) -> None:
+        error = translate_error(failure)
+        if isinstance(error, BadMessage):
+            log.warning("dropped a message for %s: %s", message.order.agent, error)
+            del self._messages[body]
+        else:
+            self._cause = str(error)
+            self._send(body, message)
+
+    def _connect(self) -> None:
+        """Create the first producer, or begin again with a new one if agents are unreachable."""
+        unreachable = self.unreachable()
+        must_reconnect = unreachable and self._clock.monotonic() >= self._reconnect_at
+        if not self._topic_names or (self._producer and not must_reconnect):
+            return
+        producer = self._link.producer(idempotent=False)
+        self._reconnect_at = self._clock.monotonic() + RECONNECT_AFTER
+        with self._lock:
+            self._replace_producer(producer)
+            for agent in unreachable & self._topic_names.keys():
+                self._link.doubt(self._topic(agent))
+                self._topic_names[agent] = ""
+            for name in filter(None, self._topic_names.values()):
+                producer.knows(name)
+
+    def _replace_producer(self, producer: Producer | None) -> None:
+        if self._producer:
+            self._producer.discard()
+        self._producer = producer
+        for message in self._messages.values():
+            if not message.is_stored:
+                message.confirmation = None
+
+    def _make_topics(self) -> None:
+        with self._lock:
+            topics = {agent: self._topic(agent) for agent, name in self._topic_names.items() if not name}
+        # One request for all is faster. If Kafka refuses it, the loop finds out for which agent.
+        with suppress(Unready):
+            self._link.make(list(topics.values()))
+        for agent, topic in topics.items():
+            try:
+                self._link.make([topic])
+            except Unready as error:
+                self._cause = str(error)
+                continue
+            with self._lock:
+                self._topic_names[agent] = self._link.called(topic)
+                if self._producer:
+                    self._producer.knows(self._topic_names[agent])
