@@ -3,6 +3,7 @@
 python -m tests.chaos --stage 5 --minutes 10
 """
 
+import os
 import secrets
 import shutil
 import sys
@@ -10,10 +11,13 @@ import tempfile
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
+from common.process.settings import Settings
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.output.console import print_table
 from tests.chaos.grouping import grouped
+from tests.chaos.redundant.run import RATE, RedundantRun
 from tests.chaos.run import Plan, Run
 from tests.chaos.verdict import table_of
 
@@ -44,6 +48,9 @@ class NumberRange(click.ParamType):  # type: ignore[type-arg]  # generic only si
     type=click.Choice(["servers", "local", "none"]),
     help="In stage 5: PostgreSQL and S3, or SQLite and a folder.  [default: servers, or local if embedded]",
 )
+@click.option(
+    "--redundant", is_flag=True, help=f"Three of each server, default times, and --rate {RATE:g}. Needs root."
+)
 @click.option("--agents", type=click.IntRange(2), default=3, show_default=True)
 @click.option("--joined", type=click.IntRange(0), default=2, show_default=True, help="Joined agents, in stage 5.")
 @click.option("--schedulers", type=click.IntRange(1), default=2, show_default=True)
@@ -62,6 +69,7 @@ def chaos(
     every: tuple[float, float],
     profile: str,
     archive: str | None,
+    redundant: bool,
     agents: int,
     joined: int,
     schedulers: int,
@@ -87,8 +95,13 @@ def chaos(
     Two projects have a machine each. One has a quota, and keeps lending its machine and taking it back.
     A receiver must get a message about each run that failed or was repeated, and about each lasting problem.
 
+    With --redundant, ZooKeeper, Kafka, Redis and Sentinels run from stage5_ops/deploy, and the load is short and long
+    tasks on direct agents. Each kind of process is killed, frozen and cut off at least once, however long that takes.
+    A fault lasts until work has gone on. That may take 30 s, and no task of a healthy agent may be repeated.
+
     \b
       python -m tests.chaos --minutes 10
+      python -m tests.chaos --minutes 10 --redundant
       python -m tests.chaos --stage 3 --profile embedded --only redis --seed 7
       python -m tests.chaos --profile embedded --only joined
 
@@ -106,7 +119,14 @@ def chaos(
     if archive not in (None, "none") and number != "5":
         raise click.UsageError("--archive needs --stage 5.")
     archive = archive or ("none" if number != "5" else "servers" if profile == "real" else "local")
-    run = Run(number, profile, sizes, lease=lease, rate=rate, seed=seed, archive=archive)
+    run: Run | RedundantRun
+    if redundant:
+        counts = {"manager": managers, "scheduler": schedulers, "api": apis, "agent": agents}
+        _check_redundant(counts)
+        lease = Settings.load({}).lease
+        run = RedundantRun(counts, rate=rate if _is_given("rate") else RATE, seed=seed)
+    else:
+        run = Run(number, profile, sizes, lease=lease, rate=rate, seed=seed, archive=archive)
     records = keep or Path(tempfile.gettempdir(), f"dts-chaos-{seed}-{secrets.token_hex(4)}")
     storm, verdict, wrong = run.play(
         Plan(minutes * 60, sys.maxsize if most is None else most, every, only, joined if number == "5" else 0), records
@@ -128,6 +148,19 @@ def chaos(
     else:
         shutil.rmtree(records)
     sys.exit(1 if failed else 0)
+
+
+def _is_given(parameter: str) -> bool:
+    return click.get_current_context().get_parameter_source(parameter) is not ParameterSource.DEFAULT
+
+
+def _check_redundant(counts: dict[str, int]) -> None:
+    if any(map(_is_given, ("number", "every", "profile", "archive", "joined", "lease"))):
+        raise click.UsageError("--redundant takes no --stage, --every, --profile, --archive, --joined or --lease.")
+    if min(counts.values()) < 2:
+        raise click.UsageError("--redundant needs at least two processes of each role.")
+    if os.geteuid() != 0 or not all(map(shutil.which, ("ip", "iptables", "redis-server"))):
+        raise click.UsageError("--redundant needs root, and the programs ip, iptables and redis-server.")
 
 
 if __name__ == "__main__":

@@ -16,8 +16,10 @@ import click
 from redis import Redis
 
 from common.process.settings import Settings
+from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_client import Client
+from dts_tools.demo.engine.worlds import ClusterWorld
 from dts_tools.doctor.history.archived import ArchiveRecords, archive_records
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.reader import TaskRecordsReader
@@ -93,7 +95,7 @@ class Run:
                 Journal(folder),
                 FaultInjector(cluster, redis, rng, self._lease),
             )
-            cleanup.callback(_save_records, folder, keep)
+            cleanup.callback(save_records, folder, keep)
             cleanup.callback(save_messages, receiver, folder / "messages.jsonl")
             records = self._open_archive(cluster, folder, queue_client, cleanup)
             load = Load(
@@ -107,7 +109,7 @@ class Run:
             )
             joined = JoinedFaults(setting, faults, load, self._seed, cleanup)
             joined.join(plan.joined)
-            wanted = _selected_kinds(
+            wanted = selected_kinds(
                 [*kinds(cluster), *joined.kinds(), LOST_WAKE_UP, *(OF_STAGE_5 if admin else ())], plan.only
             )
             others = OverloadFaults(setting, load, WakeUpFaults(setting.store, load, journal, joined))
@@ -121,7 +123,7 @@ class Run:
             try:
                 wrong = _inject(storm, wanted, plan)
             finally:
-                _noted(storm, folder / "faults.jsonl")
+                save_faults(storm, folder / "faults.jsonl")
                 faults.heal_all()
                 joined.heal_all()
                 # Under full load, each list that the other loads read at their end would take minutes.
@@ -134,7 +136,7 @@ class Run:
                 log = load.stop()
             ended = GRACE + 4.0 + 2 * self._lease + 5.0
             verdict = check_run(
-                cluster, folder / "home", queue_client, journal, log, storm.blows,
+                lambda: closing(ClusterWorld(cluster, folder / "home")), queue_client, journal, log, storm.blows,
                 gate=self._number != UNGATED, cancel_within=ended, max_lost=MAX_LOST,
                 other_tasks=lambda: [*jobs.run_ids(), *team.task_ids()] if jobs and team else [],
                 archive=records, when_idle=files.wait_until_all_have_left if files else lambda: None,
@@ -145,7 +147,7 @@ class Run:
                 verdict = _with_jobs(verdict, jobs, _places(cluster, redis, folder, archived))
             if files:
                 verdict = replace(verdict, archive_problems=list(files.problems(log.stored)))
-            verdict = _with_loud_tasks(verdict, setting, load)
+            verdict = with_loud_tasks(verdict, setting.store, load)
             harmed = list(check_witnesses(joined.witnesses, queue_client.store, journal))
             wrong += joined.ended_agents()
         return storm, replace(verdict, witnesses=len(joined.witnesses), harmed=harmed), wrong
@@ -241,8 +243,8 @@ def _places(cluster: Cluster, redis: Redis, folder: Path, archived: Contents | N
     return places
 
 
-def _with_loud_tasks(verdict: Verdict, setting: Setting, load: Load) -> Verdict:
-    problems = list(loud.log_problems(setting.store, load.loud_tasks))
+def with_loud_tasks(verdict: Verdict, store: TaskStore, load: Load) -> Verdict:
+    problems = list(loud.log_problems(store, load.loud_tasks))
     output = FeatureVerdict("output", loud.HOLDS, len(load.loud_tasks), problems)
     return replace(verdict, features=[*verdict.features, output])
 
@@ -252,7 +254,7 @@ def _with_jobs(verdict: Verdict, jobs: JobLoad, places: dict[str, Contents]) -> 
     return replace(verdict, job_runs=len(jobs.run_ids()), job_problems=problems)
 
 
-def _selected_kinds(possible: list[FaultKind], only: tuple[str, ...]) -> list[FaultKind]:
+def selected_kinds(possible: list[FaultKind], only: tuple[str, ...]) -> list[FaultKind]:
     found = [kind for kind in possible if not only or any(words in str(kind) for words in only)]
     if not found:
         known = ", ".join(map(str, possible))
@@ -260,14 +262,14 @@ def _selected_kinds(possible: list[FaultKind], only: tuple[str, ...]) -> list[Fa
     return found
 
 
-def _noted(storm: FaultLoop, path: Path) -> None:
+def save_faults(storm: FaultLoop, path: Path) -> None:
     faults = [
         {"fault": str(one.kind), "member": one.member, "at": one.begun, "healed": one.healed} for one in storm.blows
     ]
     path.write_text("".join(f"{json.dumps(fault)}\n" for fault in faults))
 
 
-def _save_records(folder: Path, keep: Path) -> None:
+def save_records(folder: Path, keep: Path) -> None:
     """Copy the records and the logs of all processes."""
     keep.mkdir(parents=True, exist_ok=True)
     for path in (

@@ -2,21 +2,19 @@
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from datetime import datetime
-from pathlib import Path
 
 from common.clock import SystemClock
 from dts_tools.demo.engine.leftovers import active_tasks, find_leftovers
-from dts_tools.demo.engine.worlds import ClusterWorld
+from dts_tools.demo.engine.worlds import World
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.checker import InvariantResult
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import INVARIANTS
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
-from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.archive import HOLDS as ARCHIVE_HOLDS
 from tests.chaos.faults import InjectedFault
@@ -78,8 +76,7 @@ class Verdict:
 
 
 def check_run(
-    cluster: Cluster,
-    home: Path,
+    open_world: Callable[[], AbstractContextManager[World]],
     queue_client: QueueClient,
     journal: Journal,
     log: ClientLog,
@@ -96,11 +93,8 @@ def check_run(
     over = max((fault.healed for fault in faults), default=time.time())
     at_rest = _is_idle(queue_client)
     when_idle()
-    world = ClusterWorld(cluster, home)
-    try:
+    with open_world() as world:
         left = _leftovers(queue_client, world) if at_rest else None
-    finally:
-        world.close()
     quiet = FaultPeriods([(fault.begun, fault.healed) for fault in faults])
     terms = {"gate": gate, "cancel_within": cancel_within, "max_lost": max_lost, "quiet": quiet, "archive": archive}
     outcomes = check_history(queue_client, journal, [*log.stored, *other_tasks()], client_log=log, left=left, **terms)
@@ -139,7 +133,7 @@ def _at_rest(queue_client: QueueClient) -> bool:
     return not (active_tasks(queue_client.redis, queue_client.store) or queue_client.redis.exists(*waiting))
 
 
-def _leftovers(queue_client: QueueClient, world: ClusterWorld) -> Leftovers:
+def _leftovers(queue_client: QueueClient, world: World) -> Leftovers:
     """Return what is left after some time, because the last updates of agents may still be on their way."""
     found: list[Leftovers] = []
 

@@ -139,7 +139,7 @@ class ClusterWorld:
 class AttachedWorld:
     """A system of which only Redis is known. It can be read and get tasks, but its members can't be stopped."""
 
-    home = None
+    home: Path | None = None
 
     def __init__(
         self,

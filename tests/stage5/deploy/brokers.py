@@ -39,17 +39,19 @@ class Node(ABC):
     port: int
     file: str
 
-    def __init__(self, number: int, home: Path) -> None:
+    def __init__(self, number: int, home: Path, subnet: str = "") -> None:
+        """`subnet` is like "10.0.1.", for a node that is started in a network namespace."""
+        subnet = subnet or on_loopback("10.0.0.")
         self.number = number
         self.name = f"{self.role}-{number}"
-        self.host = on_loopback(f"10.0.0.{number}")
+        self.host = f"{subnet}{number}"
         self._home = home / self.name
         self._data = self._home / self.role
         self._process: subprocess.Popen[bytes] | None = None
         self._home.mkdir(parents=True)
         shipped = (DEPLOY / self.role / self.file).read_text()
         text = re.sub(r"(node\.id=|://10\.0\.0\.)1", rf"\g<1>{number}", shipped)
-        (self._home / self.file).write_text(on_loopback(text).replace("/var/lib", str(self._home)))
+        (self._home / self.file).write_text(text.replace("10.0.0.", subnet).replace("/var/lib", str(self._home)))
 
     @property
     def pid(self) -> int:
@@ -62,6 +64,9 @@ class Node(ABC):
 
     @abstractmethod
     def serves(self) -> bool: ...
+
+    def runs(self) -> bool:
+        return self._process is not None and self._process.poll() is None
 
     def kill(self) -> None:
         if self._process:
@@ -136,7 +141,9 @@ class Broker(Node):
         self._process = self._java(384, "kafka.Kafka", self.file)
 
     def serves(self) -> bool:
-        return (self.host, self.port) in self.listening()
+        with suppress(OSError), socket.create_connection((self.host, self.port), timeout=10):
+            return True
+        return False
 
 
 def addresses(nodes: Sequence[Node]) -> str:

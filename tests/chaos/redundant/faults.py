@@ -1,0 +1,71 @@
+"""Takes one member away until work has gone on without it."""
+
+import time
+from contextlib import suppress
+
+import click
+
+from common.process.settings import Settings
+from dts_tools.lab.until import WaitTimeout, until
+from tests.chaos.faults import FaultKind, InjectedFault
+from tests.chaos.redundant.members import CUT_OFF, FREEZE, KILL
+from tests.chaos.redundant.observer import WITHIN, Observer
+from tests.chaos.redundant.promises import MAX_PAUSE, Outage
+from tests.chaos.redundant.system import SERVERS, System
+from tests.chaos.redundant.work import LongTasks, Probes
+
+KINDS = [
+    FaultKind(role, verb)
+    for role in (*SERVERS, "leader", "manager", "api", "agent")
+    for verb in (KILL, FREEZE, CUT_OFF)
+]
+GIVE_UP = 2 * MAX_PAUSE
+"""A fault is healed after so many seconds even if work stands still. The verdict then reports that pause."""
+
+
+class Outages:
+    def __init__(self, system: System, observer: Observer, probes: Probes, long_tasks: LongTasks) -> None:
+        self._system = system
+        self._observer = observer
+        self._probes = probes
+        self._long_tasks = long_tasks
+        self.injected: list[Outage] = []
+
+    def strike(self, kind: FaultKind) -> InjectedFault:
+        """Inject a fault, heal it, and wait until the system could bear the next one. Raises WaitTimeout."""
+        movable = until(self._long_tasks.movable, WITHIN, what="a long task")
+        is_agent = kind.role == "agent"
+        member = self._system.members[movable.agent] if is_agent else self._observer.most_needed(kind.role)
+        outage = Outage(kind, member.name, time.time())
+        self.injected.append(outage)
+        member.fail(kind.verb)
+        try:
+            noticed = time.time() + _time_to_notice(kind, self._system.settings)
+            if is_agent:
+                with suppress(WaitTimeout):
+                    until(lambda: self._long_tasks.movable().attempt > movable.attempt, GIVE_UP, every=0.3)
+                outage.moved_after = time.time() - outage.begun
+            with suppress(WaitTimeout):
+                until(lambda: self._probes.stalled_agents(noticed) <= {member.name}, GIVE_UP, every=0.2)
+        finally:
+            member.heal(kind.verb)
+        healed = time.time()
+        self._observer.wait_until_complete(member.role)
+        self.wait_until_all_work()
+        outage.recovered = time.time()
+        click.echo(
+            f"   {member.name} was away for {healed - outage.begun:.0f} s, and back {outage.recovered - healed:.0f} s "
+            f"later; work paused for {outage.pause(self._probes.sent):.1f} s",
+            err=True,
+        )
+        return InjectedFault(kind, member.name, outage.begun, healed)
+
+    def wait_until_all_work(self) -> None:
+        since = time.time()
+        until(lambda: not self._probes.stalled_agents(since), WITHIN, every=0.2, what="a short task on each agent")
+        until(self._long_tasks.running, WITHIN, every=0.3, what="the long tasks")
+
+
+def _time_to_notice(kind: FaultKind, settings: Settings) -> float:
+    """Work can go on for a while and stop only when a session or lease runs out, so earlier probes prove nothing."""
+    return settings.session if kind.verb == KILL else settings.lease

@@ -1,0 +1,69 @@
+"""A network namespace for each process, so that its packets can be dropped. No route leads out of these networks."""
+
+import re
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.support.networks import inside, new_network
+
+ROUTER = "10.0.0.254"
+
+
+@contextmanager
+def on_router() -> Iterator[Path]:
+    """Move this thread into a new network, which forwards packets between the hosts."""
+    with new_network() as router, inside(router):
+        _run(router, "ip link set lo up", "echo 1 >/proc/sys/net/ipv4/ip_forward")
+        yield router
+
+
+class Host:
+    """Connects an empty network to the router."""
+
+    def __init__(self, address: str, network: Path, router: Path) -> None:
+        self.address = address
+        self.network = network
+        self._router = router
+        self._link = f"to-{address}"
+        _run(
+            router,
+            f"ip link add name {self._link} up type veth peer name eth0 netns {network}",
+            f"ip address add {ROUTER} peer {address} dev {self._link}",
+        )
+        _run(
+            network,
+            "ip link set lo up",
+            "ip link set eth0 up",
+            f"ip address add {address} peer {ROUTER} dev eth0",
+            f"ip route add default via {ROUTER}",
+        )
+
+    def cut_off(self) -> None:
+        self._change_rules("--append")
+
+    def reconnect(self) -> None:
+        self._change_rules("--delete")
+
+    def _change_rules(self, verb: str) -> None:
+        # Packets are dropped where they arrive, so that no sender gets an error.
+        _run(self.network, f"iptables --wait {verb} INPUT -i eth0 -j DROP")
+        for chain in ("INPUT", "FORWARD"):
+            _run(self._router, f"iptables --wait {verb} {chain} -i {self._link} -j DROP")
+
+
+def latest_peer(network: Path, port: int) -> str:
+    """Return the address to whose port this network has sent data last, or '' if it has no such connection."""
+    idle_times = []
+    for line in _run(network, f"ss -tniOH state established dport = :{port}").splitlines():
+        address = line.split()[3].partition(":")[0]
+        # ss leaves out a time of 0 ms.
+        idle = re.search(r"lastsnd:(\d+)", line)
+        idle_times.append((int(idle[1]) if idle else 0, address))
+    return min(idle_times)[1] if idle_times else ""
+
+
+def _run(network: Path, *commands: str) -> str:
+    with inside(network):
+        return subprocess.check_output(["sh", "-ec", "\n".join(commands)], text=True)

@@ -1,0 +1,61 @@
+"""What the redundant system promises beyond the invariants: short pauses, and no repetition on a healthy agent."""
+
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from common.domain.result import Reason
+from tests.chaos.faults import FaultKind
+from tests.chaos.redundant.work import Probe
+
+MAX_PAUSE = 30.0
+PAUSES = f"no fault holds up a short task on a healthy agent, or a failed agent's task, for more than {MAX_PAUSE:g} s"
+REPEATS = "no task of a healthy agent is repeated"
+
+
+@dataclass(slots=True)
+class Outage:
+    """A fault together with the return of its member, which can hold up work too. Times are seconds since 1970."""
+
+    kind: FaultKind
+    member: str
+    begun: float
+    recovered: float = float("inf")
+    moved_after: float = 0.0
+    """If the member is an agent: the seconds until its long task ran again."""
+
+    def __str__(self) -> str:
+        return f"{self.kind} ({self.member})"
+
+    def pause(self, probes: Sequence[Probe]) -> float:
+        """Return the longest time that work had to wait."""
+        waits = [self.moved_after]
+        for probe in probes:
+            ended = probe.ended or time.time()
+            if probe.agent != self.member and ended >= self.begun and probe.begun <= self.recovered:
+                waits.append(min(ended, self.recovered) - max(probe.begun, self.begun))
+        return max(waits)
+
+
+def long_pauses(outages: Sequence[Outage], probes: Sequence[Probe]) -> Iterator[str]:
+    for outage in outages:
+        if (pause := outage.pause(probes)) > MAX_PAUSE:
+            yield f"{outage}: work paused for {pause:.1f} s"
+
+
+def needless_repeats(
+    history: Sequence[Mapping[str, Any]], started: Sequence[int], outages: Sequence[Outage]
+) -> Iterator[str]:
+    """Check one task. `started` has the attempts whose command ran, by the task's own journal."""
+    for attempt in sorted(started)[:-1]:
+        entries = [entry for entry in history if entry["attempt"] == attempt]
+        agent = next(entry["agent"] for entry in entries if entry["verb"] == "assign")
+        end = next(entry for entry in entries if entry["verb"] in ("report", "requeue"))
+        at = datetime.fromisoformat(end["at"]).timestamp()
+        during = [outage for outage in outages if outage.begun <= at <= outage.recovered]
+        has_failed_by_itself = end.get("reason") == Reason.EXIT_CODE
+        if not has_failed_by_itself and agent not in [outage.member for outage in during]:
+            fault = during[0] if during else "no fault"
+            yield f"attempt {attempt} on the healthy {agent} was repeated, with {fault}: {end}"

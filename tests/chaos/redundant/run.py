@@ -1,0 +1,124 @@
+"""A chaos run on a system without a single point of failure."""
+
+import random
+import shutil
+import tempfile
+import threading
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+import click
+
+from common.service.client.client import Client
+from common.store.tasks import TaskStore
+from dts_tools.lab.until import WaitTimeout
+from dts_tools.output.console import print_table
+from tests.chaos.faults import FaultKind, FaultLoop
+from tests.chaos.load import Load
+from tests.chaos.redundant.faults import KINDS, Outages
+from tests.chaos.redundant.observer import Observer
+from tests.chaos.redundant.promises import MAX_PAUSE, PAUSES, REPEATS, Outage, long_pauses, needless_repeats
+from tests.chaos.redundant.system import ROLES, SERVERS, System
+from tests.chaos.redundant.work import LongTasks, Probes
+from tests.chaos.run import MAX_LOST, Plan, save_faults, save_records, selected_kinds, with_loud_tasks
+from tests.chaos.verdict import FeatureVerdict, Verdict, check_run
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
+
+RATE = 3.0
+"""Tasks per second that two cores carry beside the 21 processes, with room to catch up after a pause."""
+
+
+class RedundantRun:
+    def __init__(self, counts: Mapping[str, int], *, rate: float, seed: int) -> None:
+        self._counts = counts
+        self._rate = rate
+        self._seed = seed
+
+    def play(self, plan: Plan, keep: Path) -> tuple[FaultLoop, Verdict, list[str]]:
+        """Like `Run.play`. It also prints the pause of each fault."""
+        wanted = selected_kinds(KINDS, plan.only)
+        with ExitStack() as cleanup:
+            folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="dts-chaos-")))
+            system = System(folder / "home", self._counts, cleanup)
+            cleanup.callback(_save_logs, system, keep)
+            cleanup.callback(save_records, folder, keep)
+            observer = Observer(system, cleanup.enter_context(closing(system.registry())))
+            _start(system, observer)
+
+            queue_client = QueueClient(cleanup.enter_context(closing(system.connect())))
+            store = queue_client.store
+            journal = Journal(folder)
+            client = Client(",".join(f"http://{api}" for api in system.addresses("api")), system.token)
+            load = Load(cleanup.enter_context(client), journal, folder / "calls.jsonl", self._rate, self._seed)
+            load.start()
+            agents = [member.name for member in system.with_role("agent")]
+            long_tasks = LongTasks(agents, load, store, journal, folder)
+            probes = Probes(agents, load, store, journal)
+            probes.start()
+
+            outages = Outages(system, observer, probes, long_tasks)
+            storm = FaultLoop(outages, random.Random(self._seed), every=(0, 0))
+            wrong = _inject(storm, outages, wanted, plan)
+            save_faults(storm, folder / "faults.jsonl")
+            wrong += [f"{name} has ended" for name, member in system.members.items() if not member.process.runs()]
+            long_tasks.end()
+            probes.join()
+            log = load.stop()
+
+            verdict = check_run(
+                system.world, queue_client, journal, log, storm.blows,
+                gate=True, cancel_within=MAX_PAUSE + system.settings.grace, max_lost=MAX_LOST,
+            )  # fmt: skip
+            injected = outages.injected
+            features = [
+                FeatureVerdict("pauses", PAUSES, len(injected), list(long_pauses(injected, probes.sent))),
+                FeatureVerdict("repeats", REPEATS, verdict.tasks, list(_repeats(store, journal, injected))),
+            ]
+            verdict = with_loud_tasks(replace(verdict, features=features), store, load)
+        rows = [(str(outage.kind), outage.member, f"{outage.pause(probes.sent):.1f} s") for outage in injected]
+        print_table(("fault", "member", "pause"), rows)
+        return storm, verdict, [*wrong, *probes.wrong]
+
+
+def _start(system: System, observer: Observer) -> None:
+    for roles in (SERVERS, ROLES):
+        click.echo(f"starting: {', '.join(roles)}", err=True)
+        for member in system.with_role(*roles):
+            member.start()
+        for role in roles:
+            observer.wait_until_complete(role)
+
+
+def _inject(storm: FaultLoop, outages: Outages, wanted: Sequence[FaultKind], plan: Plan) -> list[str]:
+    """Give each kind its turn, even if that takes longer than planned. Returns what went wrong with that."""
+    deadline = time.monotonic() + plan.seconds
+
+    def is_over() -> bool:
+        count = len(storm.blows)
+        return count >= plan.most or (count >= len(wanted) and time.monotonic() >= deadline)
+
+    try:
+        outages.wait_until_all_work()
+        if not plan.most:
+            threading.Event().wait(plan.seconds)
+        storm.rage(wanted, is_over, partial(click.echo, err=True))
+    except WaitTimeout as error:
+        return [f"a fault could not be done or healed: {error}"]
+    return []
+
+
+def _repeats(store: TaskStore, journal: Journal, outages: Sequence[Outage]) -> Iterator[str]:
+    for task_id, lines in journal.by_task().items():
+        started = [line.attempt for line in lines if line.what == "start"]
+        for problem in needless_repeats(store.history(task_id), started, outages):
+            yield f"{task_id}: {problem}"
+
+
+def _save_logs(system: System, keep: Path) -> None:
+    for log in system.data.glob("*/*.log"):
+        shutil.copy(log, keep / f"{log.parent.name}.log")

@@ -1,0 +1,95 @@
+"""A short form of `python -m tests.chaos --redundant`, and tests of its network and its verdict."""
+
+import socket
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+
+from tests.chaos.__main__ import chaos
+from tests.chaos.faults import FaultKind
+from tests.chaos.redundant.hosts import Host, latest_peer, on_router
+from tests.chaos.redundant.promises import Outage, long_pauses, needless_repeats
+from tests.chaos.redundant.work import Probe
+from tests.support.networks import inside, new_network
+
+SILENCES = ("zookeeper frozen", "kafka cut off", "manager frozen", "sentinel cut off")
+"""A failover of Redis is not among them: together with a stall of the machine, it would outlast the agents' leases."""
+BROKER_OUTAGE = Outage(FaultKind("kafka", "kill"), "kafka-1", begun=100, recovered=150)
+AGENT_OUTAGE = Outage(FaultKind("agent", "freeze"), "agent-1", begun=200, recovered=250)
+OUTAGES = (BROKER_OUTAGE, AGENT_OUTAGE)
+
+
+@pytest.mark.needs("root", "ip", "iptables", "redis-server", "redis-cli")
+@pytest.mark.timed(alone=True)
+@pytest.mark.timeout(900)
+def test_work_goes_on_at_default_times_while_one_process_is_silent(tmp_path: Path) -> None:
+    words = ["--redundant", "--minutes", "0.1", "--agents", "2", "--seed", "1", "--keep", str(tmp_path)]
+    shown = CliRunner().invoke(chaos, [*words, *(f"--only={fault}" for fault in SILENCES)], catch_exceptions=False)
+    assert shown.exit_code == 0, shown.output
+    assert f"pauses\t0 of {len(SILENCES)}\t" in shown.stdout
+    assert "repeats\t0 of " in shown.stdout
+
+
+@pytest.mark.needs("root", "ip", "iptables")
+def test_a_host_that_is_cut_off_is_silent_and_keeps_its_connections() -> None:
+    with on_router() as router, new_network() as first, new_network() as second:
+        server = Host("10.0.1.1", first, router)
+        client = Host("10.0.2.1", second, router)
+        with inside(server.network):
+            listener = socket.create_server((server.address, 80))
+        with inside(client.network):
+            caller = socket.create_connection((server.address, 80), timeout=60)
+        with listener, caller, listener.accept()[0] as callee:
+            assert latest_peer(client.network, 80) == server.address
+            server.cut_off()
+            for end in (caller, callee):
+                end.sendall(b"x")
+            for end in (caller, callee):
+                end.settimeout(0.2)
+                with pytest.raises(TimeoutError):
+                    end.recv(1)
+            server.reconnect()
+            for end in (caller, callee):
+                end.settimeout(60)
+                assert end.recv(1) == b"x"
+
+
+def test_one_healthy_agent_without_work_is_a_pause_but_the_failed_agent_is_not() -> None:
+    probes = [Probe("agent-1", 101, 132), Probe("agent-2", 101, 102), Probe("agent-1", 201, 249)]
+    assert list(long_pauses(OUTAGES, probes)) == ["kafka killed (kafka-1): work paused for 31.0 s"]
+
+
+def test_a_probe_that_never_ends_and_a_task_that_stays_on_a_failed_agent_are_pauses() -> None:
+    assert BROKER_OUTAGE.pause([Probe("agent-1", 110)]) == 40
+    assert Outage(AGENT_OUTAGE.kind, "agent-1", 200, 250, moved_after=35).pause([]) == 35
+
+
+@pytest.mark.parametrize(
+    ("agent", "at", "end", "violations"),
+    [
+        ("agent-1", 215, {"verb": "requeue"}, 0),
+        ("agent-2", 215, {"verb": "requeue"}, 1),
+        ("agent-1", 115, {"verb": "requeue"}, 1),
+        ("agent-1", 300, {"verb": "report", "reason": "AGENT_STOPPED"}, 1),
+        ("agent-1", 115, {"verb": "report", "reason": "EXIT_CODE"}, 0),
+    ],
+)
+def test_a_task_may_run_again_only_if_it_or_its_agent_has_failed(
+    agent: str, at: int, end: dict[str, Any], violations: int
+) -> None:
+    history = [
+        {"verb": "assign", "attempt": 1, "agent": agent},
+        {"attempt": 1, "at": datetime.fromtimestamp(at, UTC).isoformat(), **end},
+    ]
+    assert len(list(needless_repeats(history, [1, 2], OUTAGES))) == violations
+    assert list(needless_repeats(history, [2], OUTAGES)) == []
+
+
+@pytest.mark.parametrize("option", ["--lease=2", "--managers=1"])
+def test_other_times_and_a_single_point_of_failure_are_refused(option: str) -> None:
+    shown = CliRunner().invoke(chaos, ["--redundant", option])
+    assert shown.exit_code == 2
+    assert "Error: --redundant " in shown.output

@@ -1,0 +1,85 @@
+"""Short tasks that measure how long work pauses on each agent, and long tasks that run through all faults."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+from common.domain.status import Status
+from common.domain.task import Task
+from common.store.tasks import TaskStore
+from dts_tools.lab.until import until
+from tests.chaos.background import BackgroundLoad
+from tests.chaos.load import PRINT, Load, answered
+from tests.chaos.redundant.observer import WITHIN
+from tests.support.journal import Journal
+
+PROBE_INTERVAL = 1.0
+DAY = 86_400
+
+
+@dataclass(slots=True)
+class Probe:
+    """A short task: when its client first tried to submit it, and when its result was stored."""
+
+    agent: str
+    begun: float
+    ended: float | None = None
+
+
+class Probes(BackgroundLoad):
+    """Sends one probe after the other to each agent, so that busy agents can't hide one that gets no work."""
+
+    def __init__(self, agents: Sequence[str], load: Load, store: TaskStore, journal: Journal) -> None:
+        super().__init__("probes", *((partial(self._send, agent), PROBE_INTERVAL) for agent in agents))
+        self._agents = set(agents)
+        self._load = load
+        self._store = store
+        self._journal = journal
+        self.sent: list[Probe] = []
+
+    def stalled_agents(self, since: float) -> set[str]:
+        """Return the agents that have finished no probe which was begun after this time."""
+        return self._agents - {probe.agent for probe in self.sent if probe.ended and probe.begun >= since}
+
+    def _send(self, agent: str, number: int) -> None:
+        probe = Probe(agent, time.time())
+        self.sent.append(probe)
+        fields = {"labels": {"dts.agent": agent}}
+        task_id = self._load.submit(f"probe-{agent}-{number}", self._journal.task(0, PRINT), fields)
+        task = until(lambda: _task_in(Status.SUCCESS, task_id, self._store), WITHIN, every=0.3, what="a probe")
+        probe.ended = datetime.fromisoformat(task.updated_at).timestamp()
+
+
+class LongTasks:
+    """Submits a printing task for each agent, and a movable one that may run on any."""
+
+    def __init__(self, agents: Sequence[str], load: Load, store: TaskStore, journal: Journal, folder: Path) -> None:
+        self._store = store
+        self._running = folder / "long-tasks-run"
+        self._running.touch()
+        command = journal.task(0, f"while [ -e {self._running} ]; do {PRINT}; sleep 1; done")
+        self._movable = load.submit("long", command, {"timeout": DAY})
+        self._bound = [
+            load.submit(f"long-{agent}", command, {"timeout": DAY, "labels": {"dts.agent": agent}}) for agent in agents
+        ]
+
+    def movable(self) -> Task:
+        """Raises AssertionError unless it runs."""
+        return _task_in(Status.RUNNING, self._movable, self._store)
+
+    def running(self) -> list[Task]:
+        """Raises AssertionError unless all run."""
+        return [_task_in(Status.RUNNING, task_id, self._store) for task_id in (self._movable, *self._bound)]
+
+    def end(self) -> None:
+        self._running.unlink()
+
+
+def _task_in(status: Status, task_id: str, store: TaskStore) -> Task:
+    task = answered(lambda: store.get(task_id))
+    assert task, f"{task_id} is missing"
+    assert task.status is status, f"{task_id} is {task.status}"
+    return task
