@@ -27,6 +27,7 @@ MOVED = {
     "cookbook#use-django-in-a-function": "application#django",
     "dependencies#the-header": "dependencies",
     "deployment#backup-and-restore": "backup",
+    "deployment#step-4-zookeeper-and-kafka": "zookeeper-kafka",
     "deployment#tls-with-sentinels": "deployment#redis-with-sentinels",
     "files#limits": "files#revisions",
     "files#storage": "archive#bundles",

@@ -4,7 +4,6 @@ Each machine has a home folder, and namespaces for its network, host name, mount
 bridge in a further namespace, so nothing leads out of a site, and several sites can run at once.
 """
 
-import ctypes
 import os
 import re
 import shlex
@@ -14,7 +13,6 @@ import ssl
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
@@ -28,6 +26,7 @@ from tests.stage5.automation.notifications.receiver import WebhookReceiver, rece
 from tests.support.certificates import create_certificate
 from tests.support.doc_pages import ROOT
 from tests.support.doc_shell import DocumentedCommand, Shell, commands_in
+from tests.support.networks import inside
 from tests.support.tls_proxy import forwarding
 
 SERVERS, AGENTS = ("server-1", "server-2", "server-3"), ("agent-1", "agent-2")
@@ -97,6 +96,7 @@ class Namespaces:
         (self.init,) = psutil.Process(self._unshare.pid).children()
         self.enter = ("nsenter", f"--target={self.init.pid}", *self.KINDS)
         """The words before a command that run it there."""
+        self.network = Path(f"/proc/{self.init.pid}/ns/net")
 
     def run(self, *commands: str) -> None:
         subprocess.run([*self.enter, "sh", "-ec", "\n".join(commands)], check=True)
@@ -107,15 +107,8 @@ class Namespaces:
 
     def listen(self, host: str, port: int) -> socket.socket:
         """Return a socket of this process that listens in that network."""
-
-        def create() -> socket.socket:
-            with Path(f"/proc/{self.init.pid}/ns/net").open() as network:
-                assert ctypes.CDLL(None).setns(network.fileno(), 0) == 0
+        with inside(self.network):
             return socket.create_server((host, port))
-
-        # Only the calling thread changes its network.
-        with ThreadPoolExecutor(1) as thread:
-            return thread.submit(create).result()
 
     def close(self) -> None:
         # The first process ends with its input, and the kernel then kills the others.
