@@ -41,6 +41,8 @@ class Program:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
+                # As in the lab. Linux shares the processor by session, so a starting server can't starve the others.
+                start_new_session=True,
                 preexec_fn=partial(die_with, os.getpid()),  # noqa: PLW1509
             )
 

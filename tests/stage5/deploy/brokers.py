@@ -94,15 +94,18 @@ class Node(ABC):
         addresses = [found.laddr for found in sockets if found.status == psutil.CONN_LISTEN]
         return {(address.ip.removeprefix("::ffff:"), address.port) for address in addresses}
 
-    def has_client(self, pid: int) -> bool:
-        sockets = psutil.Process(pid).net_connections()
-        return (self.host, self.port) in [found.raddr for found in sockets if found.status == psutil.CONN_ESTABLISHED]
-
     def _java(self, heap: int, *words: str) -> subprocess.Popen[bytes]:
         command = [*java(self.role, default_folder(), heap), *words]
         with_us = partial(die_with, os.getpid())
         with (self._home / f"{self.role}.log").open("ab") as log:
-            return subprocess.Popen(command, cwd=self._home, stdout=log, stderr=log, preexec_fn=with_us)  # noqa: PLW1509
+            return subprocess.Popen(
+                command,
+                cwd=self._home,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                preexec_fn=with_us,  # noqa: PLW1509
+            )
 
 
 class ZooKeeperNode(Node):
