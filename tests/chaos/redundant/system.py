@@ -29,6 +29,8 @@ SERVERS = ("zookeeper", "kafka", "redis", "sentinel")
 ROLES = ("manager", "scheduler", "api", "agent")
 PORTS = {"zookeeper": 2181, "kafka": 9092, "redis": 6379, "sentinel": 26379, "manager": 7000, "api": 8080}
 SERVICE = "dts"
+AGENT_LABEL = "host"
+"""A task with this label waits for its agent. With `dts.agent`, it would fail while that agent is lost."""
 
 
 class System:
@@ -111,7 +113,7 @@ class System:
         own = {
             "manager": {"DTS_RPC_LISTEN": f"{address}:{PORTS['manager']}"},
             "api": {"DTS_API_LISTEN": f"{address}:{PORTS['api']}", "DTS_API_TOKEN": self.token},
-            "agent": {"DTS_SLOTS": "16", **AS_OWN_USER},
+            "agent": {"DTS_SLOTS": "16", "DTS_LABELS": f"{AGENT_LABEL}={home.name}", **AS_OWN_USER},
         }
         env = {**without_settings(os.environ), **self._env, **own.get(role, {}), "DTS_HOME": str(home)}
         return Program([sys.executable, "-P", "-m", "stage5_ops", role, "--id", home.name], env, home)

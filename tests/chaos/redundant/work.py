@@ -14,6 +14,7 @@ from dts_tools.lab.until import until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import PRINT, Load, answered
 from tests.chaos.redundant.observer import WITHIN
+from tests.chaos.redundant.system import AGENT_LABEL
 from tests.support.journal import Journal
 
 PROBE_INTERVAL = 1.0
@@ -47,9 +48,12 @@ class Probes(BackgroundLoad):
     def _send(self, agent: str, number: int) -> None:
         probe = Probe(agent, time.time())
         self.sent.append(probe)
-        fields = {"labels": {"dts.agent": agent}}
+        fields = {"labels": {AGENT_LABEL: agent}}
         task_id = self._load.submit(f"probe-{agent}-{number}", self._journal.task(0, PRINT), fields)
-        task = until(lambda: _task_in(Status.SUCCESS, task_id, self._store), WITHIN, every=0.3, what="a probe")
+        until(lambda: _read(task_id, self._store).status.final, WITHIN, every=0.3, what=f"the probe {task_id}")
+        task = _read(task_id, self._store)
+        if task.status is not Status.SUCCESS:
+            self.wrong.append(f"the probe {task_id} for {agent} is {task.status}")
         probe.ended = datetime.fromisoformat(task.updated_at).timestamp()
 
 
@@ -58,28 +62,33 @@ class LongTasks:
 
     def __init__(self, agents: Sequence[str], load: Load, store: TaskStore, journal: Journal, folder: Path) -> None:
         self._store = store
-        self._running = folder / "long-tasks-run"
-        self._running.touch()
-        command = journal.task(0, f"while [ -e {self._running} ]; do {PRINT}; sleep 1; done")
+        self._flag = folder / "long-tasks-run"
+        self._flag.touch()
+        command = journal.task(0, f"while [ -e {self._flag} ]; do {PRINT}; sleep 1; done")
         self._movable = load.submit("long", command, {"timeout": DAY})
         self._bound = [
-            load.submit(f"long-{agent}", command, {"timeout": DAY, "labels": {"dts.agent": agent}}) for agent in agents
+            load.submit(f"long-{agent}", command, {"timeout": DAY, "labels": {AGENT_LABEL: agent}}) for agent in agents
         ]
 
     def movable(self) -> Task:
         """Raises AssertionError unless it runs."""
-        return _task_in(Status.RUNNING, self._movable, self._store)
+        return _running(self._movable, self._store)
 
     def running(self) -> list[Task]:
         """Raises AssertionError unless all run."""
-        return [_task_in(Status.RUNNING, task_id, self._store) for task_id in (self._movable, *self._bound)]
+        return [_running(task_id, self._store) for task_id in (self._movable, *self._bound)]
 
     def end(self) -> None:
-        self._running.unlink()
+        self._flag.unlink()
 
 
-def _task_in(status: Status, task_id: str, store: TaskStore) -> Task:
+def _read(task_id: str, store: TaskStore) -> Task:
     task = answered(lambda: store.get(task_id))
     assert task, f"{task_id} is missing"
-    assert task.status is status, f"{task_id} is {task.status}"
+    return task
+
+
+def _running(task_id: str, store: TaskStore) -> Task:
+    task = _read(task_id, store)
+    assert task.status is Status.RUNNING, f"{task_id} is {task.status}"
     return task
