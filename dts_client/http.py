@@ -36,6 +36,8 @@ from dts_client.tracing import trace_headers
 
 CONNECT_WITHIN, ANSWER_WITHIN = 3.0, 75.0
 """Time limits in seconds. An answer can take as long as a request may wait at the API."""
+GIVE_WAY_AFTER = 15.0
+"""With several APIs, the first try of a repeatable request gets only so many seconds, because its API may be frozen."""
 TRIES = 4
 REST = 0.2
 """Seconds before the second try. They are doubled before each further one."""
@@ -122,8 +124,10 @@ class Http:
             body = body if isinstance(body, bytes) else encoded(body)
             sent["Content-Type"] = "application/json"
         request = Request(method, self._target(path, query), body, sent)
+        # Later tries get the whole time, so that a request which is only slow still succeeds.
+        first_limit = iter([GIVE_WAY_AFTER + _requested_wait(sent)] if again else [])
         answer: Document = self._with_retries(
-            lambda base: self._send_to(base, request), again=again, reads=method == "GET"
+            lambda base: self._send_to(base, request, next(first_limit, None)), again=again, reads=method == "GET"
         )
         return answer
 
@@ -212,9 +216,9 @@ class Http:
                 self.clock.wait(threading.Event(), rest)
         raise AssertionError("the last try returns or raises")
 
-    def _send_to(self, base: str, request: Request) -> Document:
+    def _send_to(self, base: str, request: Request, give_way_after: float | None = None) -> Document:
         try:
-            with self._pools[base].request(request) as answer:
+            with self._pools[base].request(request, give_way_after) as answer:
                 return _read(answer, base)
         except NotAllowed as error:
             if "Authorization" in request.headers or not advice_in_task():
@@ -253,6 +257,12 @@ def repeat_with(lost: Unanswered, argument: str, value: str) -> Unanswered:
     """Return the error for a submission without an answer. It names the id with which to repeat it safely."""
     cause = re.sub(r"\. The \w+ may exist.*", "", str(lost))
     return Unanswered(f"{cause}. It may have been stored: submit it again with {argument}={value!r}")
+
+
+def _requested_wait(headers: Mapping[str, str]) -> int:
+    """Return for how many seconds the API may hold this request."""
+    wait = re.search(r"wait=(\d+)", headers.get("Prefer", ""))
+    return int(wait[1]) if wait else 0
 
 
 def _base(url: str) -> str:

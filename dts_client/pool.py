@@ -75,8 +75,11 @@ class Pool:
         return self.is_one_of_several or self._dialer.has_choice
 
     @contextmanager
-    def request(self, request: Request) -> Iterator[Response]:
-        """Send a request once. Raises NotConnected or Untrusted if nothing was sent, otherwise Unanswered."""
+    def request(self, request: Request, give_way_after: float | None = None) -> Iterator[Response]:
+        """Send a request once. Raises NotConnected or Untrusted if nothing was sent, otherwise Unanswered.
+
+        `give_way_after` is a shorter time limit in seconds, which applies only if there are other APIs.
+        """
         path = quote(self._prefix + request.path, safe="%/?:@!$&'()*+,;=", errors="surrogatepass")
         if replacement := hooks.answer:
             document = replacement(request.method, path.partition("?")[0], request.headers, request.body)
@@ -87,6 +90,7 @@ class Pool:
         if hooks.before_sending:
             hooks.before_sending(self._base, request.headers)
         connection, complete = self._reuse() or self._connect(), False
+        connection.sock.settimeout(give_way_after if give_way_after and self.has_choice else self._answer_within)
 
         def body(answer: HTTPResponse) -> Iterator[bytes]:
             nonlocal complete
@@ -155,7 +159,6 @@ class Pool:
             unreachable = NotConnected(f"can't reach the API at {self._base}: {self._why(error)}")
             # In early releases of Python 3.11, the traceback of a refused tunnel keeps its socket open.
             raise handshake_error(error, self._base) or unreachable from error.with_traceback(None)
-        connection.sock.settimeout(self._answer_within)
         return connection
 
     @contextmanager

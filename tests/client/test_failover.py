@@ -1,5 +1,6 @@
 """A client with several addresses waits while the servers choose a new primary."""
 
+import socket
 import threading
 from collections.abc import Iterator
 from contextlib import closing
@@ -53,3 +54,14 @@ def test_a_request_outlasts_a_failover(http: Http) -> None:
 def test_after_twenty_seconds_the_error_is_that_of_the_server_that_runs(http: Http) -> None:
     with pytest.raises(Unavailable, match="no primary"):
         http.ask("GET", "/22")
+
+
+@pytest.mark.timeout(60)
+def test_a_frozen_api_is_left_long_before_the_usual_time_limit(http: Http, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dts_client.http.GIVE_WAY_AFTER", 0.1)
+    working = http.urls.split(",")[1]
+    with socket.create_server((LOOPBACK, 0)) as frozen:
+        urls = f"http://{LOOPBACK}:{frozen.getsockname()[1]},{working}"
+        with closing(Http(urls, "", http.clock)) as connection:
+            assert connection.ask("GET", "/0") == {}
+            assert connection.answering == working

@@ -26,6 +26,19 @@ def test_a_task_fails_when_the_only_agent_for_it_is_lost(harness: LeaderHarness)
     assert harness.task(ours).status == "PENDING"
 
 
+def test_a_task_waits_for_a_running_agent_that_the_registry_misses(harness: LeaderHarness) -> None:
+    harness.agent("agent-1")
+    (task_id,) = harness.submit(labels={AGENT_LABEL: "agent-1"})
+    pinned = PinnedTaskScan(harness.store, harness.term, agents=list, clock=harness.clock, patience=0)
+    why = json.dumps({"because": "can't be placed: no agent is there"})
+    harness.store.defer([Deferral(task_id, why, 60)], "leader", EPOCH)
+    pinned.step()
+    assert harness.task(task_id).status == "PENDING"
+    harness.redis.delete(harness.keys.agent("agent-1"))
+    pinned.step()
+    assert harness.task(task_id).status == "FAILED"
+
+
 def test_a_task_of_a_rollout_fails_when_its_agent_has_lost_the_label(harness: LeaderHarness) -> None:
     harness.agent("agent-1")
     harness.look()

@@ -92,7 +92,9 @@ class PinnedTaskScan(Service):
             if now - absent_since[absence] >= self._grace_period:
                 overdue.append((task, agent))
         self._absent_since = absent_since
-        return overdue
+        # An agent that still has its lease is running, and only the registry misses it.
+        leases = self._store.leases({agent for _, agent in overdue} - live.keys()) if overdue else {}
+        return [(task, agent) for task, agent in overdue if not leases.get(agent)]
 
 
 def _missing_agent(task: Task, live: Mapping[str, Candidate]) -> str:
