@@ -1,6 +1,7 @@
 """DirectFleet: the processes of `dts up 5 --profile real` at their default times, and simulated direct agents."""
 
 import logging
+import sys
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
@@ -69,6 +70,9 @@ class DirectFleet(Fleet):
         self._registered = set(members)
 
     def _start_agents(self, settings: Settings, cleanup: ExitStack) -> None:
+        # Each thread that waits for the GIL wakes once in this interval, and there are ten threads for each agent.
+        cleanup.callback(sys.setswitchinterval, sys.getswitchinterval())
+        sys.setswitchinterval(1.0)
         names = [f"simulated-{number}" for number in range(self.plan.agents - self.plan.real)]
         groups: list[ExitStack] = []
         cleanup.callback(_close_together, groups)

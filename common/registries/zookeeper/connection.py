@@ -2,13 +2,16 @@
 
 import logging
 import math
+import selectors
 import time
 from collections.abc import Mapping
+from types import SimpleNamespace
 from typing import Any
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import ConnectionDropped
 from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
+from kazoo.handlers.utils import selector_select
 from kazoo.protocol.connection import CLOSE_RESPONSE, ConnectionHandler
 from kazoo.protocol.serialization import Connect, Create
 from kazoo.security import OPEN_ACL_UNSAFE
@@ -24,6 +27,13 @@ SILENCE_OF_ONLY_SERVER = 2 / 3
 """The limit if there is no other server. It is longer, because each reconnect ends the term of a leader."""
 FIRST_SERVER_WITHIN = 1.5
 """Seconds for the first server that a new client tries, so that a command has time left for a second one."""
+
+_POLL = SimpleNamespace(
+    DefaultSelector=getattr(selectors, "PollSelector", selectors.DefaultSelector),
+    EVENT_READ=selectors.EVENT_READ,
+    EVENT_WRITE=selectors.EVENT_WRITE,
+)
+"""kazoo creates a selector for each wait. With epoll that takes up to five system calls, and with poll one."""
 
 _quiet = logging.getLogger("dts.registry.kazoo")
 # The client would log each lost connection and each attempt. dts logs an outage once.
@@ -117,9 +127,9 @@ class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
     def select(self, readers: list[Any], writers: list[Any], errors: list[Any], timeout: float) -> Any:
         """Raises ConnectionDropped if an answer is overdue. kazoo passes the server's socket as the first reader."""
         if not readers:
-            return super().select(readers, writers, errors, timeout)
+            return selector_select(readers, writers, errors, timeout, _POLL)
         left = max(0.0, self.answer_due - time.monotonic())
-        ready = super().select(readers, writers, errors, min(timeout, left))
+        ready = selector_select(readers, writers, errors, min(timeout, left), _POLL)
         # The socket is checked first, because this process may have been the frozen one.
         if readers[0] not in ready[0] and time.monotonic() >= self.answer_due:
             raise ConnectionDropped(f"no answer within {self.silence_limit:.3g} s")

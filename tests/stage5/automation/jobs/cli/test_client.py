@@ -17,8 +17,8 @@ def lose_answers(patch: pytest.MonkeyPatch, method: str, count: int) -> None:
     """Let the API carry out the next requests with this method, and lose their answers."""
     send, left = Http._send_to, iter(range(count))
 
-    def losing(http: Http, base: str, request: Any) -> Any:
-        answer = send(http, base, request)
+    def losing(http: Http, base: str, request: Any, limit: float | None = None) -> Any:
+        answer = send(http, base, request, limit)
         if request.method == method and next(left, None) is not None:
             raise Unanswered("the connection broke")
         return answer
