@@ -145,7 +145,7 @@ class Plan:
 
     @classmethod
     def with_broken_bus(cls, seed: int, stage: int = 4) -> "Plan":
-        """Return a plan in which no report arrives for over a minute. Meanwhile tasks end within their time limits."""
+        """Return a plan in which reports don't arrive for over a minute. Meanwhile tasks end within their limits."""
         random = Random(f"bus {seed}")
         at = random.uniform(7, 8)
         seconds = random.uniform(75, 80)
@@ -160,9 +160,10 @@ class Plan:
             [frozen, wipe, Fault(at + 8, "kill", DIRECT, 1.0)],
             [frozen, wipe, Fault(at + 8, "stop", DIRECT)],
             [down, Fault(at + 8, "kill", DIRECT, 1.0)],
+            [Fault(at, "cut", DIRECT, seconds, other="bus")],
         )
         faults = sorted(variants[seed % len(variants)])
-        if any(fault.target == DIRECT for fault in faults):
+        if any(fault.target == DIRECT and fault.kind != "cut" for fault in faults):
             # A restart would rightly end the long tasks.
             kinds.pop()
         sizes = ClusterSize(agents=2, schedulers=1, managers=1, tasks=6)

@@ -9,7 +9,7 @@ is the store's check that an attempt may start, which an agent must pass before 
 
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import chain
 from operator import attrgetter
 from typing import Any, ClassVar, NamedTuple, Self, TypeVar
@@ -31,9 +31,12 @@ from common.domain.errors import BadMessage
 from common.domain.output import LAST_POSITION, TailPart
 from common.domain.progress import decode_progress, encode_progress
 from common.domain.task import Task
+from common.text.phrases import phrase
 
 SCHEMA = 1
 """The version of the format. Every message has it in the field `schema`."""
+CANT_SEND = phrase("cant-send", "can't send its reports; check DTS_KAFKA and the agent's log")
+"""The `unready` in the lease of an agent whose messages the bus does not take. Leaders compare this text. Internal."""
 SHORT = 1_000
 """The largest size of an update in bytes, without its texts."""
 Attempts = Sequence[tuple[str, int]]
@@ -273,8 +276,6 @@ class Heartbeat:
     """The free and the total bytes of the disk of its work directory, if they are known."""
     disk_path: str = ""
     """The directory that contains the work directories of its boots, if it is known."""
-    blocked: bool = field(default=False, kw_only=True)
-    """Whether it has just failed to send results, for example because the partition for their output is offline."""
 
     @property
     def busy(self) -> float:
@@ -320,8 +321,6 @@ class Heartbeat:
             payload["disk"] = self.disk
         if self.disk_path:
             payload["diskPath"] = self.disk_path
-        if self.blocked:
-            payload["blocked"] = True
         return to_json(payload)
 
     @classmethod
@@ -352,7 +351,6 @@ class Heartbeat:
             held=frozenset(map(_decode_numbered_attempt, held)),
             part=part,
             parts=parts,
-            blocked=message.get("blocked") is True,
         )
 
 

@@ -39,6 +39,8 @@ class Readiness(Service):
         self._slots = slots
         self.checks: list[Check] = []
         self.registered: Check = lambda: ""
+        self.sending: Check = lambda: ""
+        """From stage 3 on, checks that the agent can send. If not, it keeps its tasks, because it can't return them."""
         self.return_waiting: Callable[[], None] = lambda: None
         self.able = threading.Event()
         """Set while all `checks` pass."""
@@ -59,13 +61,16 @@ class Readiness(Service):
         else:
             self.able.set()
             reason = self.registered()
+        # This reason comes first, because it keeps the leader from evicting the agent.
+        cant_send = self.sending()
+        reason = cant_send or reason
         self._log_change(reason)
         # Store the reason at every step, because a lease that has expired is taken again without the reason.
         if reason or self._stored_reason:
             self._leases.set_unready(self._agent, self._boot, reason or "")
             self._stored_reason = reason or ""
         self.checked.set()
-        if reason:
+        if reason and not cant_send:
             self.return_waiting()
         if reason is None:
             return SOON

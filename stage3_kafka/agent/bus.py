@@ -6,13 +6,12 @@ TaskRunner of stage 1 runs the tasks. The sizes of messages are in batching.py.
 
 import logging
 import threading
-import time
 from collections.abc import Callable, Sequence
 from itertools import chain
 
+from common.clock import SystemClock
 from common.contracts import Inlet, Queue, Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
-from common.domain.errors import Unavailable
 from common.domain.messages import (
     Cancel,
     Dispatch,
@@ -33,11 +32,9 @@ from common.process.service import LONG_WAIT, Service, interrupt_of
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage3_kafka.agent.batching import BOUND, LISTEN, MESSAGES, PIECE, REST, split_output
+from stage3_kafka.agent.send_check import SendCheck
 
 log = logging.getLogger("dts.listener")
-
-BLOCKED_FOR = 15.0
-"""For how many seconds heartbeats say that results could not be sent. The next try has ended by then."""
 
 
 class OrderListener(Service):
@@ -112,7 +109,15 @@ class BusReport:
     number.
     """
 
-    def __init__(self, status: Queue[StatusUpdate], logs: Queue[LogUpdate], agent: str, boot: str) -> None:
+    def __init__(
+        self,
+        status: Queue[StatusUpdate],
+        logs: Queue[LogUpdate],
+        agent: str,
+        boot: str,
+        *,
+        check: SendCheck | None = None,
+    ) -> None:
         self._status = status
         self._logs = logs
         self._agent = agent
@@ -121,14 +126,9 @@ class BusReport:
         self._number = 0
         self._running: set[tuple[str, int]] = set()
         """The attempts whose start was sent, and whose result was not."""
-        self._blocked_until = 0.0
+        self._check = check or SendCheck(SystemClock())
         self.keep: Callable[[Sequence[FinishedAttempt], int], None] = lambda *_: None
         """Internal. Called with the results that were sent, and the number of the last update."""
-
-    @property
-    def blocked(self) -> bool:
-        """Whether the bus has just failed to take results or their output."""
-        return time.monotonic() < self._blocked_until
 
     @property
     def sent(self) -> int:
@@ -136,7 +136,8 @@ class BusReport:
         return self._number
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
-        self._send([[StartedAttempt(task, seconds)] for task, seconds in attempts])
+        with self._check.sending("starts"):
+            self._send([[StartedAttempt(task, seconds)] for task, seconds in attempts])
         self._running.update([(task.task_id, task.attempt) for task, _ in attempts])
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
@@ -147,12 +148,10 @@ class BusReport:
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         long_output, results = split_output(ends)
-        try:
+        # A start that could not be sent goes with its result.
+        with self._check.sending("results"), self._check.sending("starts"):
             self.logs(long_output)
             self._send([self._with_start(end) for end in results])
-        except Unavailable:
-            self._blocked_until = time.monotonic() + BLOCKED_FOR
-            raise
         if results:
             self.keep(results, self._number)
         self._running.difference_update([(end.task.task_id, end.task.attempt) for end in results])

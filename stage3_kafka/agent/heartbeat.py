@@ -19,6 +19,7 @@ from common.process.service import Service
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage3_kafka.agent.bus import BusReport, OrderListener
+from stage3_kafka.agent.send_check import SendCheck
 
 
 class ResourceUsage(NamedTuple):
@@ -146,7 +147,6 @@ class AgentState:
             draining=self.listener.draining.is_set(),
             waiting=frozenset((attempt.task_id, attempt.attempt) for attempt in waiting),
             held=frozenset((attempt.task_id, attempt.attempt) for attempt in held) | unstored,
-            blocked=self.report.blocked,
         )
 
 
@@ -155,18 +155,28 @@ class HeartbeatSender(Service):
 
     name = "heartbeats"
 
-    def __init__(self, bus: Bus, heartbeat: Callable[[int], Heartbeat], every: float, clock: Clock) -> None:
+    def __init__(
+        self,
+        bus: Bus,
+        heartbeat: Callable[[int], Heartbeat],
+        every: float,
+        clock: Clock,
+        *,
+        check: SendCheck | None = None,
+    ) -> None:
         self._bus = bus
         self._heartbeat = heartbeat
         self._every = every
         self._clock = clock
+        self._check = check or SendCheck(clock)
         self._number = 0
         self._next_beat_at = clock.monotonic()
 
     def step(self) -> float:
         self._number += 1
         heartbeat = self._heartbeat(self._number)
-        self._bus.beat(heartbeat)
+        with self._check.sending("heartbeats"):
+            self._bus.beat(heartbeat)
         now = self._clock.monotonic()
         # The interval is from start to start, however long the sending took.
         self._next_beat_at = max(self._next_beat_at + self._every, now)

@@ -11,6 +11,7 @@ from stage2_zk.agent.registration import AgentRegistration
 from stage3_kafka.agent.bus import BusReport, OrderListener
 from stage3_kafka.agent.heartbeat import AgentState, HeartbeatSender, LoadMeter
 from stage3_kafka.agent.resender import Resender
+from stage3_kafka.agent.send_check import SendCheck
 from stage3_kafka.agent.sent_results import SentResults
 
 
@@ -34,7 +35,9 @@ def bus_agent(
     signals = process.signals
     bus = resources.bus
     settings = resources.settings
-    bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot)
+    send_check = SendCheck(resources.clock)
+    process.readiness.sending = send_check.problem
+    bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot, check=send_check)
     report = metered(bus_report)
     sent = resources.opened(SentResults(process.spool.directory, resources.boot, resources.clock))
     bus_report.keep = sent.add
@@ -60,7 +63,7 @@ def bus_agent(
     return process.serve(
         *first,
         process.lease(registration.proved_until, on_deadline),
-        HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock),
+        HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock, check=send_check),
         resender,
         *process.reporting(report),
         *reporting(bus_report),

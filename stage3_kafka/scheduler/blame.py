@@ -8,7 +8,7 @@ from typing import NamedTuple, TypeVar
 
 from common.clock import Clock
 from common.contracts import Candidate, Queue
-from common.domain.messages import MARKER, StatusUpdate
+from common.domain.messages import CANT_SEND, MARKER, StatusUpdate
 from common.domain.task import Task
 from common.features.queries.reader import TaskReader
 from common.process.service import UNTIL_WOKEN, Service
@@ -81,16 +81,17 @@ class BlameCheck(Service):
         """Return those of these live agents, or of their tasks, whose reports would have arrived by now."""
         if not suspects:
             return []
-        off_the_bus = self._heartbeats.off_the_bus({suspect.agent for suspect in suspects})
-        blocked = {agent for agent, beat in self._heartbeats.fresh().items() if beat.blocked}
+        agents = {suspect.agent for suspect in suspects}
+        off_the_bus = self._heartbeats.off_the_bus(agents)
+        leases = self._store.leases(agents - off_the_bus)
         blamed = []
         for suspect in suspects:
             attempt = (suspect.task_id, suspect.attempt) if isinstance(suspect, Task) else None
             suspicion = _Suspicion(suspect.agent, suspect.boot, attempt)
             if suspect.agent in off_the_bus:
                 blamed.append(suspect)
-            elif suspect.agent in blocked or not self._heartbeats.works():
-                # Output and heartbeats have their own topics, about which a marker proves nothing.
+            elif leases[suspect.agent].get("unready") == CANT_SEND or not self._heartbeats.works():
+                # A marker proves nothing about the agent's own connections, or the topics of output and heartbeats.
                 with self._lock:
                     self._probes.pop(suspicion, None)
             elif self._is_proved(suspicion, ROUND_TRIPS):

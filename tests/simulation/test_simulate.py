@@ -135,7 +135,7 @@ from simulation.plan import Plan
 from simulation.run import run_plan, simulation
 
 with simulation():
-    for seed, stage in enumerate((5, 3, 4, 4, 4, 3)):
+    for seed, stage in enumerate((5, 3, 4, 4, 4, 3, 4)):
         violations = run_plan(Plan.with_broken_bus(seed, stage)).violations
         assert not violations, (seed, violations)
 """

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
+from common.domain.messages import CANT_SEND
 from common.domain.status import Status
 from common.process.service import Service
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
@@ -112,7 +113,8 @@ def suspecting(name: str, harness: BusLeaderHarness, check: BlameCheck) -> tuple
     ("name", "broken"),
     [
         *((name, "managers") for name in ("overdue", "stuck", "missing", "silent")),
-        ("overdue", "output"),
+        ("overdue", "sending"),
+        ("silent", "sending"),
         ("silent", "heartbeats"),
     ],
 )
@@ -127,7 +129,9 @@ def test_a_scan_acts_only_when_the_bus_has_worked_for_a_while(
         for _ in range(rounds):
             harness.clock.ahead += RESEND_AFTER
             harness.heard.echoes = without != "heartbeats"
-            harness.beat("agent-2" if name == "silent" else "agent-1", blocked=without == "output")
+            harness.beat("agent-2" if name == "silent" else "agent-1")
+            # No other reason excuses an agent.
+            harness.leases.set_unready("agent-1", "b", CANT_SEND if without == "sending" else "its disk is full")
             scan.step()
             check.step()
             if without != "managers":

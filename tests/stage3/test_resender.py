@@ -1,16 +1,13 @@
 """An agent keeps a result until it is stored, and sends it again if the bus has lost it."""
 
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from common.domain.attempt import FinishedAttempt
-from common.domain.errors import Unavailable
-from common.domain.messages import Heartbeat, LogUpdate
 from common.domain.status import Status
 from common.process.service import UNTIL_WOKEN
 from common.process.settings import Settings
@@ -19,7 +16,7 @@ from stage1_mvp.agent.safety.spool import Spool
 from stage3_kafka.agent.bus import BusReport
 from stage3_kafka.agent.resender import LATE_AFTER, MAX_LOSSES, Resender
 from stage3_kafka.agent.sent_results import SentResults
-from tests.stage3.conftest import QUIET, BusLeaderHarness
+from tests.stage3.conftest import BusLeaderHarness
 from tests.stage3.test_agent_side import FakeQueue
 from tests.stage3.test_manager import ManagerHarness, end, own
 
@@ -34,8 +31,7 @@ class Agent(ManagerHarness):
         resources.clock = harness.clock
         self._next_boot = Spool(spool, "next")
         self.sent = SentResults(spool, "b", harness.clock)
-        self.logs: FakeQueue[LogUpdate] = FakeQueue()
-        self.report = BusReport(self.queue, self.logs, "agent-1", "b")
+        self.report = BusReport(self.queue, FakeQueue(), "agent-1", "b")
         self.report.keep = self.sent.add
         self.hurry = threading.Event()
         self.resender = Resender(resources, self.sent, self.report, inherited=list, hurry=self.hurry)
@@ -113,14 +109,3 @@ def test_the_files_stay_short_although_a_result_is_always_on_its_way(agent: Agen
         agent.sent.remove(earlier)
         assert f"task-{number}" in agent.on_disk()
         assert len(agent.on_disk()) <= 2
-
-
-def test_heartbeats_say_that_output_holds_up_a_result(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:
-    def offline(_: Iterable[LogUpdate]) -> None:
-        raise Unavailable("the partition is offline")
-
-    assert not agent.report.blocked
-    monkeypatch.setattr(agent.logs, "put", offline)
-    with pytest.raises(Unavailable):
-        agent.report.finished([end(own("printing"))])
-    assert Heartbeat.decode(replace(QUIET, blocked=agent.report.blocked).encode()).blocked

@@ -1,10 +1,11 @@
-"""UnreachableScan: takes back the tasks of direct agents whose orders Kafka does not store. Internal."""
+"""UnreachableScan: takes back the unstarted tasks of direct agents that are cut off from Kafka. Internal."""
 
 import logging
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from common.contracts import Candidate
+from common.domain.messages import CANT_SEND
 from common.domain.status import Answer, Status
 from common.domain.term import Term
 from common.process.logs import task_fields
@@ -42,7 +43,7 @@ class UnreachableScan(Service):
         live = self._agents()
         self._outbox.retain([agent.agent for agent in live])
         # Not the outbox's list: until the assigner knows, it would give the tasks to the same agents again.
-        unreachable = {agent.agent for agent in live if agent.unready == UNREACHABLE}
+        unreachable = {agent.agent for agent in live if agent.unready in (UNREACHABLE, CANT_SEND)}
         if unreachable - self._unreachable:
             # Otherwise a task would try one unreachable agent after the other.
             self._outbox.probe()

@@ -3,8 +3,10 @@
 import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache, partial
 
+from common.domain.messages import CANT_SEND
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.advice import open_offer
 from common.features.stage5.teams.projects import Ownership
@@ -16,10 +18,20 @@ from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import LOSES_LEASE, QUARANTINED, Agent, Fleet, FleetReader, State
 from stage5_ops.system.problems.finding.registrations import UNREGISTERED, RegistrationCheck
-from stage5_ops.system.problems.finding.survey import API_DOWN, Survey, in_project, listed, minute, sentences
+from stage5_ops.system.problems.finding.survey import (
+    API_DOWN,
+    KAFKA_DOWN,
+    Survey,
+    in_project,
+    listed,
+    minute,
+    sentences,
+)
 from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, holding_up
 
 AT_FAULT = {State.LOST: Kind.AGENT_LOST, State.UNREADY: Kind.AGENT_UNREADY}
+RECONNECTS_WITHIN = 15.0
+"""How many seconds an agent has to send again after an outage of Kafka."""
 
 
 class AgentCheck:
@@ -28,6 +40,7 @@ class AgentCheck:
     def __init__(self, agents: FleetReader, tasks: WaitingReader, registrations: RegistrationCheck) -> None:
         self._registrations = registrations
         self._agents, self._tasks = agents, tasks
+        self._kafka_down_at = 0.0
         self.fleet = Fleet({})
         """The project's agents, as they were last read."""
         self._offered: list[tuple[Agent, Ownership]] = []
@@ -63,6 +76,10 @@ class AgentCheck:
 
     def _read_fleet(self, survey: Survey) -> Fleet:
         fleet = self._agents.read(survey.now, survey.known_anywhere)
+        if KAFKA_DOWN in survey.found or KAFKA_DOWN in survey.known_anywhere:
+            self._kafka_down_at = survey.now
+        if abs(survey.now - self._kafka_down_at) < RECONNECTS_WITHIN:
+            fleet = _excused_by_kafka(fleet, survey)
         return self._registrations.marked(fleet, survey)
 
     def _by_cause(self, survey: Survey, tasks: Sequence[Waiting]) -> Iterator[Problem]:
@@ -123,6 +140,17 @@ def nearest_of(agents: Sequence[Agent]) -> Agent | None:
     """Return the agent that is nearest to taking tasks. Of several that are away, that is the one that left last."""
     usable = (agent for agent in agents if agent.state is not State.REVOKED)
     return max(usable, key=lambda agent: (-agent.state.value, agent.seen_at), default=None)
+
+
+def _excused_by_kafka(fleet: Fleet, survey: Survey) -> Fleet:
+    """Count the agents that can't send as ready, so that an outage of Kafka is one problem."""
+    agents = dict(fleet.agents)
+    for name, agent in fleet.agents.items():
+        # The end of a problem from before the outage would be sent as a repair.
+        is_known = f"{Kind.AGENT_UNREADY}:{name}" in survey.known_anywhere
+        if agent.state is State.UNREADY and agent.unready == CANT_SEND and not is_known:
+            agents[name] = replace(agent, state=State.READY, unready="")
+    return replace(fleet, agents=agents)
 
 
 def _left_on_purpose(agent: Agent) -> tuple[str, str]:

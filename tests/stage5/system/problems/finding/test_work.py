@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from common.domain.messages import CANT_SEND
 from common.domain.result import Result
 from common.domain.status import Status
 from common.features.queries.overview import Member
@@ -292,3 +293,15 @@ def test_a_long_line_beside_short_ones_is_counted(
         system.store.park([Deferral(task.task_id, "{}", digest=label) for task in system.store.ready()], "leader", 1)
     (summary,) = [problem.summary for problem in system.finder.find() if "has=tape" in problem.summary]
     assert text in summary
+
+
+def test_an_agent_that_can_not_send_is_a_problem_unless_kafka_is_down(system: Watched) -> None:
+    system.leases.set_unready("db1", "b", CANT_SEND)
+    system.submit(1)
+    system.cluster["health"] = [{"name": "bus", "kind": "Kafka", "ok": False, "why": "no answer", "age": 0.1}]
+    assert system.only("server-down:Kafka").runs
+
+    system.cluster["health"] = []
+    assert system.problems() == [], "it has time to connect again"
+    system.ahead = 20
+    assert "DTS_KAFKA" in system.only("agent-unready:db1").summary

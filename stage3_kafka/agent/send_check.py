@@ -1,0 +1,48 @@
+"""SendCheck: notices that an agent can't send over the bus, so that its lease can say so. Internal."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from common.clock import Clock
+from common.domain.errors import Unavailable
+from common.domain.messages import CANT_SEND
+
+UNREADY_AFTER = 20.0
+"""For how many seconds sending must fail. The failover of a broker takes less, and an eviction takes more."""
+HUNG_AFTER = 30.0
+"""A sender that has not failed again for so many seconds hangs, and the bus is no excuse for that."""
+
+
+class _Outage(NamedTuple):
+    began_at: float
+    last_failed_at: float
+
+
+class SendCheck:
+    """Watches each kind of message separately, because each may go to another broker. Thread-safe."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._outages: dict[str, _Outage] = {}
+
+    @contextmanager
+    def sending(self, kind: str) -> Iterator[None]:
+        """Note whether the block fails. Only for messages that are sent again until the bus takes them."""
+        began_at = self._clock.monotonic()
+        try:
+            yield
+        except Unavailable:
+            if outage := self._outages.get(kind):
+                began_at = outage.began_at
+            self._outages[kind] = _Outage(began_at, self._clock.monotonic())
+            raise
+        self._outages.pop(kind, None)
+
+    def problem(self) -> str:
+        """Return why the agent must get no tasks, or ''. Never blocks."""
+        now = self._clock.monotonic()
+        for outage in self._outages.copy().values():
+            if outage.began_at + UNREADY_AFTER <= now < outage.last_failed_at + HUNG_AFTER:
+                return CANT_SEND
+        return ""
