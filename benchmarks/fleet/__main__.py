@@ -4,7 +4,7 @@
 python -m benchmarks.fleet idle rollout chatty
 python -m benchmarks.fleet overload restart --https --ignore-output-every
 python -m benchmarks.fleet rollout --agents 200 --against HEAD
-python -m benchmarks.fleet rollout chatty leader --direct --agents 300
+python -m benchmarks.fleet rollout chatty leader --direct --agents 150
 
 \b
 idle      no tasks
