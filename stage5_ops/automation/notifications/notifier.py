@@ -6,8 +6,7 @@ import random
 import threading
 from collections import Counter
 from collections.abc import Mapping
-from contextlib import suppress
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
@@ -17,7 +16,7 @@ from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.webhooks import InvalidMessage, NotSent
 from stage5_ops.automation.notifications.rate_limiter import Postponed
-from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification
+from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification, Tried
 from stage5_ops.automation.notifications.streaks import REMINDER, TEST
 
 log = logging.getLogger("dts.notifications")
@@ -52,15 +51,6 @@ class Sender(Protocol):
         *,
         job: str = "",
     ) -> str: ...
-
-
-class _Tried(NamedTuple):
-    state: str
-    why: str = ""
-    again: float = 0.0
-    """After how many seconds to try again."""
-    answer: str = ""
-    soonest: float = 0.0
 
 
 def retry_delay(tries: int, asked: float = 0.0) -> float:
@@ -115,19 +105,17 @@ class Notifier(Service):
         self._closed.set()
 
     def _keep_sending(self, first: StoredNotification) -> None:
-        self._send(first)
-        project = first.project_text
-        # The next step meets the same error, and logs it.
-        with suppress(DtsError):
-            while not self._closed.is_set() and (taken := self._store.deliver(1, HELD, self._by, project)):
-                self._send(StoredNotification(taken[0]))
+        taken = self._send(first)
+        while taken:
+            taken = self._send(StoredNotification(taken[0]))
 
-    def _send(self, stored: StoredNotification) -> None:
+    def _send(self, stored: StoredNotification) -> list[dict[str, str]]:
+        """Return the next notification for this thread, if one is due."""
         self._claims[stored.notification_id, stored.claim] = self._clock.monotonic()
         try:
             tried = self._tried(stored)
             failpoint("notification-sent")
-            self._record(stored, tried)
+            return self._record(stored, tried)
         except DtsError as error:
             # It is due again after HELD seconds.
             log.warning(
@@ -139,32 +127,29 @@ class Notifier(Service):
             log.exception("notification %s was not sent", stored.notification_id)
         finally:
             self._claims.pop((stored.notification_id, stored.claim), None)
+        return []
 
-    def _record(self, stored: StoredNotification, tried: _Tried) -> None:
+    def _record(self, stored: StoredNotification, tried: Tried) -> list[dict[str, str]]:
         """Store how a try ended. Waits for the store, because the receiver would otherwise get the message again."""
-        state, why, again, answer, soonest = tried
         # Only operators can send tests. Others must not use notifications to read what a server answers.
-        shown = answer if stored.event == TEST else ""
-        notification_id, claim = stored.notification_id, stored.claim
+        if stored.event != TEST:
+            tried = tried._replace(answer="")
         while True:
+            more = 0 if self._closed.is_set() else 1
             try:
-                self._store.delivered(
-                    notification_id, state, self._by, why, again, answer=shown, claim=claim, soonest=soonest
-                )
+                return self._store.finish_and_take(stored, tried, more, HELD, self._by)
             except Unavailable:
                 if self._clock.wait(self._closed, REST):
                     raise
-            else:
-                return
 
-    def _tried(self, stored: StoredNotification) -> _Tried:
+    def _tried(self, stored: StoredNotification) -> Tried:
         body, headers = stored.body, json.loads(stored.headers_json or "{}")
         # Senders that were written for 0.3.0 take no job.
         job = {} if stored.job_id is None else {"job": stored.job_id}
         try:
             answer = self._courier.send(stored.notification_id, stored.url, body, headers, stored.default, **job)
         except Postponed as turn:
-            return _Tried("waiting", stored.error, turn.again_after)
+            return Tried("waiting", stored.error, turn.again_after)
         except NotSent as error:
             log.info("%s was not accepted: %s", stored.notification_id, error)
             # Those that failed together don't come back together.
@@ -176,5 +161,5 @@ class Notifier(Service):
                 invalid = True
                 final = final or stored.tries >= INVALID_TRIES
             state = "failed" if final else "invalid" if invalid else "waiting"
-            return _Tried(state, str(error), again, error.answer, max(SOONEST, error.again_after))
-        return _Tried("sent", answer=answer)
+            return Tried(state, str(error), again, error.answer, max(SOONEST, error.again_after))
+        return Tried("sent", answer=answer)

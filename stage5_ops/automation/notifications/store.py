@@ -14,7 +14,7 @@ from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.stored_run import StoredRun
 from common.store.base import milliseconds
-from common.store.scripts import Scripts
+from common.store.scripts import ScriptCall, Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.transports.redis.client import redis_errors
@@ -118,6 +118,17 @@ def notification(
     return fields | added | ({"needs": "0.3"} if new else {})
 
 
+class Tried(NamedTuple):
+    """How a try to send a notification ended. Internal."""
+
+    state: str
+    why: str = ""
+    again: float = 0.0
+    """After how many seconds to try again."""
+    answer: str = ""
+    soonest: float = 0.0
+
+
 class NotificationStore:
     """Notifications in the Redis of `store`. Thread-safe; raises Unavailable and Unanswered. Repeating is safe."""
 
@@ -193,8 +204,7 @@ class NotificationStore:
 
     def deliver(self, limit: int, seconds: float, by: str, project: str = "") -> list[dict[str, str]]:
         """Take the first notification of each queue that is due, for so many seconds or until `delivered`."""
-        taken = self._scripts.call("deliver", by, [], [limit, milliseconds(seconds), project or DEFAULT_PROJECT])
-        return [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in taken]
+        return _hashes(_run(_deliver_call(self._scripts, limit, seconds, by, project)))
 
     def renew_claim(self, notification_id: str, claim: str, seconds: float, by: str) -> Answer:
         """Keep what `deliver` returned for so many seconds from now. SAME if the claim has ended. Internal."""
@@ -230,8 +240,20 @@ class NotificationStore:
 
         A new message for the receiver shortens that wait to `soonest`. SAME if the sender's `claim` is outdated.
         """
-        args: list[Any] = [notification_id, state, milliseconds(again), why[:500], milliseconds(TRIED_FOR), answer]
-        return Answer(self._scripts.call("delivered", by, [], [*args, claim, milliseconds(soonest or again)]))
+        tried = Tried(state, why, again, answer, soonest)
+        return Answer(_run(_delivered_call(self._scripts, notification_id, claim, tried, by)))
+
+    def finish_and_take(
+        self, sent: StoredNotification, tried: Tried, limit: int, seconds: float, by: str
+    ) -> list[dict[str, str]]:
+        """Like `delivered` and then `deliver`, in one round trip: a receiver's next message waits for both."""
+        finish = _delivered_call(self._scripts, sent.notification_id, sent.claim, tried, by)
+        take = _deliver_call(self._scripts, limit, seconds, by, sent.project_text)
+        finished, taken = self._scripts.call_all([finish, take])
+        for answer in (finished, taken):
+            if isinstance(answer, Exception):
+                raise answer
+        return _hashes(taken)
 
     def notifications(self, limit: int, before: str = "") -> list[dict[str, str]]:
         """Return the newest notifications, or those before the one with this id."""
@@ -274,3 +296,21 @@ class NotificationStore:
         with redis_errors():
             found: dict[Any, Any] = self._redis.hgetall(self._keys.notification(notification_id))
         return found
+
+
+def _run(call: ScriptCall) -> Any:
+    return call.scripts.call(call.name, call.by, call.keys, call.args)
+
+
+def _deliver_call(scripts: Scripts, limit: int, seconds: float, by: str, project: str) -> ScriptCall:
+    return ScriptCall(scripts, "deliver", by, [], [limit, milliseconds(seconds), project or DEFAULT_PROJECT])
+
+
+def _delivered_call(scripts: Scripts, notification_id: str, claim: str, tried: Tried, by: str) -> ScriptCall:
+    args: list[Any] = [notification_id, tried.state, milliseconds(tried.again), tried.why[:500]]
+    args += [milliseconds(TRIED_FOR), tried.answer, claim, milliseconds(tried.soonest or tried.again)]
+    return ScriptCall(scripts, "delivered", by, [], args)
+
+
+def _hashes(flat_lists: Sequence[Sequence[str]]) -> list[dict[str, str]]:
+    return [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in flat_lists]

@@ -104,7 +104,7 @@ def test_a_short_outage_of_the_store_neither_repeats_a_message_nor_stops_the_que
             outage.undo()
             raise Unanswered("Redis is away")
 
-        outage.setattr(NotificationStore, "delivered", away)
+        outage.setattr(NotificationStore, "finish_and_take", away)
         harness.notifies()
     assert types(receiver) == [FAILED, RECOVERED]
     assert [sent["state"] for sent in harness.sent()] == ["sent", "sent"]
@@ -120,7 +120,7 @@ def test_a_sender_that_waits_for_the_store_ends_with_its_manager(
     def away(*_: object, **__: object) -> None:
         raise Unanswered("Redis is away")
 
-    monkeypatch.setattr(NotificationStore, "delivered", away)
+    monkeypatch.setattr(NotificationStore, "finish_and_take", away)
     service = Notifications(store, harness.notices, harness.notifier)
     service.step()
     (sender,) = harness.notifier._threads
