@@ -26,6 +26,7 @@ from common.startup.member import RegisteredProcess
 from common.startup.options import KAFKA, RPC, SERVERS, ZOOKEEPER, process, stage
 from common.startup.resources import Resources
 from stage1_mvp.agent.command import ASSIGNED, agent
+from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage2_zk.agent.inbox import AssignedAttempts
@@ -106,6 +107,10 @@ def compose_agent(
     seen.start_at_zero(agent_process.executors)
     pace = PacePoller(PaceStore(resources.redis(), resources.keys), resources.member, resources.clock)
     first = [*first, uploader, janitor, pace, *wait.services]
+    if settings.kafka:
+        # A cancel must also stop its task while Kafka is down.
+        runs = agent_process.runs
+        first.append(CancelListener(resources.redis(), resources.store(), resources.member, runs, resources.clock))
     bus_agent(
         agent_process,
         assigned,

@@ -71,9 +71,14 @@ def test_other_agents_work_while_a_partition_is_offline_and_joined_ones_without_
         link.remove([topic])
         wait_for(system, "pinned", "SUCCESS")
 
+        stopped = tmp_path / "stopped"
+        submit(system, "unwanted", "agent-1", f"trap 'touch {stopped}' TERM; touch {tmp_path}/began; sleep 600 & wait")
+        until((tmp_path / "began").exists, WITHIN)
         servers.fault("kill", broker.name)
         submit(system, "last")
         until(lambda: system.ask("GET", "/tasks/last")[1].get("attempt"), WITHIN, every=0.2)
         joined = AgentByHand(system, "joined")
         assert joined.finish(joined.start_next()) == "OK"
         assert system.ended_well("last")
+        assert system.ask("DELETE", "/tasks/unwanted")[0] == 202
+        until(stopped.exists, WITHIN, what="a cancel without Kafka")
