@@ -1,10 +1,11 @@
 """A fault of Kafka holds back only the agents whose orders it can't store."""
 
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
 
+from common.domain.errors import Unavailable
 from common.messaging.kafka.bus import DISPATCH
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.until import until
@@ -33,7 +34,8 @@ def wait_for(system: Roles, task_id: str, status: str) -> None:
 
 
 def create_on_second_broker(link: KafkaConnections, topic: str) -> bool:
-    with link.admin() as admin:
+    # Kafka may name the new broker as its controller before the client knows that broker.
+    with suppress(Unavailable), link.admin() as admin:
         admin.create_topics({topic: {"assignments": {0: [2]}}}, raise_errors=False)
     return topic in link.topics()
 
