@@ -47,10 +47,10 @@ def revision_notes(connection: TaskConnection, *, task_ids: Sequence[str] = (), 
     with suppress(DtsError):
         tasks = list(filter(None, map(read_task, task_ids[:CHECKED])))
         parts = [part for run in runs(tasks) if run for part in retried_runs(run, read_task, read_steps)]
-        # Tasks are looked up after their retry, when the steps behind them wait again.
+        # Tasks are looked up after their retry, when the steps behind them wait, run, or are skipped again.
         run_ids = sorted({task["workflow"] for task in tasks if task.get("workflow")})
         for run in filter(None, map(read_steps, run_ids[:SEARCHED])):
-            parts += retried_runs(run, read_task, read_steps, ("PENDING",))
+            parts += retried_runs(run, read_task, read_steps, ("PENDING", "RUNNING", "CANCELLED"))
         return older_revision_notes(parts, read_job)
     return []
 

@@ -47,7 +47,7 @@ def post(site: Site, source: str, text: str, **options: Any) -> urllib3.BaseHTTP
 def commands(client: Client, prefix: str) -> dict[str, str]:
     # The search also finds the middle of ids, and other tests keep their jobs on the same server.
     found = (client.job(one["jobId"]) for one in client.jobs(prefix) if one["jobId"].startswith(prefix))
-    return {one["jobId"]: one["task"]["content"] for one in found if one}
+    return {one["jobId"]: one["task"]["content"] for one in found if one and one.get("task")}
 
 
 @pytest.mark.long
