@@ -35,9 +35,9 @@ def requests_sent(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The last part of the path of each request that a client sends."""
     sent, request = list[str](), Pool.request
 
-    def record(pool: Pool, asked: Request) -> Any:
+    def record(pool: Pool, asked: Request, *limit: float | None) -> Any:
         sent.append(asked.path.rpartition("/")[2])
-        return request(pool, asked)
+        return request(pool, asked, *limit)
 
     monkeypatch.setattr(Pool, "request", record)
     return sent

@@ -84,7 +84,8 @@ def _of_kafka(survey: Survey, replicas: "Replicas | None") -> Iterator[Problem]:
         return
     effect = phrase("found.too-few-brokers", "Kafka has too few replicas in sync to store the reports of agents.")
     yield Problem(Kind.SERVER_DOWN, "Kafka", reduce(sentences, [effect, *facts]), advice, page="/system")
-    yield from survey.reported(Kind.REDUNDANCY_LOST, "Kafka")
+    # A second loss must not postpone the message about the first one.
+    yield from survey.earlier(Kind.REDUNDANCY_LOST, "Kafka")
 
 
 def _read_nodes(settings: Settings) -> "Nodes":

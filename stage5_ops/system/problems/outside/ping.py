@@ -67,7 +67,8 @@ class Ping(Service):
         """Returns '' if a task can reach some agent, or if dts works and all agents are off."""
         stored = self._store.leases(self._store.agents())
         leases = {name: StoredLease(fields) for name, fields in stored.items() if fields}
-        if any(lease.joined for lease in leases.values()):
+        shut = self._store.shut()
+        if any(lease.joined and not lease.unready and name not in shut for name, lease in leases.items()):
             # Joined agents need neither Kafka nor a registration.
             return ""
         problems = {problem.id for problem in ProblemStore(self._store).read().listed().problems}
@@ -75,7 +76,8 @@ class Ping(Service):
             return "Kafka is unavailable"
         if not leases:
             return "the API does not answer the joined agents" if API_DOWN in problems else ""
-        if leases.keys().isdisjoint(self._registry.members(GROUP)):
+        direct = {name for name, lease in leases.items() if not lease.joined}
+        if direct and direct.isdisjoint(self._registry.members(GROUP)):
             return "all running agents are missing from the registry"
         return ""
 

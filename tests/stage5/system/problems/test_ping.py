@@ -78,6 +78,8 @@ def test_the_ping_stops_while_no_running_agent_can_be_reached(redis: Redis) -> N
         assert ping.step() == RECHECK_INTERVAL
         leases.take("joined", "b", 600, {"slots": 1, "joined": "1"})
         assert ping.step() == INTERVAL
+        store.drain("joined", "admin")
+        assert ping.step() == RECHECK_INTERVAL
         until(lambda: len(receiver.pings) == 3)
 
 
