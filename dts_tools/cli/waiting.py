@@ -94,7 +94,7 @@ def exit_for(reached: LogPosition) -> ExitCode:
         print_note(Cell("Warning:", "bold yellow"), f"{missing} {advice}")
     if not reached.complete:
         print_note(
-            Cell("Warning:", "bold yellow"), "the end of this output has not arrived. `dts logs` may show it later."
+            Cell("Warning:", "bold yellow"), "a part of this output has not arrived. `dts logs` may show it later."
         )
     return ExitCode.INCOMPLETE if reached.lost or not reached.complete else ExitCode.OK
 

@@ -1,6 +1,7 @@
 """SilentAgentScan: evicts agents that hold their lease but send no heartbeats."""
 
 import logging
+import math
 from collections.abc import Callable, Sequence
 
 from common.clock import Clock
@@ -9,6 +10,7 @@ from common.domain.status import Answer
 from common.domain.term import Term
 from common.process.service import Service
 from common.store.tasks import TaskStore
+from stage2_zk.scheduler.scans.crash_loops import QUARANTINE_FOR
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
 log = logging.getLogger("dts.scans")
@@ -42,6 +44,7 @@ class SilentAgentScan(Service):
         self._agents = agents
         self._clock = clock
         self._silent_since: dict[tuple[str, str], float] = {}
+        self._last_evicted: dict[str, str] = {}
 
     def step(self) -> float:
         now = self._clock.monotonic()
@@ -56,4 +59,13 @@ class SilentAgentScan(Service):
             self._term.check([answer])
             if answer is Answer.OK:
                 log.warning("%s is evicted: it sends no heartbeats", agent, extra={"boot": boot})
+                self._quarantine_if_never_heard(agent, boot)
         return EVERY
+
+    def _quarantine_if_never_heard(self, agent: str, boot: str) -> None:
+        """An agent on another bus looks idle after each restart, so it would get the same tasks for ever."""
+        has_restarted = self._last_evicted.get(agent, boot) != boot
+        self._last_evicted[agent] = boot
+        if has_restarted and math.isinf(self._heartbeats.age(agent, boot)):
+            self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
+            log.warning("%s gets no tasks: it is silent after a restart, too. Check its DTS_KAFKA", agent)

@@ -215,7 +215,10 @@ def _unready(agent: Agent) -> Problem:
     name = agent.name
     summary = phrase("found.unready", "Agent {} can't start tasks: {}.", name, agent.unready)
     if agent.unready == QUARANTINED:
-        text = "Read its log on the machine {}, and remove the cause. Then run `dts agent resume {}`."
+        text = (
+            "Read its log on the machine {}, and remove the cause. A direct agent needs the servers' DTS_KAFKA. "
+            "Then run `dts agent resume {}`."
+        )
         advice = phrase("found.quarantined-do", text, agent.host, name)
     elif agent.unready == LOSES_LEASE:
         summary = phrase("found.lapses", "Agent {} keeps losing its lease, which interrupts its work.", name)
