@@ -191,5 +191,8 @@ ELSEWHERE = {
     "reference.boolean": "stage5/automation/jobs/flows/test_resolver.py",
     "run-warning.overlap": "stage5/automation/jobs/references/test_runs_by_hand.py",
     "schedule.assumed-zone": "stage5/automation/apply/test_assumed.py",
+    "shell.args-append": "stage5/automation/apply/test_every_way.py",
+    "shell.args-dropped": "common/executors/test_observed.py",
+    "shell.args-list": "stage5/automation/apply/test_every_way.py",
 }
 """Messages that come from a run or from other checks than `mistakes_in`, and the tests of their subject."""
