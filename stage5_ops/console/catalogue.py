@@ -20,14 +20,9 @@ class Catalogue:
 
     def __call__(self, text_id: str, **values: object) -> str:
         """Return the text with its values. An unknown id, from an API with another version, is returned itself."""
-        template = self.texts.get(text_id)
-        if template is None:
-            return text_id
-        text = template.format_map(values)
-        # Pages turn phrases into HTML, so the backticks of users must not make one.
-        has_code = "`" in template or any(isinstance(value, Phrase) and "`" in value for value in values.values())
+        text = self.texts.get(text_id, text_id).format_map(values)
         # With the values, a page can distinguish our backticks from those of users.
-        return Phrase(text, text_id, *values.values()) if has_code else text
+        return Phrase(text, text_id, *values.values()) if "`" in text else text
 
     def get(self, text_id: str, otherwise: str = "") -> str:
         """Return the text, or `otherwise` if there is none."""

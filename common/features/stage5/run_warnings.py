@@ -69,7 +69,7 @@ def upload_lost(agent: str) -> str:
 def output_lost() -> str:
     """Return the message about a gap in a log."""
     english = (
-        "a part of its output was lost: the message bus deleted it before a task-manager had read it, "
+        "a part of its output was lost: the message bus deleted it before a server had read it, "
         "or Redis lost its last changes"
     )
     return phrase("run-warning.output-lost", english)

@@ -26,7 +26,8 @@ def copy_of_job(visit: PageRequest, job_id: str) -> JobDocument:
     copy = job.copy()
     copy["jobId"] = _free_id(visit, job_id)
     if title := job.get("title"):
-        copy["title"] = visit.words("editor.copy-title", title=title[:_KEPT_OF_TITLE])
+        # With a backtick, calling the catalogue would return a Phrase, which is for pages and not for YAML.
+        copy["title"] = visit.words.texts["editor.copy-title"].format(title=title[:_KEPT_OF_TITLE])
     return copy
 
 
