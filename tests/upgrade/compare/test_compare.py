@@ -1,25 +1,33 @@
 """The comparison finds faults that a release really had, and nothing between equal versions."""
 
 from pathlib import Path
+from random import Random
 
 import pytest
 
+from tests.stage5.automation.jobs.random_runs.release_jobs import Shape
 from tests.upgrade.compare.cases import all_cases
 from tests.upgrade.compare.comparison import CHECKOUT, comparing
 from tests.upgrade.compare.facts import Fact, find_differences
+
+
+def _undoes_canary(shape: Shape) -> bool:
+    return shape.staging == "canary" and shape.deploy == shape.undo == "each" and shape.undo_needs_all
 
 
 @pytest.mark.needs("git history")
 @pytest.mark.timeout(600)
 def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> None:
     cases = dict(all_cases(60))
+    shapes = (Shape.generate(Random(seed)) for seed in range(60))
+    canary = next(seed for seed, shape in enumerate(shapes) if _undoes_canary(shape))
     with comparing("6337be6a", "d10ab42c", tmp_path) as comparison:
 
         def first(kind: str, title: str) -> str:
             differences = (comparison.differences(cases[name]) for name in cases if kind in name)
             return next(str(found[key].lines) for found in differences for key in found if title in key)
 
-        assert "has begun" in first("fails in staging", "deploy and staging CANCELLED")
+        assert "has begun" in first(f"release {canary} fails in staging", "deploy and staging CANCELLED")
         assert first("schedule", "message -failed about a scheduled run")
         assert "rm: cannot remove" in first("output", "line +output, -output")
         assert "accepted" in first("command", "submit: answer")
