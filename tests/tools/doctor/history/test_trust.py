@@ -221,7 +221,7 @@ def test_a_secret_for_an_outdated_revision_is_found(
         else:
             run = "w.ship"
             store.service.submit_workflow("w", Workflow.of(steps(ship={"job": "ship"})), ANN)
-    change(store, "ship", **SHIP, description="mended")
+    change(store, "ship", **SHIP, params={"mended": {"optional": True}})
     if not gate_works:
         monkeypatch.setattr(SecretGate, "_may_be_outdated", lambda *_: True)
     store.run(run)
