@@ -7,10 +7,10 @@ import pytest
 
 from common.domain.status import Status
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.servers.zookeeper import mode_of
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
-from tests.common.registries.test_ensemble import leading_node
 from tests.stage2.client import SETTINGS, WITHIN, Client
 from tests.support.journal import Journal
 from tests.support.shared_stage import on_shared_servers
@@ -30,6 +30,10 @@ def client(
         client = Client(cluster)
         yield client
         client.redis.close()
+
+
+def leading_node(ensemble: Cluster) -> str:
+    return until(lambda: next((node.name for node in ensemble.members() if mode_of(node.port) == "leader"), ""), WITHIN)
 
 
 def test_tasks_continue_when_the_leader_of_the_ensemble_dies(client: Client, ensemble: Cluster, tmp_path: Path) -> None:
