@@ -117,9 +117,11 @@ def _current(trial: CheckRun, task: JournaledTask) -> Expectation:
 
     def look() -> tuple[bool, str]:
         try:
-            beat = Heartbeat.decode(bus.heartbeats()[-1].body)
+            beats = [Heartbeat.decode(message.body) for message in bus.heartbeats()]
         except BadMessage as error:
             return False, str(error)
+        # The leader's own heartbeats are in the same topic, and can follow each one of the agent.
+        beat = next(beat for beat in reversed(beats) if beat.agent == "agent-1")
         seen = shown(beat.told, beat.held)
         return beat.told >= last and beat.held == {(task.id, 1)}, seen
 
