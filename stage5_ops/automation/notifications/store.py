@@ -253,7 +253,8 @@ class NotificationStore:
         for answer in (finished, taken):
             if isinstance(answer, Exception):
                 raise answer
-        return _hashes(taken)
+        # If Redis had to load the first script, the second one has run too early.
+        return _hashes(taken or _run(take))
 
     def notifications(self, limit: int, before: str = "") -> list[dict[str, str]]:
         """Return the newest notifications, or those before the one with this id."""

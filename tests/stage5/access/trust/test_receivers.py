@@ -24,6 +24,8 @@ def test_it_gets_the_requests_and_alerts_of_a_step_of_another_job_and_of_copies(
     last = office.post("ann", f"workflows/{copy}/retry", all=True)
     office.post("bob", f"tasks/{last}/approve")
     office.given(f"{last}.push", fails=True)
+    # As after a restart of Redis. The sender must still take one message after the other.
+    office.store.redis.script_flush()
 
     assert sorted(office.notifies()) == [*["task.approval sent"] * 3, "workflow.failed sent"]
     assert len(hook.got) == 4

@@ -43,7 +43,7 @@ class Chat:
         for _ in range(0, seconds, step):
             for fields in self.store.deliver(1000, 60, "test"):
                 self.managers.reverse()
-                self.managers[0]._send(StoredNotification(fields))
+                self.managers[0]._keep_sending(StoredNotification(fields))
             self.times += [self.harness.now] * (len(self.receiver.got) - len(self.times))
             self.harness.now += step
 
