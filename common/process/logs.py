@@ -24,7 +24,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import lru_cache
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, TextIO
 
 from pydantic_core import PydanticSerializationError, to_json
 
@@ -46,6 +46,8 @@ request: ContextVar[str] = ContextVar("request", default="")
 
 _PASSWORD = re.compile(r"(://[^\s/:@]*:)[^\s/@]+(?=@)|(password=)[^\s&]+")
 _COLOURS = {"DEBUG": "2", "WARNING": "33", "ERROR": "31", "CRITICAL": "1;31"}
+_PRIORITIES = {logging.CRITICAL: 2, logging.ERROR: 3, logging.WARNING: 4, logging.INFO: 6}
+_DEBUG_PRIORITY = 7
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +62,7 @@ class LogSource:
 def to_stderr(level: str, form: Format = "text", speaker: LogSource | None = None) -> None:
     """Log to stderr from now on, from `level` ("info", …) up."""
     speaker = speaker or LogSource()
-    handler = logging.StreamHandler(sys.stderr)
+    handler = _JournalHandler(sys.stderr) if is_journal(sys.stderr) else logging.StreamHandler(sys.stderr)
     # These fields are not shown, and collecting them takes as long as the rest of a line.
     logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
     if form == "json":
@@ -73,6 +75,28 @@ def to_stderr(level: str, form: Format = "text", speaker: LogSource | None = Non
     sys.excepthook = _uncaught
     threading.excepthook = lambda hook_args: _uncaught(hook_args.exc_type, hook_args.exc_value, hook_args.exc_traceback)
     logging.basicConfig(level=level.upper(), handlers=[handler], force=True)
+
+
+def is_journal(stream: TextIO) -> bool:
+    """Return whether systemd has connected this stream to its journal. Internal."""
+    try:
+        status = os.fstat(stream.fileno())
+    except (AttributeError, OSError, ValueError):
+        # It is closed, or not a file.
+        return False
+    # A process inherits the variable also if its output is redirected.
+    return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
+
+
+def with_priority(text: str, level: int) -> str:
+    """Begin each line with the syslog priority of this level, like `<4>`. The journal removes it. Internal."""
+    priority = next((number for lowest, number in _PRIORITIES.items() if level >= lowest), _DEBUG_PRIORITY)
+    return "\n".join(f"<{priority}>{line}" for line in text.split("\n"))
+
+
+class _JournalHandler(logging.StreamHandler[TextIO]):
+    def format(self, record: logging.LogRecord) -> str:
+        return with_priority(super().format(record), record.levelno)
 
 
 def choose_format(asked: Format | None, usual: Format) -> Format:

@@ -40,8 +40,11 @@ def print_welcome(directory: DataDirectory, endpoint: Endpoint, settings: Settin
     else:
         lines.append("Next, in another terminal:")
     lines += [f"  {command}" for command in commands]
+    text = "\n".join(lines)
+    if logs.is_journal(sys.stdout):
+        text = logs.with_priority(text, logging.INFO)
     with suppress(OSError):
-        os.write(sys.stdout.fileno(), os.fsencode("\n" + "\n".join(lines) + "\n\n"))
+        os.write(sys.stdout.fileno(), os.fsencode(f"\n{text}\n\n"))
 
 
 def _prints_to_a_person() -> bool:
