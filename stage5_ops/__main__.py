@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+import click
 from redis import Redis
 
 from common.domain.term import Term
@@ -65,6 +66,7 @@ from stage5_ops.automation.rates.scan import RateScan
 from stage5_ops.base.overview import full_cluster
 from stage5_ops.base.settings.record import SettingsRecord
 from stage5_ops.base.settings.sync import SettingsSync
+from stage5_ops.base.systemd import notify_when_ready
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.parts import parts_of
@@ -309,6 +311,7 @@ main = stage(
     process("api", compose_api, more="GET / is the web console.", log_form="json"),
     ask,
 )
+main.callback = lambda: notify_when_ready(click.get_current_context().invoked_subcommand or "")
 
 if __name__ == "__main__":
     main(prog_name="python -m stage5_ops")

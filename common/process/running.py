@@ -32,6 +32,9 @@ LOST_CHECK_INTERVAL = 0.25
 SIGNAL_CHECK_INTERVAL = 1.0
 """How often, in seconds, the main thread wakes otherwise. Only it handles signals, also those that another received."""
 
+on_ready: dict[str, Callable[[], None]] = {}
+"""For a role, what to call whenever it has become ready. Stage 5 notifies systemd. Internal."""
+
 
 @dataclass(frozen=True, slots=True)
 class Signals:
@@ -110,6 +113,12 @@ def run(boot: Callable[[], Lifecycle], signals: Signals) -> None:
         if isinstance(current, Drainable) and signals.stop.is_set():
             current.leave(signals.hurry.wait)
         current.end()
+
+
+def report_ready(role: str) -> None:
+    """Call the role's function in `on_ready`, if it has one. Internal."""
+    if notify := on_ready.get(role):
+        notify()
 
 
 def setup_logging(settings: Settings, role: str, *, log_form: logs.Format = "text") -> None:

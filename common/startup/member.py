@@ -9,6 +9,7 @@ from typing import Self
 
 from common.process.events import ForwardingEvent
 from common.process.release import release
+from common.process.running import report_ready
 from common.process.service import Service, ServiceHost
 from common.startup.announcer import ROLES, FeatureAnnouncer
 from common.startup.resources import Resources
@@ -62,6 +63,7 @@ class RegisteredProcess:
         registry.register(f"live-{self._role}s", resources.member, info)
         self.host.start()
         logging.getLogger(f"dts.{self._role}").info("ready: %s", self._ready)
+        report_ready(self._role)
         return True
 
     def end(self) -> None:

@@ -4,6 +4,7 @@ import logging
 import threading
 from collections.abc import Callable
 
+from common.process.running import report_ready
 from common.process.service import Service, next_tick
 from stage1_mvp.agent.safety.lease import LeaseStore
 
@@ -82,6 +83,7 @@ class Readiness(Service):
         log_fields = {"agent": self._agent, "boot": self._boot}
         if not reason:
             log.info("ready: %d slots", self._slots, extra=log_fields)
+            report_ready("agent")
         # Log only the first problem, and not each change from one problem to another.
         elif not self._logged_reason:
             log.error("can't start tasks, and gets none: %s", reason, extra=log_fields)

@@ -35,6 +35,7 @@ from stage5_ops.agents.joined.known_servers import KnownServers
 from stage5_ops.agents.joined.run import REVOKED, check_settings, run_joined
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.kept_untrusted import keep_untrusted
+from stage5_ops.base.systemd import notify_when_ready
 
 log = logging.getLogger("dts.agent")
 
@@ -51,6 +52,8 @@ def main(directory: AgentDirectory, options: dict[str, Any]) -> None:
         )
     settings = _settings(directory, member, options)
     running.setup_logging(settings, "agent")
+    if not options.get("no_run"):
+        notify_when_ready("agent")
     try:
         directory.lock()
     except DuplicateAgent:

@@ -32,6 +32,7 @@ from stage5_ops.base.data_directory import SECRET_KEYS, SERVER, DataDirectory
 from stage5_ops.base.files import write_private
 from stage5_ops.base.kept_untrusted import keep_untrusted
 from stage5_ops.base.settings.record import with_default
+from stage5_ops.base.systemd import notify_when_ready
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.addresses import Address, rpc_host
 from stage5_ops.hosting.server.admission import Admission, check_store_kind
@@ -104,6 +105,7 @@ class Server:
         """Run until a signal stops it. It takes over this process. Raises DtsError or OSError if it can't start."""
         cgroup = vacate_own_group() if self._runs_agent and self._settings.cgroups == "auto" else None
         fork_from_init()
+        notify_when_ready("server")
         # Tasks must not read passwords from the environment of the server's processes.
         make_undumpable()
         set_process_name(b"dts-server")
@@ -252,6 +254,7 @@ class Server:
             self._log_task_user()
         self._reserve.keep()
         self._announce()
+        running.report_ready("server")
         renewed = time.monotonic()
         while not supervisor.stopping():
             supervisor.step(RENEW_INTERVAL)

@@ -1,6 +1,6 @@
 """Supervisor: runs parts as forks of this process, restarts those that die, and stops them in order. Internal.
 
-It has one thread, so that it can fork at any time. The kernel kills the parts if it is killed.
+No other thread of it takes locks, so that it can fork at any time. The kernel kills the parts if it is killed.
 """
 
 import logging

@@ -48,9 +48,11 @@ class Systemctl:
         self.run("enable", name)
         self.run("stop", name)
         since = clock.time()
-        self.run("start", name)
+        end = clock.monotonic() + WATCH_SECONDS
+        # This fails if the service ends before it is ready. Its log says more about that than systemctl does.
+        _, complaint = _run("systemctl", *self._scope.flags, "start", name)
         first = self._state(name)
-        end, never = clock.monotonic() + WATCH_SECONDS, threading.Event()
+        never = threading.Event()
         while "SubState=running" in first and self._state(name) == first:
             if clock.monotonic() >= end:
                 log = self._log(name, since)
@@ -61,7 +63,7 @@ class Systemctl:
         self.run("stop", name)
         raise BadSetting(
             f"{name} is installed, but ended right after its start. Remove the cause, and run this command again. "
-            f"From `{self._scope.command('journalctl', '-u', name)}`:\n{self._log(name, since)}"
+            f"From `{self._scope.command('journalctl', '-u', name)}`:\n{self._log(name, since) or complaint}"
         )
 
     def _log(self, name: str, since: float) -> str:

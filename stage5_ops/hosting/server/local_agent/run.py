@@ -17,6 +17,7 @@ from stage5_ops.agents.joined.http import HttpConnection, Route
 from stage5_ops.agents.joined.run import REVOKED, run_joined
 from stage5_ops.agents.sandbox.paths import private_paths
 from stage5_ops.base.kept_untrusted import keep_untrusted
+from stage5_ops.base.systemd import notify_when_ready
 from stage5_ops.hosting.server.local_agent.environment import SETTINGS, drop_server_variables
 from stage5_ops.hosting.server.local_agent.files import IDENTITY, SOCKET, LocalIdentity, read_identity, socket_address
 
@@ -65,6 +66,7 @@ def run_separately(data: Path, untrusted: str | None = None) -> None:
     """Wait until the server has enrolled its agent, and run that. Raises DtsError."""
     settings = Settings.load(untrusted=untrusted)
     running.setup_logging(settings, "agent")
+    notify_when_ready("agent")
     if not (identity := read_identity(data)):
         log.warning("waiting: no server has enrolled its agent in %s. Start `dts server --separate-agent`", data)
     while not identity:

@@ -17,6 +17,7 @@ from tempfile import TemporaryDirectory
 import pytest
 from click.testing import CliRunner, Result
 
+import stage5_ops
 from common.domain.errors import BadSetting
 from dts_tools.cli.root import root
 from stage5_ops.base.data_directory import DataDirectory
@@ -32,6 +33,7 @@ SYSTEMCTL = """#!/bin/sh
 case "$*" in
 *Version*) echo Version=252 ;;
 *SubState*) cat ~/state ;;
+*" start "*) echo "$*" >>~/calls; grep -q running ~/state ;;
 *) echo "$*" >>~/calls ;;
 esac
 """
@@ -124,6 +126,16 @@ def test_systemd_accepts_the_units_of_joined_agents(user: int, home: Path, monke
     users = [dict(lines_of(home / name)).get("User") for name in texts]
     assert users == ([None] * 3 if user else ["dts", "root", "root"])
     assert "a-secret" not in texts["dts-agent.service"]
+    assert ["After=dts-server.service" in text for text in texts.values()] == [False, True, True]
+
+
+def test_each_unit_waits_for_its_main_process_and_logs_crashes_as_errors(home: Path) -> None:
+    dts("install", "server")
+    dts("install", "agent")
+    paths = [*home.rglob("*.service"), *Path(stage5_ops.__path__[0]).glob("deploy/systemd/*.service")]
+    units = [dict(lines_of(path)) for path in paths]
+    found = [(unit["Type"], unit.get("NotifyAccess"), unit["SyslogLevel"]) for unit in units]
+    assert found == [("notify", None, "err")] * 7
 
 
 def test_the_unit_of_the_local_agent_goes_with_no_agent_and_with_the_server(home: Path, server_unit: Path) -> None:
