@@ -6,6 +6,7 @@ to end. Helpers are background processes that do no work of the task, like ssh-a
 its lease, so that its tasks may start elsewhere. An overrun describes the limits that an attempt has reached.
 """
 
+import contextlib
 import logging
 import math
 import os
@@ -20,6 +21,7 @@ from common.domain.result import Reason, Result, TerminationProof, exit_result, 
 from common.domain.status import Status
 from common.executors.containment.background import read_processes, unfinished_programs
 from common.executors.containment.enclosure import Enclosure, Enclosures, LimitNotEnforceable
+from common.executors.containment.oom_score import RAISE_AFTER, raise_inherited_oom_scores, raise_oom_score
 from common.executors.containment.terminator import Terminator
 from common.executors.failures import limit_failure, spawn_failure
 from common.executors.launch.program import LaunchedProgram
@@ -70,6 +72,7 @@ def run_process(
         return _result_of_ended_program(launched, enclosure, output)
     try:
         if launched:
+            raise_oom_score(launched.pid)
             process: Process = Child(launched.pid)
             reading = launched.output
             exit_fd = _exit_fd_of_launched(launched)
@@ -167,6 +170,7 @@ class _Run:
     def wait_for_result(self, cancelled_fd: int, waited: float) -> Result:
         """Block until all processes have ended. The process has run for `waited` seconds of its timeout already."""
         self._set_timer(self.command.timeout - waited, self._time_is_up)
+        self.raise_scores_at = time.monotonic() + RAISE_AFTER - waited
         # Handlers run in this order. So if an exit and a cancellation arrive together, the exit counts.
         if self.exit_fd is not None:
             self._listen(self.exit_fd, self._on_exit)
@@ -215,7 +219,7 @@ class _Run:
         """Wait up to `longest` seconds for events, and handle them. Then run the timer's action if it is due."""
         if self.exit_fd is None:
             longest = _POLL_INTERVAL
-        seconds = min(self.deadline - time.monotonic(), longest)
+        seconds = min(min(self.deadline, self.raise_scores_at) - time.monotonic(), longest)
         milliseconds = max(0, math.ceil(seconds * 1000))
         ready = self.poll.poll(milliseconds)
         if self.exit_fd is None and not self.exited and self.process.exited():
@@ -224,6 +228,16 @@ class _Run:
             self.handlers[fd]()
         if time.monotonic() >= self.deadline:
             self.on_deadline()
+        has_just_ended = self.exited and bool(ready)
+        if not has_just_ended and time.monotonic() >= self.raise_scores_at:
+            self._raise_oom_scores()
+
+    def _raise_oom_scores(self) -> None:
+        """Raise the scores of early children. Repeat that if there were any, because they may just have forked."""
+        self.raise_scores_at = math.inf
+        with contextlib.suppress(OSError):
+            if raise_inherited_oom_scores(self.enclosure.likely_pids()):
+                self.raise_scores_at = time.monotonic() + RAISE_AFTER
 
     def _on_exit(self) -> None:
         self.exited = True

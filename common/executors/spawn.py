@@ -10,6 +10,7 @@ from typing import NamedTuple, Protocol
 from common.contracts import Cancellation, Output
 from common.domain.result import Result
 from common.executors.containment.enclosure import NO_LIMITS, Enclosure, Enclosures, TaskLimits
+from common.executors.containment.oom_score import raise_oom_score
 from common.executors.user import TaskUser
 from common.features.task_hooks import NO_PATHS, AttemptPaths
 
@@ -151,11 +152,17 @@ def spawn(command: Command, output: int, *, stdin: int = subprocess.DEVNULL) -> 
 def start_in(command: Command, enclosure: Enclosure, start: Start) -> tuple[int, Process]:
     """Start the process. Returns the reading end of its output, and the process."""
     reading, writing = os.pipe()
+
+    def start_with_score() -> Process:
+        process = start(command, writing)
+        raise_oom_score(process.pid)
+        return process
+
     try:
         if command.user:
             # Only the owner of a pipe can open it again, as /dev/stdout.
             os.fchown(writing, command.user.uid, -1)
-        process = enclosure.start(lambda: start(command, writing))
+        process = enclosure.start(start_with_score)
         process.begin()
         return reading, process
     except (OSError, ValueError):

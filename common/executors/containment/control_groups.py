@@ -348,6 +348,8 @@ class ControlGroup:
     def pids(self) -> set[int]:
         return self._slot.pids()
 
+    likely_pids = pids
+
     def kill(self, within: float) -> int:
         pids = self._slot.pids()
         signal_group(self._main, signal.SIGKILL)

@@ -70,7 +70,7 @@ class Enclosure(Protocol):
     def launch(self, program: Program, cancelled: int) -> LaunchedProgram | None:
         """Start a program as the main process, directly in its enclosure, and wait while it needs no attention.
 
-        It needs attention when it prints, at its timeout, and when the descriptor `cancelled` becomes readable.
+        It needs attention when it prints or does not end soon, and when the descriptor `cancelled` becomes readable.
         Returns None if nothing was started. Then use `start`, which also finds out why.
         """
         ...
@@ -85,6 +85,10 @@ class Enclosure(Protocol):
 
     def pids(self) -> set[int]:
         """Return the live processes."""
+        ...
+
+    def likely_pids(self) -> set[int]:
+        """Return the live processes quickly. One that starts or changes its parent just now may be missing."""
         ...
 
     def kill(self, within: float) -> int:

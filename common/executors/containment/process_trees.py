@@ -19,6 +19,7 @@ from common.executors.containment.processes import (
     all_processes,
     children,
     children_in,
+    descendants,
     has_variables,
     is_hidden,
     kill,
@@ -135,6 +136,11 @@ class ProcessTree:
     def pids(self) -> set[int]:
         with self._trees.lock:
             return self._members().keys() | self._own_strays()
+
+    def likely_pids(self) -> set[int]:
+        if self._trees.nothing_adopted():
+            return {self.main, *descendants(self.main)}
+        return self.pids()
 
     def kill(self, within: float) -> int:
         killed: set[int] = set()

@@ -13,8 +13,8 @@ from common.executors.launch.program import LaunchedProgram, Program
 
 _CLONE3 = 435
 """The number of the system call, which is the same on all machines."""
-_LONGEST_WAIT = 3600.0
-"""Seconds. The milliseconds must fit into an int."""
+_LONGEST_WAIT = 0.01
+"""Seconds, which launch.c waits twice. Then the agent takes over, and raises the program's oom_score_adj."""
 
 
 def join_with_nulls(texts: Iterable[str], count: int) -> bytes:
