@@ -47,6 +47,7 @@ from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.agents.artifacts.server import ManagerServer
 from stage5_ops.agents.artifacts.wiring import support_artifacts
 from stage5_ops.agents.bundles.wiring import support_bundles
+from stage5_ops.agents.capacity.wiring import support_capacity
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.agents.gateway.scheduling.gathering import Gathering
@@ -101,6 +102,7 @@ def compose_agent(
     support_secrets(agent_process, users)
     janitor = support_dependencies(agent_process, users)
     support_bundles(agent_process, transfers)
+    support_capacity(agent_process, users)
     support_sandbox(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     gate = RemoteService(managers)

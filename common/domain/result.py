@@ -171,6 +171,8 @@ def _rounded(seconds: float | None) -> float | None:
     return round(seconds, 4)
 
 
+PERHAPS_MEMORY = "; if nobody sent it, the machine was out of memory"
+"""Internal. It follows "ended by SIGKILL" if the cause is unknown."""
 _STOP_MESSAGES = {
     Reason.CANCELLED: "cancelled while it ran",
     Reason.AGENT_STOPPED: "the agent was stopped while it ran",
@@ -191,7 +193,7 @@ def exit_result(code: int | None, overrun: str = "") -> Result:
     if overrun:
         hint = f"; its processes met {overrun}"
     elif code == -signal.SIGKILL:
-        hint = "; if nobody sent it, the machine was out of memory"
+        hint = PERHAPS_MEMORY
     if code > 0:
         return failure(Reason.EXIT_CODE, f"exit code {code}{hint}", exit_code=code)
     return failure(Reason.SIGNAL, f"ended by {signal_name(-code)}{hint}", exit_code=_shell_exit_code(code))

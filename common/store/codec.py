@@ -177,7 +177,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 _ALWAYS = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
 """The fields of a TaskSpec that are stored even if they have their default values."""
 _BRIEF_STATE = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent")
-_BRIEF_SPEC = (*_ALWAYS, "labels", "strategy", *store_hooks.BRIEF_SPEC)
+_BRIEF_SPEC = (*_ALWAYS, "labels", "strategy", "memory", "processes", *store_hooks.BRIEF_SPEC)
 BRIEF = (*_BRIEF_STATE, *store_hooks.BRIEF_STATE, *_BRIEF_SPEC)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 _FEATURES_START = len(_BRIEF_STATE)

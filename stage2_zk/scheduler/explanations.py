@@ -20,7 +20,7 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.advice import no_machine, open_offer
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.trust import NOT_TRUSTED
-from common.features.upgrades.agents import fields_used, lacks_only_uv
+from common.features.upgrades.agents import fields_used, lacking_limit, lacks_only_uv
 from common.features.upgrades.versions import SANDBOX
 from common.store.reasons import load_phrase
 from common.strategies.guard import StrategyFailed, placeholders
@@ -176,6 +176,9 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
     if NOT_TRUSTED in lacks:
         english = "refuses untrusted tasks; an admin can submit this one, or store its job or schedule"
         return phrase("agents.untrusted", "refuse untrusted tasks"), phrase("agent.untrusted", english)
+    if limit := lacking_limit(lacks):
+        english = "can't enforce `{}`; leave that field out, or give the agent writable control groups"
+        return phrase("agents.cgroups", "can't enforce `{}`", limit), phrase("agent.cgroups", english, limit)
     if lacks_only_uv(lacks):
         english = "has no uv; install 'dts-scheduler[uv]>=0.5' there, and restart it"
         return phrase("agents.uv", "have no uv"), phrase("agent.uv", english)

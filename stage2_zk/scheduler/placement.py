@@ -19,6 +19,7 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.queries.reader import TaskReader
 from common.features.stage5.trust import KINDS
 from common.features.task_hooks import STAGE_5_FIELDS
+from common.features.upgrades.agents import CANT_LIMIT
 from common.store.assign import Assignment, Deferral
 from common.strategies.guard import StrategyFailed
 from common.strategies.lookup import guarded
@@ -217,8 +218,8 @@ class Placement:
     def _update_live_agents(self, live: Sequence[Candidate]) -> None:
         self._live = live
         self._pool.update(live)
-        # The fields of stage 5 are known without reading whole tasks (codec.BRIEF).
-        self.mixed = any(agent.lacks.difference(STAGE_5_FIELDS, KINDS) for agent in live)
+        # These fields are known without reading whole tasks (codec.BRIEF).
+        self.mixed = any(agent.lacks.difference(STAGE_5_FIELDS, KINDS, CANT_LIMIT) for agent in live)
         unready = {agent.agent: agent.unready for agent in live if agent.unready}
         if unready != self._unready:
             self._unready = unready

@@ -81,6 +81,26 @@ def test_a_task_waits_for_an_agent_that_understands_it_and_holds_up_no_other(
     assert harness.told.of("0.2.0") == [(new, 1)]
 
 
+@pytest.mark.parametrize("field", ["memory", "processes"])
+def test_a_task_with_a_limit_avoids_only_agents_that_say_they_can_not_enforce_it(
+    harness: LeaderHarness, field: str
+) -> None:
+    limit: dict[str, Any] = {field: "64MiB" if field == "memory" else 5}
+    assert harness.leases.take("boxed", "b", 60, {"fields": ",".join([*FIELDS, f"no:{field}"])})
+    harness.registry.put("boxed", {"boot": "b", "slots": 4})
+    harness.look()
+    (limited,) = harness.submit(**limit)
+    (custom,) = harness.submit(type="HTTP", **limit)
+    harness.assigner.step()
+    assert harness.told.of("boxed") == [(custom, 1)]
+    assert why(harness, limited)["because"] == f"can't be placed: 1 agent can't enforce `{field}`"
+
+    arrive(harness, "0.1.0")
+    harness.parked.step()
+    harness.assigner.step()
+    assert harness.told.of("0.1.0") == [(limited, 1)]
+
+
 def test_an_agent_that_reports_to_a_manager_needs_no_fields_that_only_the_store_uses(harness: LeaderHarness) -> None:
     harness.live = LiveAgents(harness.registry, harness.store.leases, harness.clock, STORED_BY_AGENT)
     arrive(harness, "0.1.0")

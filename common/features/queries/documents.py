@@ -27,7 +27,14 @@ from common.features.stage5.teams.advice import no_machine
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import in_scope
 from common.features.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
-from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
+from common.features.upgrades.agents import (
+    STORED_BY_AGENT,
+    fields_lacking,
+    fields_used,
+    lacking_limit,
+    lacks_only_uv,
+    version_of,
+)
 from common.features.upgrades.versions import SANDBOX
 from common.text.formatting import json_object
 from common.text.phrases import id_of, phrase, values_of, with_phrases
@@ -317,6 +324,12 @@ def _lacking_warning(task: TaskSpec, labelled: Agents) -> str:
     lacking = [fields_used(task).intersection(agent.get("lacks", ())) - STORED_BY_AGENT for agent in labelled]
     if lacking and all(lacking):
         fields = " and ".join(sorted(lacking[0]))
+        if limit := lacking_limit(lacking[0]):
+            english = (
+                "can't be placed: no agent can enforce `{}`; leave that field out, or add an agent with writable "
+                "control groups, which most containers lack"
+            )
+            return phrase("warning.cgroups", english, limit)
         if lacks_only_uv(lacking[0]):
             english = "can't be placed: no agent has uv; install 'dts-scheduler[uv]>=0.5' on one, and restart it"
             return phrase("warning.uv", english)

@@ -49,7 +49,7 @@ class Agent(TypedDict):
     startedAt: str | None
     version: str | None
     lacks: list[str]
-    """The fields of a task that it is too old for; also `dependencies` if it has no uv."""
+    """The fields of a task that it is too old for, or for which it lacks uv, a sandbox or control groups."""
     seenAt: str | None
     """When it last renewed its lease. `seenOn` is its host then, and `stopped` is set if it ended itself."""
     seenOn: str | None

@@ -19,18 +19,24 @@ STORED_BY_AGENT = frozenset({"limits", "notify"})
 _added = itemgetter(*_ADDED)
 _UNUSED = _added(DEFAULTS)
 _NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
+CANT_LIMIT = {"memory": "no:memory", "processes": "no:processes"}
+"""What an agent lists if it can't enforce these fields. It must say so, because agents never had to list them."""
+LIMITED_TYPES = frozenset({"SHELL", "PYTHON", "CALL"})
+"""The types of tasks that need control groups for those fields. A custom executor may need none."""
 
 
 def fields_used(spec: TaskSpec) -> frozenset[str]:
     """Return the fields of this task that some agents don't understand."""
-    values, of_stage_5 = _added(spec.__dict__), frozenset(stage_5_fields_used(spec))
-    if values == _UNUSED:
-        return of_stage_5
-    return of_stage_5.union(to_camel(name) for name in _ADDED if spec.__dict__[name] != DEFAULTS[name])
+    used = frozenset(stage_5_fields_used(spec))
+    if (spec.memory or spec.processes) and spec.type in LIMITED_TYPES:
+        used = used.union(name for name in CANT_LIMIT if spec.__dict__[name])
+    if _added(spec.__dict__) == _UNUSED:
+        return used
+    return used.union(to_camel(name) for name in _ADDED if spec.__dict__[name] != DEFAULTS[name])
 
 
 def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
-    """Return the fields that the agent with this lease does not understand."""
+    """Return the fields that the agent with this lease does not understand, or can't enforce."""
     if "fields" in lease:
         known = set(lease["fields"].split(","))
     else:
@@ -38,7 +44,7 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
     if WAIT in known or "joined" in lease:
         # All agents of stage 5 leave the start gate and their results to a task-manager, which is all these need.
         known.update((MAX_LOST, RATES))
-    return _NOT_EVERYWHERE - known
+    return (_NOT_EVERYWHERE - known).union(name for name, word in CANT_LIMIT.items() if word in known)
 
 
 def takes_guests(lease: Mapping[str, str]) -> bool:
@@ -49,6 +55,11 @@ def takes_guests(lease: Mapping[str, str]) -> bool:
 def lacks_only_uv(lacking: frozenset[str]) -> bool:
     """Return whether an agent would have these fields if it had uv."""
     return lacking - {PROJECT} == {DEPENDENCIES}
+
+
+def lacking_limit(lacking: frozenset[str]) -> str:
+    """Return the first of these fields for which an agent needs control groups, or ''."""
+    return next((name for name in CANT_LIMIT if name in lacking), "")
 
 
 def version_of(lease: Mapping[str, str]) -> str | None:

@@ -22,6 +22,7 @@ from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage3_kafka.agent.heartbeat import LoadMeter
 from stage5_ops.agents.artifacts.wiring import support_artifacts
 from stage5_ops.agents.bundles.wiring import support_bundles
+from stage5_ops.agents.capacity.wiring import support_capacity
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.joined.backend import GatewayBackend
 from stage5_ops.agents.joined.client import GatewayClient
@@ -78,6 +79,7 @@ def compose(
     support_secrets(process, users)
     janitor = support_dependencies(process, users)
     support_bundles(process, transfers)
+    support_capacity(process, users)
     support_sandbox(process, users)
     assigned = AssignedAttempts(agent, boot)
     orders = Orders(assigned, process.runs, report, signals.stop)

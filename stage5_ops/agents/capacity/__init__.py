@@ -1,0 +1,1 @@
+"""The limits of the container or service in which an agent runs, and those that it can give to tasks."""

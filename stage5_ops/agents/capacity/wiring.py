@@ -1,0 +1,41 @@
+"""Fits an agent of stage 5, direct or joined, to the limits of its container or service. Internal."""
+
+import logging
+import os
+
+from common.executors.lookup import custom_types
+from common.features.upgrades.agents import CANT_LIMIT, LIMITED_TYPES
+from stage1_mvp.agent.process import AgentProcess
+from stage5_ops.agents.capacity.container import Container
+from stage5_ops.agents.capacity.memory_kills import MemoryCause, MemoryKills
+from stage5_ops.agents.capacity.slots import slots_warning
+from stage5_ops.agents.users.task_users import AgentUsers
+
+log = logging.getLogger("dts.agent")
+
+_CONTROLLERS = {"memory": "memory", "processes": "pids"}
+
+
+def support_capacity(process: AgentProcess, users: AgentUsers) -> None:
+    """Call it after `support_dependencies`, so that an install that was killed also names its cause."""
+    container = Container()
+    if warning := slots_warning(process.resources.settings, container):
+        log.warning("%s", warning)
+    if fields := _unenforceable_fields(process, users, container):
+        process.fields.extend(CANT_LIMIT[field] for field in fields)
+        log.info("this agent accepts no tasks with `%s`: it has no control groups for that", "` or `".join(fields))
+    if limit := container.memory():
+        kills = process.resources.opened(MemoryKills(limit, process.resources.clock))
+        process.executors = {type_: MemoryCause(executor, kills) for type_, executor in process.executors.items()}
+
+
+def _unenforceable_fields(process: AgentProcess, users: AgentUsers, container: Container) -> list[str]:
+    settings = process.resources.settings
+    if LIMITED_TYPES & custom_types(users.loaded):
+        # An executor that replaces a built-in one may have its own way to enforce limits.
+        return []
+    fence = process.fence_link.fence
+    if settings.cgroups != "auto" or fence is None:
+        return list(_CONTROLLERS)
+    controllers = container.controllers_for_tasks({os.getpid(), fence})
+    return [field for field, controller in _CONTROLLERS.items() if controller not in controllers]

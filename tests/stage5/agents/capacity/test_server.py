@@ -1,0 +1,53 @@
+"""A real agent that has no control groups for its tasks, and whose own group has a limit of memory."""
+
+import json
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from common.executors.containment.cgroups import hierarchies
+from common.executors.containment.limits import LimitController
+from common.executors.containment.stale_groups import GONE_WITHIN, remove_groups
+from dts_tools.lab.until import until
+from tests.stage5.agents.joined.servers import Site
+from tests.stage5.agents.users.test_server import run
+
+pytestmark = pytest.mark.needs("control groups")
+
+
+@pytest.fixture
+def limited() -> Iterator[Path]:
+    own = next(hierarchy for hierarchy in hierarchies() if "memory" in hierarchy.limits())
+    parent = own.directory
+    if (parent / "cgroup.type").exists():
+        # In version 2, a group with processes can't limit its subgroups.
+        parent = parent.parent
+    group = parent / f"dts-test-{uuid.uuid4().hex[:12]}"
+    group.mkdir()
+    LimitController("memory", 200 << 20, parent if own.controllers else None).apply(group)
+    yield group
+    remove_groups(group, GONE_WITHIN)
+
+
+def test_a_killed_child_names_memory_and_a_task_with_its_own_limit_waits(limited: Path, tmp_path: Path) -> None:
+    with Site(tmp_path) as site:
+        site.start()
+        agent = site.agent("boxed", {"DTS_CGROUPS": "off"})
+        agent.wrapper = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(limited / "cgroup.procs")]
+        site.wait_for(agent.join(site.url, site.token()))
+
+        error = run(site, "head -c 400M /dev/zero | tail >/dev/null || exit 3")["error"]
+        assert error.startswith("exit code 3")
+        assert "killed a process for lack of memory. The agent's container or service has 200 MiB" in error
+        assert "lack of memory" not in run(site, "kill -9 $$")["error"]
+
+        submitted = site.dts("submit", "--json", "--memory", "64MiB", "true")
+        assert "no agent can enforce `memory`" in submitted.stdout + submitted.stderr
+        task_id = json.loads(submitted.stdout)["taskId"]
+        until(lambda: "can't enforce `memory`" in site.dts("get", task_id, "--explain").stdout, within=60)
+        other = site.join("host")
+        until(lambda: site.request("GET", f"/api/v1/tasks/{task_id}").json()["status"] == "SUCCESS", within=60)
+        other.stop()
+        agent.stop()
