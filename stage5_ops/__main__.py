@@ -282,6 +282,7 @@ def compose_api(
     from stage4_api.api.process import ApiProcess, why_not_ready
     from stage4_api.api.server import ApiServer
     from stage5_ops.access.proxies import TrustedProxies
+    from stage5_ops.access.secrets.transport import PrivateNetworks
     from stage5_ops.agents.gateway.api.wiring import add_agent_api
     from stage5_ops.system.metrics.api import RequestMetrics, routes
     from stage5_ops.system.pages.blueprint import add_to as add_console
@@ -297,6 +298,7 @@ def compose_api(
     measured.overloaded.set_function(gateway.load.is_overloaded)
     first = [*first, *gateway.services]
     alerts = add_console(app, settings).alerts
+    app.wsgi_app = PrivateNetworks(app.wsgi_app, settings.private_networks)  # type: ignore[method-assign]
     if settings.api_proxies:
         app.wsgi_app = TrustedProxies(app.wsgi_app, settings.api_proxies)  # type: ignore[method-assign]
     first = [*first, *(create(app) for create in beside)]

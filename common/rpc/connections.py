@@ -41,11 +41,19 @@ class RpcConnection:
     """
 
     def __init__(
-        self, address: str, secret: str, service: str, patience: float, tls: ssl.SSLContext | None = None
+        self,
+        address: str,
+        secret: str,
+        service: str,
+        patience: float,
+        tls: ssl.SSLContext | None = None,
+        *,
+        private_networks: tuple[str, ...] = (),
     ) -> None:
         self.address = address
         sock = dial(address, secret, service, tls)
-        self._private, self._connection = is_private(sock), connection(sock, patience)
+        self._private = is_private(sock, private_networks)
+        self._connection = connection(sock, patience)
 
     @property
     def usable(self) -> bool:
@@ -63,7 +71,8 @@ class RpcConnection:
         if not self._private and "value" in arguments.get(SECRET, ()):
             raise Rejected(
                 f"the value was not sent to the task-manager at {self.address}, because RPC has no TLS. "
-                "Set DTS_RPC_CA and DTS_RPC_CERTIFICATE; `dts docs secrets` explains it"
+                "Set DTS_RPC_CA and DTS_RPC_CERTIFICATE, or DTS_PRIVATE_NETWORKS if nobody else can read that network; "
+                "`dts docs secrets` explains it"
             )
         body = encode_request({**arguments, EXPOSED: True} if caller.get().exposed else arguments)
         try:

@@ -3,7 +3,7 @@
 import socket
 import ssl
 from functools import lru_cache
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 
 EXPOSED = "exposed"
 """The argument of a call which says that an earlier hop of its request was not private."""
@@ -11,8 +11,8 @@ SECRET = "secret_change"  # noqa: S105
 """The name of the argument that has the value of a secret. A call with it is only sent on a private connection."""
 
 
-def is_private(sock: socket.socket) -> bool:
-    """Return whether a connection uses TLS or stays on this machine."""
+def is_private(sock: socket.socket, networks: tuple[str, ...] = ()) -> bool:
+    """Return whether a connection uses TLS, stays on this machine, or has its peer in one of the private networks."""
     if isinstance(sock, ssl.SSLSocket) or sock.family == socket.AF_UNIX:
         return True
     try:
@@ -20,7 +20,18 @@ def is_private(sock: socket.socket) -> bool:
     except OSError:
         return False
     # A connection to one of the machine's own addresses uses the loopback interface, too.
-    return own == peer or is_loopback(peer)
+    return own == peer or is_loopback(peer) or is_declared_private(peer, networks)
+
+
+@lru_cache(256)
+def is_declared_private(address: str, networks: tuple[str, ...]) -> bool:
+    """Return whether a text is an IP address in one of these networks, other than a loopback address."""
+    try:
+        parsed = ip_address(address)
+    except ValueError:
+        return False
+    parsed = getattr(parsed, "ipv4_mapped", None) or parsed
+    return not parsed.is_loopback and any(parsed in ip_network(network) for network in networks)
 
 
 def is_loopback(address: str) -> bool:

@@ -71,6 +71,7 @@ class RpcServer(Service):
         clock: Clock,
         *,
         tls: ssl.SSLContext | None = None,
+        private_networks: tuple[str, ...] = (),
     ) -> None:
         if not secret:
             raise BadSetting(
@@ -79,6 +80,7 @@ class RpcServer(Service):
             )
         self._secret, self._service, self._methods, self._clock = secret, service, methods, clock
         self._tls = tls
+        self._private_networks = private_networks
         self._leaving = threading.Event()
         self._calls = _Calls()
         host, _, port = listen.rpartition(":")
@@ -117,7 +119,8 @@ class RpcServer(Service):
                 # At shutdown this one has to be closed.
                 self._server.clients.add(sock)
             server_handshake(sock, self._secret, self._service)
-            connection(sock, READ_TIMEOUT, partial(self.answer, exposed=not is_private(sock))).serve_all()
+            exposed = not is_private(sock, self._private_networks)
+            connection(sock, READ_TIMEOUT, partial(self.answer, exposed=exposed)).serve_all()
         except HandshakeFailed as error:
             log.warning("a connection was refused: %s", error)
         except Exception as error:  # noqa: BLE001

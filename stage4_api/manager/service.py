@@ -43,7 +43,14 @@ class ManagerClient(RpcClient):
         within = settings.rpc_timeout
         files = settings.tls("rpc")
         tls = files.client() if files else None
-        dial = partial(RpcConnection, secret=settings.rpc_secret, service=TASK_MANAGER, patience=within, tls=tls)
+        dial = partial(
+            RpcConnection,
+            secret=settings.rpc_secret,
+            service=TASK_MANAGER,
+            patience=within,
+            tls=tls,
+            private_networks=settings.private_networks,
+        )
         super().__init__(self._found, dial, within, clock, encrypted=tls is not None)
 
     def sibling(self) -> RpcClient:

@@ -22,7 +22,15 @@ def rpc_services(resources: Resources, methods: Methods) -> Sequence[Service]:
     settings = resources.settings
     files = resources.settings.tls("rpc")
     tls = files.server() if files else None
-    server = RpcServer(settings.rpc_listen, settings.rpc_secret, TASK_MANAGER, methods, resources.clock, tls=tls)
+    server = RpcServer(
+        settings.rpc_listen,
+        settings.rpc_secret,
+        TASK_MANAGER,
+        methods,
+        resources.clock,
+        tls=tls,
+        private_networks=settings.private_networks,
+    )
     address = settings.rpc_advertise or server.address
     registration = ProviderRegistration(resources.registry, TASK_MANAGER, address, resources.member, resources.boot)
     # The services start in this order and stop in reverse, so callers find the task-manager only while it answers.

@@ -7,6 +7,9 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from common.domain.errors import BadSetting
 
+PROXY_ADDRESS = "dts.proxy_address"
+"""The key in the WSGI environment that keeps the original REMOTE_ADDR."""
+
 
 class TrustedProxies:
     """A WSGI middleware. Raises BadSetting if a proxy is neither an IP address nor a network."""
@@ -21,6 +24,7 @@ class TrustedProxies:
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         with suppress(ValueError):
             if self._is_proxy(environ.get("REMOTE_ADDR", "")):
+                environ[PROXY_ADDRESS] = environ["REMOTE_ADDR"]
                 # The proxy adds the last entry. Its client may have invented the others.
                 last = environ.get("HTTP_X_FORWARDED_FOR", "").rpartition(",")[2].strip()
                 without_zone = last.partition("%")[0]

@@ -21,6 +21,9 @@ services:
     # to get HTTPS, and change the health check.
     command: [--data, /var/lib/dts/server, --listen, "0.0.0.0:8080", --behind-proxy]
     ports: ["127.0.0.1:8080:8080"]
+    environment:
+      # Secrets may cross the bridge without TLS. The published port arrives from there, or from Docker Desktop's gateway.
+      DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.85}.0/24,192.168.65.1
     # The agent's id, which must stay the same in a new container.
     hostname: dts-server
     volumes: ["data:/var/lib/dts"]
@@ -38,6 +41,11 @@ services:
       interval: 10s
       timeout: 5s
       start_period: 30s
+
+networks:
+  default:
+    # Set SUBNET if one of your networks has these addresses.
+    ipam: {config: [{subnet: "${SUBNET:-172.29.85}.0/24"}]}
 
 volumes:
   data:

@@ -41,7 +41,8 @@ x-dts: &dts
     zookeeper-2: {condition: service_healthy}
     kafka: {condition: service_healthy}
   healthcheck:
-    test: [CMD, python, -c, "import urllib.request as u; u.urlopen('http://127.0.0.1:9464/healthz', timeout=3)"]
+    # No argument may contain a blank, because podman splits it there.
+    test: [CMD, curl, -fsS, --noproxy, 127.0.0.1, "http://127.0.0.1:9464/healthz"]
     interval: 10s
     timeout: 5s
     retries: 6
@@ -61,7 +62,9 @@ x-settings: &settings
   DTS_KAFKA_PASSWORD: ${DTS_KAFKA_PASSWORD:?set it in .env, see compose.env.example}
   DTS_RPC_SECRET: ${DTS_RPC_SECRET:?set it in .env, see compose.env.example}
   DTS_METRICS_LISTEN: 0.0.0.0:9464
-  # For tasks with `submits`: the address at which they reach the APIs. Their tokens also need TLS for RPC.
+  # Secrets may cross the bridge without TLS. Published ports arrive from there, or from Docker Desktop's gateway.
+  DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.84}.0/24,192.168.65.1
+  # For tasks with `submits`: the address at which they reach the APIs.
   #DTS_API_URL_FOR_TASKS: http://api-1:8080,http://api-2:8080
 
 # Only task-managers open the archive and decrypt secrets. On one machine they can share a folder; several need S3.

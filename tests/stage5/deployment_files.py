@@ -27,7 +27,8 @@ def variables(path: Path) -> dict[str, str]:
 
 
 def filled(text: str) -> str:
-    """Replace each ${NAME:?…} by a value."""
+    """Replace each ${NAME:?…} by a value, and ${SUBNET:-…} by its default."""
+    text = re.sub(r"\$\{SUBNET:-(.*?)\}", r"\1", text)
     return re.sub(r"\$\{(\w+)[^}]*\}", r"value-of-\1", text)
 
 

@@ -8,6 +8,7 @@ fields, by subject.
 import os
 import re
 from collections.abc import Mapping
+from ipaddress import ip_network
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
@@ -59,6 +60,14 @@ class Settings(
     @classmethod
     def _in_lower_case(cls, words: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(word.lower() for word in words)
+
+    @field_validator("private_networks")
+    @classmethod
+    def _networks(cls, networks: tuple[str, ...]) -> tuple[str, ...]:
+        try:
+            return tuple(str(ip_network(network)) for network in networks)
+        except ValueError as error:
+            raise ValueError(f"{error}; write 10.0.0.9 or 10.0.0.0/24") from error
 
     @field_validator("registry", "bus")
     @classmethod

@@ -26,6 +26,11 @@ class ApiSettings:
     )
     rpc_key: Path | None = Field(None, description="PEM file of that certificate's key, without a password")
     rpc_timeout: float = Field(5.0, gt=0, le=600, description="the time limit for an RPC call")
+    private_networks: tuple[str, ...] = Field(
+        (),
+        description="addresses or networks whose traffic nobody else can read, like a bridge of containers, "
+        "comma-separated; secrets may cross them without TLS",
+    )
     secret_keys: Path | None = Field(
         None,
         description="the task-managers' file with the keys that encrypt secrets; `dts server` makes its own",

@@ -87,7 +87,7 @@ class SecretGate:
         if names and caller.get().exposed:
             raise SecretError(
                 f"the secret {names[0]} can't be sent to {agent}, because a connection on the way has no TLS. "
-                "`dts docs secrets` says where it is needed"
+                "Turn TLS on, or set DTS_PRIVATE_NETWORKS; `dts docs secrets` says where"
             )
         origin = Origin.of(task.trust.origin)
         built_at = StoredTask(fields).built_at or task.created_at

@@ -20,7 +20,7 @@ from stage5_ops.access.secrets.documents import RemovedSecret, RotationState, Se
 from stage5_ops.access.secrets.models import MAX_VALUE, NAME, SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.store import SecretError
-from stage5_ops.access.secrets.transport import is_confidential
+from stage5_ops.access.secrets.transport import advice, is_confidential
 from stage5_ops.base.current_api import current_api
 
 _IDS = {"name": (NAME, "secret")}
@@ -47,13 +47,13 @@ def list_secrets(context: Context, _: Request) -> Reply:
 
 
 def put_secret(context: Context, request: Request) -> Reply:
-    """Create a secret, or change its value or who may use it. A value is only accepted over TLS or loopback."""
+    """Create a secret, or change its value or who may use it. A value needs TLS, loopback or a private network."""
     name = request.path["name"]
     if request.body.value is not None and not is_confidential(flask.request.environ):
         raise Problem(
             SECRET_REFUSED,
             "the value was not stored, because it came over the network without TLS; others may have read it. "
-            "Use https:// all the way to this API",
+            + advice(flask.request.environ),
         )
     with _refusals():
         stored = StoreSecrets.on(context.service).put_secret(name, request.body, request.by)

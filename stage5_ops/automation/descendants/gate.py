@@ -31,6 +31,6 @@ class TokenGate(SecretGate):
         if caller.get().exposed:
             raise SecretError(
                 f"the token of `submits` can't be sent to {agent}, because a connection on the way has no TLS. "
-                "`dts docs secrets` says where it is needed"
+                "Turn TLS on, or set DTS_PRIVATE_NETWORKS; `dts docs secrets` says where"
             )
         return SecretValues({**(values or {}), ATTEMPT_TOKEN: self._tokens.create(task.task_id, task.attempt)})
