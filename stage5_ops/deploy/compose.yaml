@@ -18,6 +18,8 @@
 #
 #   git archive HEAD | docker build -f stage5_ops/deploy/Dockerfile -t dts:local -
 #   cd ~/dts-compose && docker compose up -d
+#
+# The console is at http://127.0.0.1:8080. For other machines, put a proxy with HTTPS on this one: see nginx/dts.conf.
 name: dts
 
 x-quiet: &quiet

@@ -18,7 +18,7 @@ SECTIONS = {
     "Connection to ZooKeeper": "zookeeper",
     "Connection to Kafka": "kafka",
     "Parts of your own": "registry bus",
-    "RPC": "rpc secret",
+    "RPC": "rpc private secret",
     "REST API": "api oidc",
     "Notifications": "notify problem console smtp",
     "Metrics and logs": "ping metrics prometheus grafana log",

@@ -22,7 +22,8 @@ from tests.support.doc_pages import ROOT
 COMPOSE = documents(DEPLOY / "compose.yaml")[0]
 OURS = {name: one for name, one in COMPOSE["services"].items() if str(one.get("image", "")).startswith("dts:")}
 UNITS = sorted((DEPLOY / "systemd").glob("*.service"))
-MANIFESTS = [one for path in sorted((DEPLOY / "kubernetes").glob("*.yaml")) for one in documents(path)]
+RESOURCES = documents(DEPLOY / "kubernetes" / "kustomization.yaml")[0]["resources"]
+MANIFESTS = [one for name in RESOURCES for one in documents(DEPLOY / "kubernetes" / name)]
 WORKLOADS = {one["metadata"]["name"]: one for one in MANIFESTS if one["kind"] in ("Deployment", "StatefulSet")}
 DRAINED = Settings.model_fields["drain"].default + Settings.model_fields["grace"].default
 
@@ -52,6 +53,11 @@ def test_every_role_in_compose_has_the_settings_to_start(name: str) -> None:
     assert bool(settings.archive_url) == bool(settings.secret_keys) == (role == "manager")
     if role == "agent":
         assert int(service["stop_grace_period"].rstrip("s")) > DRAINED
+
+
+def test_health_checks_in_compose_survive_podman_splitting_them_at_blanks() -> None:
+    checks = [service["healthcheck"]["test"] for service in COMPOSE["services"].values() if "healthcheck" in service]
+    assert not [word for check in checks if check[0] == "CMD" for word in check if " " in word]
 
 
 def test_compose_contains_no_secrets_and_is_reachable_only_from_this_machine() -> None:
@@ -206,7 +212,8 @@ def test_example_files_list_existing_settings_without_secrets(path: str) -> None
     found = variables(DEPLOY / path)
     assert found
     assert set(found) <= SETTINGS
-    assert not {name for name, value in found.items() if value and re.search("PASSWORD|SECRET$|AUTH|TOKEN$|KEY$", name)}
+    values = {name for name, value in found.items() if value and not value.startswith("/etc/dts/")}
+    assert not {name for name in values if re.search("PASSWORD|SECRET$|AUTH|TOKEN$|KEY$", name)}
 
 
 @pytest.mark.parametrize("path", ["systemd/manager.env.example", "kubernetes/archive.env.example"])
@@ -233,7 +240,7 @@ def test_kubernetes_runs_every_role() -> None:
     }
     assert WORKLOADS["dts-agent"]["kind"] == "StatefulSet"
     listed = documents(DEPLOY / "kubernetes" / "kustomization.yaml")[0]
-    assert set(listed["resources"]) == {p.name for p in (DEPLOY / "kubernetes").glob("*.yaml")} - {"kustomization.yaml"}
+    assert {*RESOURCES, "kustomization.yaml", "tls.yaml"} == {p.name for p in (DEPLOY / "kubernetes").glob("*.yaml")}
     assert (DEPLOY / "kubernetes" / listed["configMapGenerator"][0]["envs"][0]).exists()
 
 

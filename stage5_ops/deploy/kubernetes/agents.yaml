@@ -49,6 +49,7 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: DTS_METRICS_ADVERTISE, value: "$(POD_IP):9464"}
+            # Change it together with the memory limit below, which allows about 500 MiB for each slot.
             - {name: DTS_SLOTS, value: "4"}
           envFrom:
             - configMapRef: {name: dts-settings}

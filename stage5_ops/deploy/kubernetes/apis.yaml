@@ -1,4 +1,4 @@
-# APIs, two or more. The Ingress or Gateway in front of the service terminates TLS.
+# APIs, two or more. With tls.yaml they serve HTTPS, also to the Ingress or Gateway in front of the service.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

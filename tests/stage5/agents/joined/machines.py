@@ -54,9 +54,13 @@ class Network:
         """Return the words before a command that run it on this machine. Unlike `ip netns exec`, they keep cgroups."""
         return ["nsenter", f"--net=/run/netns/{self._prefix}-{name}"]
 
+    def variables(self, name: str) -> dict[str, str]:
+        """Return the variables with which tests.stage5.processes starts a process on this machine."""
+        return {"TEST_NETWORK": f"/run/netns/{self._prefix}-{name}"}
+
     def dts(self, name: str, words: Words, env: dict[str, str], given: str = "") -> subprocess.CompletedProcess[str]:
         """Run a command of dts on this machine."""
-        return run_dts(words, env | {"TEST_NETWORK": f"/run/netns/{self._prefix}-{name}"}, Path("/"), given)
+        return run_dts(words, env | self.variables(name), Path("/"), given)
 
     def run(self, name: str, command: str) -> str:
         return subprocess.check_output([*self.on(name), *command.split()], text=True)
