@@ -36,6 +36,7 @@ def start(
     with log.open("ab") as stdout, (errors or log).open("ab") as stderr:
         if _can_fork(env) and not wrapper:
             return FORKS.start(list(map(str, words)), env, cwd, stdout.fileno(), stderr.fileno())
+        assert "TEST_NETWORK" not in env, "only a fork enters that network"
         return subprocess.Popen(
             [*wrapper, *COMMANDS[str(words[0])], *words[1:]],
             env=env,

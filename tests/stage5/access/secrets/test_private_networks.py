@@ -29,7 +29,8 @@ def answer(networks: tuple[str, ...], peer: str, headers: dict[str, str]) -> str
 @pytest.mark.parametrize(("file", "service"), [("compose.server.yaml", "server"), ("compose.yaml", "api-1")])
 def test_a_published_port_takes_secrets_only_from_its_machine_or_through_https(file: str, service: str) -> None:
     [compose] = documents(DEPLOY / file)
-    networks = loaded(compose["services"][service]["environment"]).private_networks
+    declared = compose["services"][service]["environment"]["DTS_PRIVATE_NETWORKS"]
+    networks = loaded({"DTS_PRIVATE_NETWORKS": declared}).private_networks
     [bridge] = compose["networks"]["default"]["ipam"]["config"]
     gateway = str(ip_network(filled(bridge["subnet"]))[1])
 
