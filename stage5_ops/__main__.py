@@ -57,6 +57,7 @@ from stage5_ops.agents.output.store import PaceStore
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
 from stage5_ops.agents.submits.wiring import support_submits
+from stage5_ops.agents.unreachable.agent.container import lock_if_main_process
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
@@ -309,7 +310,7 @@ main = stage(
     "stage5_ops",
     "Stage 5 of dts: stage 4 with metrics, alerts and a web console.\n\nEach process serves GET /metrics at "
     f"DTS_METRICS_LISTEN, by default only to this machine.\n\n{SERVERS}",
-    agent(ASSIGNED, compose_agent, ZOOKEEPER, KAFKA, log_form="json"),
+    agent(ASSIGNED, compose_agent, ZOOKEEPER, KAFKA, log_form="json", before_fence=lock_if_main_process),
     process("scheduler", compose_scheduler, KAFKA, log_form="json"),
     process("manager", compose_manager, KAFKA, more=RPC, log_form="json"),
     process("api", compose_api, more="GET / is the web console.", log_form="json"),

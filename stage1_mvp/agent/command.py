@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import click
@@ -30,6 +31,9 @@ Compose = Callable[[Settings, Callable[..., Redis], Signals, FenceLink], running
 Run = Callable[[Settings, Callable[..., Redis], Signals, FenceLink], None]
 """A function that runs an agent until it is stopped. It takes the same arguments as `Compose`."""
 
+BeforeFence = Callable[[Path], None]
+"""A function that is called once with the agent's home, in the process that then becomes the fence."""
+
 ASSIGNED = "Run an agent. It runs the tasks that the leading scheduler assigns to it."
 ABOUT = """
 
@@ -52,16 +56,24 @@ OPTIONS = (
 )
 
 
-def agent(about: str, compose: Compose, *options: Option, log_form: logs.Format = "text") -> click.Command:
+def agent(
+    about: str,
+    compose: Compose,
+    *options: Option,
+    log_form: logs.Format = "text",
+    before_fence: BeforeFence | None = None,
+) -> click.Command:
     """Return the command that runs an agent. `log_form` is used if the settings choose no format."""
 
     def run(**flags: Any) -> None:
-        start_agent(partial(run_agent, compose), log_form=log_form, **flags)
+        start_agent(partial(run_agent, compose), log_form=log_form, before_fence=before_fence, **flags)
 
     return command("agent", about + ABOUT, run, *OPTIONS, *options)
 
 
-def start_agent(run: Run, *, fence: bool, log_form: logs.Format = "text", **flags: Any) -> None:
+def start_agent(
+    run: Run, *, fence: bool, log_form: logs.Format = "text", before_fence: BeforeFence | None = None, **flags: Any
+) -> None:
     """Load the settings, start the fence if `fence` is set, and call `run` in the agent's process.
 
     `flags` are the command's options, which override the settings. Raises StartupError.
@@ -74,6 +86,8 @@ def start_agent(run: Run, *, fence: bool, log_form: logs.Format = "text", **flag
         # The executors are loaded only to check them. Each boot loads its own.
         load_executors(settings.executors, ExecutorContext(settings.home))
         running.setup_logging(settings, "agent", log_form=log_form)
+        if before_fence:
+            before_fence(settings.home)
         # From here on, this code runs in a child process, whose parent is the fence.
         fence_link = start_fence() if fence else FenceLink()
         make_undumpable()

@@ -19,6 +19,7 @@ from stage5_ops.agents.joined.boot import compose
 from stage5_ops.agents.joined.client import Revoked
 from stage5_ops.agents.joined.http import Connection
 from stage5_ops.agents.submits.executor import FindApi
+from stage5_ops.agents.unreachable.agent.container import lock_if_main_process
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.base.agent_api.protocol import MAX_SLOTS
 
@@ -42,6 +43,7 @@ def run_joined(
     """
     check_settings(settings)
     running.setup_logging(settings, "agent")
+    lock_if_main_process(settings.home)
     fence_link = start_fence()
     if sys.platform.startswith("linux"):
         make_undumpable()

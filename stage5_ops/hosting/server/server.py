@@ -27,6 +27,7 @@ from stage1_mvp.agent.safety.init import fork_from_init
 from stage5_ops.access.secrets.server import ensure_key_file
 from stage5_ops.access.tokens.store import create_admin_token, new_secret
 from stage5_ops.agents.enrollment.join_token_store import JoinTokens
+from stage5_ops.agents.unreachable.agent.container import is_main_process, lock_container
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.base.data_directory import SECRET_KEYS, SERVER, DataDirectory
 from stage5_ops.base.files import write_private
@@ -97,6 +98,8 @@ class Server:
         )
         self._reserve = DiskReserve(directory, settings)
         self._runs_agent = options.agent and not options.separate_agent
+        # Before `fork_from_init`, which leaves a process 1 behind that exits with the server.
+        self._is_main_process = is_main_process()
         self._agent: LocalIdentity | None = None
         self._agent_notes: list[str] = []
         self._served = False
@@ -248,6 +251,8 @@ class Server:
             return
         self._served = True
         if self._agent and self._runs_agent:
+            if self._is_main_process:
+                lock_container(settings.home)
             # Only now, because it would warn that the API is away.
             agent = partial(run_agent, data, self._agent, settings, cgroup)
             supervisor.add(Part("agent", agent, STOP_WITHIN + settings.drain + settings.grace))

@@ -7,9 +7,10 @@ The store releases the `wait` attempts of a boot only on such a proof, so only w
 | `agent` | the boot ended its tasks itself, and wrote that down |
 | `fence` | its fence killed all its descendants |
 | `reboot` | it ran on this machine, which was restarted since |
-| `recovery` | it is dead, had control groups, and these are empty now |
+| `recovery` | it is dead, had control groups, and these are empty now; or its container has ended |
 
-A copy of the file proves only the first two, because the original boot may still run.
+A copy of the file proves only the first two, because the original boot may still run. Servers refuse a lease
+with a proof whose name they don't know, so the end of a container has no name of its own.
 """
 
 import contextlib
@@ -25,6 +26,7 @@ from common.executors.containment.escapes import abandoned_processes
 from common.executors.containment.orphans import kill_marked
 from common.executors.containment.stale_groups import OWN, PREFIX, kill_groups
 from stage1_mvp.agent.safety.fence import KillResult
+from stage5_ops.agents.unreachable.agent.container import has_ended, own_lock
 from stage5_ops.agents.unreachable.agent.machine import MachineIdentity
 
 log = logging.getLogger("dts.outage")
@@ -44,6 +46,12 @@ class _Record:
     groups: Sequence[str] = ()
     ended: str = ""
     """The proof, once there is one."""
+    container: str = ""
+    """The id of its container's lock."""
+
+    def to_json(self) -> str:
+        # Older agents ignore a record with a field that they don't know, so it has only those that it needs.
+        return json.dumps({name: value for name, value in asdict(self).items() if value})
 
 
 class BootRecords:
@@ -77,8 +85,13 @@ class BootRecords:
             self._directory.mkdir(0o700, parents=True, exist_ok=True)
             self._lock = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
             fcntl.flock(self._lock, fcntl.LOCK_EX)
-            record = _Record(**asdict(self._identity), inode=os.fstat(self._lock).st_ino, groups=list(map(str, groups)))
-            os.write(self._lock, json.dumps(asdict(record)).encode())
+            record = _Record(
+                **asdict(self._identity),
+                inode=os.fstat(self._lock).st_ino,
+                groups=list(map(str, groups)),
+                container=own_lock(self._directory.parent),
+            )
+            os.write(self._lock, record.to_json().encode())
             # It is needed most after a power cut.
             os.fsync(self._lock)
         except OSError as error:
@@ -118,7 +131,7 @@ class BootRecords:
             else:
                 proof = ""
         if proof:
-            _note(path, replace(record, ended=proof))
+            _note(path, replace(record, ended=proof, container=""))
         return proof
 
     def _of_dead_boot(self, boot: str, record: _Record, began: float) -> str:
@@ -127,6 +140,9 @@ class BootRecords:
             return ""
         if record.kernel != here.kernel:
             return "reboot" if here.machine and record.machine == here.machine else ""
+        if record.container and has_ended(self._directory.parent, str(record.container)):
+            log.info("the container of the earlier boot %s has ended, and so have its tasks", boot)
+            return "recovery"
         # Tasks may be able to write to the file, so only groups with this boot's name are touched.
         groups = [Path(group) for group in record.groups if Path(group).name == f"{PREFIX}{boot}"]
         if not groups or record.namespace != here.namespace:
@@ -165,6 +181,6 @@ def _note(path: Path, record: _Record) -> None:
     new = path.with_suffix(".new")
     with contextlib.suppress(OSError):
         before = path.stat()
-        new.write_text(json.dumps(asdict(record)))
+        new.write_text(record.to_json())
         os.utime(new, ns=(before.st_atime_ns, before.st_mtime_ns))
         new.replace(path)
