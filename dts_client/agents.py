@@ -59,13 +59,14 @@ class Agents:
         """End the access of a joined agent at once. Returns whether an agent has joined with this name."""
         return self._revoke("POST", f"{item_path('/api/v1/agents', agent)}/revoke")
 
-    def declare_agent_lost(self, agent: str, *, dry_run: bool = False) -> Document | None:
+    def declare_agent_lost(self, agent: str, *, dry_run: bool = False, spare: str = "") -> Document | None:
         """Say that an agent's machine is off, which releases the `tasks` with `on_agent_lost="wait"` that wait for it.
 
         If they still run there, they then run twice at once. With `dry_run` it only lists them. Returns None if there
-        is no such agent. Raises Refused if it has a lease.
+        is no such agent. Raises Refused if it has a lease, unless `spare` is the `boot` that a dry run has returned.
+        Then it releases only the tasks of earlier boots.
         """
-        return lost_agent(self._http, agent, declare=not dry_run)
+        return lost_agent(self._http, agent, declare=not dry_run, spare=spare)
 
     def loans(self) -> list[Document]:
         """Return the machines that are offered or lent by your projects, or to them."""
@@ -97,10 +98,11 @@ def change_owners(http: Http, verb: str, agent: str, project: str) -> Document:
     return http.ask("POST", path, {"project": project}, again=verb != "unshare")
 
 
-def lost_agent(http: Http, agent: str, *, declare: bool) -> Document | None:
+def lost_agent(http: Http, agent: str, *, declare: bool, spare: str = "") -> Document | None:
     """Like Agents.declare_agent_lost. Internal."""
+    query = [("spare", spare)] if spare and declare else []
     try:
-        return http.ask("POST" if declare else "GET", f"{item_path('/api/v1/agents', agent)}/lost")
+        return http.ask("POST" if declare else "GET", f"{item_path('/api/v1/agents', agent)}/lost", query=query)
     except Refused as error:
         # The 404 may be for the route, because the API is older.
         if error.status != 404 or agent in {one["agent"] for one in http.ask("GET", "/api/v1/agents")["agents"]}:

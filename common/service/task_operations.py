@@ -174,6 +174,13 @@ class StoreTaskOperations(Operations):
             holders = stage5.SLOT_HOLDERS.target(self._store, task_id)
             if holders:
                 decision["heldBy"] = holders
+        if task.unreachable_since and self._store.leases([task.agent])[task.agent].get("boot", task.boot) != task.boot:
+            decision["because"] = phrase(
+                "unproved",
+                "its agent has started again, and can neither stop the command nor prove that it has ended. No other "
+                "attempt starts until the time limit has passed. If it has certainly ended, run `dts agent lost {}`",
+                task.agent,
+            )
         # The leader looks for an agent only when the rate allows a start.
         waits_for_rate = find_phrase(decision.get("because", ""), "rate-wait")
         if waits_for_rate and not stage5.HAS_AGENT.target(self._store, task):

@@ -137,7 +137,7 @@ UNPLACED = Rule(
 UNREACHABLE = Rule(
     "unreachable agents",
     "no task waits for an unreachable agent",
-    "it may still run there: bring the agent back or, if its machine is off, run `dts agent lost ID`",
+    "it may still run there: bring the agent back or, if it has certainly ended, run `dts agent lost ID`",
     verdict=Verdict.WARN,
 )
 RETENTION = Rule(

@@ -6,6 +6,7 @@ The declaration of an operation says how its arguments and its result are sent; 
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 from common.clock import Clock
@@ -69,7 +70,9 @@ def methods(service: TaskService) -> Methods:
     """Return the RPC methods that a task-manager serves, by name."""
 
     def serve(method: Callable[..., Any], call: CallSpec, parameters: Parameters, payload: Mapping[str, Any]) -> Any:
-        arguments = [codec.read(payload[name]) for name, codec in parameters]
+        # An older caller leaves out the last arguments, which have defaults.
+        sent = takewhile(lambda parameter: parameter[0] in payload, parameters)
+        arguments = [codec.read(payload[name]) for name, codec in sent]
         result = call.result.write(method(*arguments))
         if call.changes:
             # Tests can crash the process here: the change is stored, but the caller has no answer yet.

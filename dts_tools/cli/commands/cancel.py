@@ -14,8 +14,11 @@ from dts_tools.cli.task_actions import BY, Outcome, change_runs, outcomes_of, pr
 from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
+    from common.features.workflows.answers import StepDocument
     from dts_tools.cli.connection import TaskConnection
 
+_MOST_READ = 20
+"""How many running steps of a cancelled workflow are checked for an unreachable agent."""
 _CANCELLED = {
     "OK": (ExitCode.OK, "cancelled"),
     "REQUESTED": (ExitCode.OK, "requested: its agent is stopping it"),
@@ -61,8 +64,10 @@ def _cancel_tasks(connection: "TaskConnection", task_ids: Sequence[str], *, as_j
     answers, reasons = connection.tasks.cancel(task_ids, BY), {}
     with suppress(DtsError):  # These reads only improve the texts.
         for task_id, answer in zip(task_ids, answers, strict=True):
-            task = connection.tasks.get(task_id) if answer == "REQUESTED" and not as_json else None
-            if task and task.status in ("SUCCESS", "FAILED") and not task.cancel_requested:
+            task = connection.tasks.get(task_id) if answer in ("REQUESTED", "SAME") and not as_json else None
+            if task and task.unreachable_since:
+                reasons[task_id] = f"requested, but {_out_of_reach('it', task.agent)}"
+            elif task and answer == "REQUESTED" and task.status in ("SUCCESS", "FAILED") and not task.cancel_requested:
                 reasons[task_id] = "requested: it has ended, and its descendants are being cancelled"
     return outcomes_of(task_ids, answers, _CANCELLED, reasons)
 
@@ -74,9 +79,27 @@ def _cancel_workflow(connection: "TaskConnection", workflow_id: str, *, always: 
     if not Status(found["status"]).final:
         answer = connection.tasks.cancel_workflow(workflow_id, BY, "" if always or found["cancelled"] else "always")
         text = "is cancelled." + (" Running tasks are stopped by their agents." if answer is Answer.REQUESTED else "")
+        if waiting := _waiting_step(connection, found["steps"]):
+            text = f"is cancelled, but {waiting}."
     elif found.get("inFamily"):
         connection.tasks.cancel_workflow(workflow_id, BY, "")
         answer, text = Answer.REQUESTED, "has ended. Any unfinished descendants of its tasks are being cancelled."
     else:
         answer, text = Answer.TERMINAL, f"has ended already: {found['status']}"
     return Outcome.of_workflow(workflow_id, answer, f"{workflow_id} {text}")
+
+
+def _waiting_step(connection: "TaskConnection", steps: Sequence["StepDocument"]) -> str:
+    """Return why one of these steps can't be stopped now, or ''."""
+    listed = [task for step in steps for task in step.get("tasks") or [step]]
+    running = [step for step in listed if step.get("status") == "RUNNING" and step.get("agent")]
+    with suppress(DtsError):  # These reads only improve the text.
+        for step in running[:_MOST_READ]:
+            task = connection.tasks.get(step["taskId"])
+            if task and task.unreachable_since:
+                return _out_of_reach(f"its step {step['name']}", task.agent)
+    return ""
+
+
+def _out_of_reach(what: str, agent: str) -> str:
+    return f"no agent can stop {what} now. If it has certainly ended, run `dts agent lost {agent}`"

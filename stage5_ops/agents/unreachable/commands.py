@@ -19,9 +19,9 @@ EFFECT = (
 )
 
 
-@click.command(short_help="Release the tasks that wait for a machine that is off.")
+@click.command(short_help="Release the tasks that wait for a lost machine or container.")
 @click.argument("agent", metavar="ID")
-@click.option("-y", "--yes", is_flag=True, help="Don't ask: the machine is certainly off.")
+@click.option("-y", "--yes", is_flag=True, help="Don't ask: the tasks have certainly ended.")
 @click.option("--dry-run", is_flag=True, help="Only list the tasks that would be released.")
 @json_option
 @tasks_option
@@ -33,6 +33,8 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
     time limit has passed. This command ends the wait. It lists the tasks and asks first. It needs the role admin, and
     is recorded in the audit log. The agent may start again later.
 
+    If the agent has started again, but can't prove that its earlier tasks have ended, only those are released.
+
     \b
     Examples:
       dts agent lost db1 --dry-run
@@ -40,7 +42,7 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
 
     \b
     Exit codes: 0 released, or no task waits · 2 not confirmed · 3 no such agent was ever here
-      4 refused: the agent is connected, or you are not an admin · 5 no server
+      4 refused: the agent is connected and has no such tasks, or you are not an admin · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
     from stage5_ops.agents.unreachable.documents import task_count
@@ -52,23 +54,35 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
         if task_count(found):
             print_note(EFFECT.format(agent=agent))
         if task_count(found) and not given["dry_run"]:
+            new_boot = found.get("boot", "")
             if not given["yes"]:
-                advice = f"If the machine of {agent} is certainly off, add --yes."
-                confirm(f"Is the machine of {agent} certainly off?", "nothing was released.", advice)
-            found = _ask(connection, agent, declare=True)
-            print_note(f"{agent} is declared lost. Released tasks: {task_count(found)}.")
+                _confirm(agent, restarted=bool(new_boot))
+            found = _ask(connection, agent, declare=True, spare=new_boot)
+            outcome = f"The new tasks of {agent} keep running" if new_boot else f"{agent} is declared lost"
+            print_note(f"{outcome}. Released tasks: {task_count(found)}.")
     if as_json:
         print_json(found)
 
 
-def _ask(connection: "TaskConnection", agent: str, *, declare: bool) -> Mapping[str, Any]:
-    """Preview or declare it. Raises NotFound, and Refused if the agent is connected."""
+def _confirm(agent: str, *, restarted: bool) -> None:
+    if restarted:
+        question = f"{agent} has started again. Have these earlier tasks certainly ended?"
+        advice = "If these tasks have certainly ended, for example with their container, add --yes."
+    else:
+        question = f"Is the machine of {agent} certainly off?"
+        advice = f"If the machine of {agent} is certainly off, add --yes."
+    confirm(question, "nothing was released.", advice)
+
+
+def _ask(connection: "TaskConnection", agent: str, *, declare: bool, spare: str = "") -> Mapping[str, Any]:
+    """Preview or declare it. Raises NotFound, and Refused if it would affect a connected boot."""
     from dts_client.agents import lost_agent
     from dts_client.http import Refused as ApiRefusal
+    from stage5_ops.agents.unreachable.documents import is_refused
     from stage5_ops.agents.unreachable.texts import still_connected
 
     try:
-        found = lost_agent(connection.http, agent, declare=declare)
+        found = lost_agent(connection.http, agent, declare=declare, spare=spare)
     except ApiRefusal as refusal:
         # The agent may have come back since the preview.
         if refusal.code == "AGENT_CONNECTED":
@@ -76,7 +90,9 @@ def _ask(connection: "TaskConnection", agent: str, *, declare: bool) -> Mapping[
         raise
     if found is None:
         raise NotFound(f"there has never been an agent {agent!r}; `dts agent list` shows the names")
-    if found["connected"]:
+    # An older server names no boot, and lists the tasks of the connected one too.
+    is_older = found["connected"] and not declare and "boot" not in found
+    if is_older or is_refused(found):
         raise Refused(still_connected(agent))
     return found
 

@@ -24,8 +24,15 @@ class LostAgent(TypedDict):
     connected: bool
     declared: bool
     tasks: list[WaitingTask]
+    boot: NotRequired[str]
+    """In the preview for a connected agent: its boot. The listed tasks are those of earlier boots."""
     guestTasks: NotRequired[int]
     """How many tasks of other projects wait for it too."""
+
+
+def is_refused(lost: Mapping[str, Any]) -> bool:
+    """Return whether the agent of a LostAgent is connected, and no task of an earlier boot is released."""
+    return bool(lost["connected"]) and not task_count(lost)
 
 
 def task_count(lost: Mapping[str, Any]) -> int:

@@ -1,12 +1,12 @@
 """The page of the console on which an admin declares an agent lost. Internal."""
 
-from flask import Response
+from flask import Response, request
 
 from common.features.operations.declarations import retry_once, role_of
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
-from stage5_ops.agents.unreachable.documents import LostAgent, task_count
+from stage5_ops.agents.unreachable.documents import LostAgent, is_refused, task_count
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
@@ -21,11 +21,12 @@ def show_waiting(visit: PageRequest) -> Response:
 def declare_lost(visit: PageRequest) -> Response:
     """Release the tasks that wait for an agent."""
     agent, service = _agent(visit), LostAgents.on(visit.context.service)
-    found = _known(agent, retry_once(lambda: service.declare_agent_lost(agent, visit.by)))
-    if found["connected"]:
+    spare = request.form.get("spare", "")[:128]
+    found = _known(agent, retry_once(lambda: service.declare_agent_lost(agent, visit.by, spare)))
+    if is_refused(found):
         return visit.then(f"/agents/{agent}/lost", FlashMessage("lost.refused", "note", {"agent": agent}))
     values = {"agent": agent, "n": str(task_count(found))}
-    return visit.then(f"/agents/{agent}", FlashMessage("lost.done", values=values))
+    return visit.then(f"/agents/{agent}", FlashMessage("lost.earlier.done" if spare else "lost.done", values=values))
 
 
 def _agent(visit: PageRequest) -> str:

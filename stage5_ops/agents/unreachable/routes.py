@@ -1,15 +1,25 @@
 """Declaring an agent lost, in the REST API. Internal."""
 
+from pydantic import BaseModel, ConfigDict, Field
+
 from stage4_api.api.operation_routes import plain_route
 from stage4_api.api.problems import AGENT_CONNECTED, NOT_FOUND, Problem
 from stage4_api.api.routes import ResponseSpec
-from stage5_ops.agents.unreachable.documents import LostAgent
+from stage5_ops.agents.unreachable.documents import LostAgent, is_refused
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.agents.unreachable.texts import still_connected
 
 
+class DeclareLost(BaseModel):
+    """Parameters for declaring an agent lost."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    spare: str = Field("", max_length=128, description="the `boot` of the preview: release only tasks of other boots")
+
+
 def _declared(result: LostAgent, agent: str) -> LostAgent:
-    if result["connected"]:
+    if is_refused(result):
         raise Problem(AGENT_CONNECTED, still_connected(agent))
     return result
 
@@ -24,6 +34,7 @@ ROUTES = [
         LostAgents.declare_agent_lost,
         ResponseSpec("The tasks that are released.", LostAgent),
         _declared,
+        query=DeclareLost,
         problems=(NOT_FOUND, AGENT_CONNECTED),
     ),
 ]

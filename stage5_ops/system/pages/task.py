@@ -23,6 +23,9 @@ def cancel(visit: PageRequest) -> Response:
     """Cancel the task. If it is already cancelled or ended, the page says so."""
     task_id = _id(visit)
     (answer,) = retry_once(lambda: visit.context.service.cancel([task_id], visit.by))
+    task = visit.context.service.get(task_id) if answer is Answer.REQUESTED else None
+    if task and task.unreachable_since:
+        return visit.then(f"/tasks/{task_id}", FlashMessage("lost.cancelled", "note"))
     return _done(visit, "cancel", task_id, answer)
 
 

@@ -162,7 +162,8 @@ def decision_view(decision: Explanation, task: Task) -> Explanation:
     if task.status is Status.PENDING or "chosen" not in decision:
         because = _why_waiting(because, own_workflow=bool(task.workflow))
     elif task.unreachable_since:
-        because = phrase("runner.unreachable", "its agent is unreachable, and the command may still be running there")
+        text = "its agent is unreachable or has started again, and the command may still be running there"
+        because = phrase("runner.unreachable", text)
     else:
         because = _CHOSEN
     return _only(decision, _DECISION) | {"because": because}

@@ -1,10 +1,13 @@
 """The console shows tasks that wait for an unreachable agent, and lets an admin declare it lost."""
 
 import pytest
+from click.testing import CliRunner
 
 from common.domain.result import Reason
 from common.features.task_hooks import STAGE_5_FIELDS
+from dts_tools.cli.root import root
 from tests.stage5.console.conftest import Browser, ConsoleBackend
+from tests.support.servers import SharedDatabase
 
 
 def cut_off(backend: ConsoleBackend) -> None:
@@ -39,3 +42,35 @@ def test_an_admin_declares_it_lost(backend: ConsoleBackend, browser: Browser) ->
     assert "Released tasks: 1." in browser.followed(browser.post("/agents/agent-1/lost")).text
     store = backend.store
     assert store.requeue(store.with_agent("agent-1"), Reason.AGENT_LOST, "leader") == [("OK", "PENDING")]
+
+
+def restart_without_proof(backend: ConsoleBackend) -> None:
+    cut_off(backend)
+    backend.agent()
+    backend.store.redis.hset(backend.keys.agent("agent-1"), "boot", "new")
+
+
+def test_a_button_ends_the_wait_for_an_earlier_boot(backend: ConsoleBackend, browser: Browser) -> None:
+    restart_without_proof(backend)
+    backend.service.find_problems(backend.store)
+    text = browser.followed(browser.post("/tasks/backup/cancel")).text
+    assert "Agent agent-1 has started again" in text
+    assert "no agent can stop the task" in text
+    assert "The agent is ending" not in text
+    assert 'name="spare" value="new"' in browser.get("/agents/agent-1/lost").text
+    assert "nothing was released" in browser.followed(browser.post("/agents/agent-1/lost")).text
+    assert "Released tasks: 1." in browser.followed(browser.post("/agents/agent-1/lost", spare="new")).text
+    store = backend.store
+    assert store.requeue(store.with_agent("agent-1"), Reason.AGENT_LOST, "leader") == [("OK", "CANCELLED")]
+
+
+def test_a_cancel_and_the_explanation_name_the_command_that_ends_the_wait(redis_at: SharedDatabase) -> None:
+    def dts(command: str) -> str:
+        return CliRunner().invoke(root, [*command.split(), "--redis-url", redis_at.url]).output
+
+    restart_without_proof(ConsoleBackend(redis_at.client()))
+    assert "its agent has started again" in dts("get backup --explain")
+    for _ in range(2):
+        assert "`dts agent lost agent-1`" in dts("cancel backup")
+    assert "nothing was released" in dts("agent lost agent-1")
+    assert "Released tasks: 1." in dts("agent lost agent-1 --yes")

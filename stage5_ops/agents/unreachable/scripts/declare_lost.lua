@@ -1,13 +1,15 @@
 -- declare_lost: an admin says that an agent's machine is off. Its running attempts with `onAgentLost: wait` may be
 -- taken back now, which the leading scheduler does. Their boots can't get a lease again.
+-- If the agent has started again, the admin names its new boot, which is spared even if it has just lost its lease.
 -- Returns {answer, task id, ...}
---         OK; SAME: no attempt waits, or all were declared lost before; STALE_STATE: the agent has a lease
+--         OK; SAME: no attempt waits, or all were declared lost before;
+--         STALE_STATE: a boot has the lease and is not spared
 local Time = require 'lib.time'
 
 local lease, held_tasks, evicted, task_prefix = unpack(KEYS, 8, 11)
-local agent, evicted_ms = ARGV[3], ARGV[4]
+local agent, evicted_ms, spared = unpack(ARGV, 3, 5)
 
-if redis.call('EXISTS', lease) == 1 then
+if redis.call('EXISTS', lease) == 1 and hmget(lease, 'boot') ~= spared then
   return { 'STALE_STATE' }
 end
 local answer = { 'SAME' }
@@ -15,7 +17,7 @@ for _, id in ipairs(redis.call('ZRANGE', held_tasks, 0, -1)) do
   local task = task_prefix .. id
   local status, on_lost, its_agent, boot, declared_by =
     hmget(task, 'status', 'onAgentLost', 'agent', 'boot', 'declaredLostBy')
-  if status == 'RUNNING' and on_lost == 'wait' and its_agent == agent then
+  if status == 'RUNNING' and on_lost == 'wait' and its_agent == agent and boot ~= spared then
     if not declared_by then
       redis.call('ZADD', evicted, Time.now + tonumber(evicted_ms), boot)
       redis.call('HSET', task, 'declaredLostBy', by)

@@ -200,6 +200,9 @@ def _subject(survey: Survey, requirements: Requirements, agent: str) -> str:
 def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iterator[Problem]:
     name = agent.name
     awaited = [waiting.task for waiting in tasks if waiting.task.unreachable_since] if agent.seen_at else []
+    if unproved := [waiting for waiting in tasks if _is_of_earlier_boot(waiting, agent)]:
+        yield holding_up(survey, _restarted(agent, max(waiting.task.wait_until for waiting in unproved)), unproved)
+        tasks = [waiting for waiting in tasks if not _is_of_earlier_boot(waiting, agent)]
     if awaited or agent.state is State.LOST:
         yield holding_up(survey, _lost(survey, agent, max((task.wait_until for task in awaited), default="")), tasks)
         yield from survey.reported(Kind.AGENT_UNREADY, name)
@@ -208,7 +211,25 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
     elif agent.state is State.UNKNOWN:
         survey.explained.update(waiting.run.member for waiting in tasks)
         for kind in (*AT_FAULT.values(), Kind.NO_AGENT_FITS, Kind.AGENT_FULL):
-            yield from survey.earlier(kind, name)
+            if not (unproved and kind is Kind.AGENT_LOST):
+                yield from survey.earlier(kind, name)
+
+
+def _is_of_earlier_boot(waiting: Waiting, agent: Agent) -> bool:
+    is_connected = bool(agent.lease.boot) and not agent.seen_at
+    return is_connected and bool(waiting.task.unreachable_since) and waiting.task.boot != agent.lease.boot
+
+
+def _restarted(agent: Agent, awaited_until: str) -> Problem:
+    name = agent.name
+    text = "Agent {} has started again, and can't prove that its earlier tasks have ended."
+    summary = phrase("found.unproved", text, name)
+    text = (
+        "They may still run, so dts waits until {}. If its old container is gone or its machine was restarted, "
+        "run `dts agent lost {}`. Its new tasks keep running."
+    )
+    advice = phrase("found.unproved-do", text, minute(awaited_until), name)
+    return Problem(Kind.AGENT_LOST, name, summary, advice, page=f"/agents/{name}/lost")
 
 
 def _unready(agent: Agent) -> Problem:

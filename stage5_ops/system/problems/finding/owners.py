@@ -48,7 +48,9 @@ def for_project(survey: Survey, problem: Problem) -> Problem | None:
         if not (problem.runs or problem.schedules):
             return None
         if problem.page == f"/agents/{problem.subject}/lost":
-            text = "The machine is lent by the project {}. If it is off, its admin can run `dts agent lost {}`."
+            text = (
+                "The machine is lent by the project {}. If the tasks are dead, its admin can run `dts agent lost {}`."
+            )
             advice = phrase("team.lent-lost", text, machine.owner, problem.subject)
             problem = replace(problem, page="/agents")
         # A machine that is full of the project's own tasks has the page of such a task.

@@ -56,9 +56,10 @@ GUARDS = (
         (
             "a connected agent can't be declared lost",
             "stage5_ops/agents/unreachable/scripts/declare_lost.lua",
-            "if redis.call('EXISTS', lease) == 1 then",
-            "if false then",
+            "if redis.call('EXISTS', lease) == 1 and",
+            "if false and",
         ),
+        ("the new boot is spared", "stage5_ops/agents/unreachable/scripts/declare_lost.lua", " and boot ~= spared", ""),
         ("a declaration counts for one attempt", WAIT, "'unreachableSince', 'declaredLostBy')", "'unreachableSince')"),
     ),
     *tested_by(

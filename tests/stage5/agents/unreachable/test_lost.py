@@ -13,6 +13,7 @@ from dts_client import Client
 from dts_client.errors import NotAllowed
 from dts_client.http import Refused
 from dts_tools.lab.until import until
+from stage4_api.manager.service import methods
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.base.confirmation import confirm
 from tests.stage5.agents.joined.servers import Site
@@ -53,6 +54,39 @@ def test_a_declaration_does_not_count_for_the_next_attempt(outage: Outage) -> No
     outage.cut_off()
     outage.scan()
     assert (outage.status(task), outage.task(task.task_id).attempt) == ("RUNNING", 2)
+
+
+@pytest.mark.parametrize("connected", [True, False])
+def test_the_new_boot_is_spared_even_if_it_is_cut_off_while_the_admin_decides(outage: Outage, connected: bool) -> None:
+    service = LostAgents(outage.store)
+    (old,) = outage.run()
+    outage.cut_off()
+    outage.boot("c")
+    task_ids = outage.submit(1, on_agent_lost="wait")
+    outage.store.promote("leader")
+    (new,) = outage.start(task_ids, "db1", "c")
+    preview = service.preview_agent_lost("db1")
+    assert preview
+    assert [task["taskId"] for task in preview["tasks"]] == [old.task_id]
+
+    for not_the_new_boot in ("", "b"):
+        service.declare_agent_lost("db1", "ann", not_the_new_boot)
+    outage.scan()
+    assert (outage.status(old), outage.status(new)) == ("RUNNING", "RUNNING")
+
+    if not connected:
+        outage.cut_off()
+    service.declare_agent_lost("db1", "ann", preview["boot"])
+    outage.scan()
+    assert (outage.status(old), outage.status(new)) == ("PENDING", "RUNNING")
+    assert outage.redis.zrange(outage.keys.evicted, 0, -1) == ["b"]
+
+
+def test_the_call_of_an_older_api_names_no_boot(outage: Outage) -> None:
+    outage.run()
+    outage.cut_off()
+    declare = methods(StoreService(outage.store, outage.ids))["declareAgentLost"]
+    assert declare({"agent": "db1", "by": "ann"})["declared"]
 
 
 @pytest.mark.long

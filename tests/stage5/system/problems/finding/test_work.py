@@ -104,6 +104,17 @@ def test_a_task_that_waits_for_an_unreachable_agent_is_a_problem_even_after_a_dr
     assert "`dts agent lost db1`" in problem.advice
 
 
+@pytest.mark.parametrize(("boot", "problems"), [("b", []), ("new", ["agent-lost:db1"])])
+def test_an_agent_that_is_back_is_a_problem_while_tasks_wait_for_another_boot(
+    system: Watched, boot: str, problems: list[str]
+) -> None:
+    system.run()
+    system.cut_off()
+    system.scan()
+    system.boot(boot)
+    assert [problem.id for problem in system.finder.find()] == problems
+
+
 def test_a_joined_agent_gets_a_minute_to_return_after_an_outage(system: Watched) -> None:
     system.boot("b", "far", joined="1")
     Presence(system.redis, system.keys).renew("far", "b", 60)
