@@ -29,3 +29,10 @@ class Admin:
 
     def declare_lost(self, agent: str) -> None:
         LostAgents(self._store).declare_agent_lost(agent, "admin")
+
+    def release_earlier_boots(self, agent: str) -> None:
+        """Do what `dts agent lost` does for an agent that has started again. Does nothing if it is not connected."""
+        operations = LostAgents(self._store)
+        preview = operations.preview_agent_lost(agent)
+        if preview and preview["connected"]:
+            operations.declare_agent_lost(agent, "admin", preview["boot"])

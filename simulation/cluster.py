@@ -115,13 +115,13 @@ class SimulatedMember:
             self._ended, self._fence = self._fence.end_all() or self._ended, None
             self.cluster.loop.at(self.cluster.loop.now + FENCE_RESTARTS, self.start)
 
-    def power_off(self) -> Callable[[], None]:
+    def power_off(self, proof: str = "reboot") -> Callable[[], None]:
         """End all processes of its machine. Returns a function that switches it on again."""
         self.off += 1
         # The fence dies too, and so proves nothing.
         self._fence = self._ended = None
         self.kill()
-        self.machine.power_off()
+        self.machine.power_off(proof)
 
         def power_on() -> None:
             self.off -= 1
@@ -253,6 +253,12 @@ class Cluster:
     def _lost(self, fault: Fault) -> Callable[[], None]:
         self.loop.at(self.loop.now + fault.seconds * 0.9, lambda: self.admin.declare_lost(fault.target))
         return self._power(fault)
+
+    def _container(self, fault: Fault) -> Callable[[], None]:
+        """Kill an agent's container, and start one that has no proof. At the end, an admin releases the old tasks."""
+        start = self.members[fault.target].power_off(proof="")
+        self.loop.at(self.loop.now + fault.seconds * 0.1, start)
+        return lambda: self.admin.release_earlier_boots(fault.target)
 
     def _outage(self, fault: Fault) -> Callable[[], None]:
         heals = [self._down(replace(fault, target=name)) for name in self.servers]

@@ -95,10 +95,10 @@ class Machine:
             command.kill()
         return len(found)
 
-    def power_off(self) -> None:
-        """End all commands. Later boots see that the machine was restarted."""
+    def power_off(self, how: str = "reboot") -> None:
+        """End all commands. Later boots find the proof `how`; with '' they find none."""
         self.kill()
-        self.boots = {boot: proof or "reboot" for boot, proof in self.boots.items()}
+        self.boots = {boot: proof or how for boot, proof in self.boots.items()}
 
     def kill_marked(self, mark: Mapping[str, str], spare: int = 0) -> int:
         """Kill the commands with this mark. Replaces common.executors.containment.orphans.kill_marked."""

@@ -24,6 +24,8 @@ GOES_ON_WITHIN = 60.0
 """How many seconds after the correction of a clock the schedule must run again."""
 LISTS, LISTS_EVERY = 3, 3
 """In stage 5, every third seed has three workflows with `forEach`."""
+CONTAINER_EVERY = 10
+"""In stage 5, every tenth seed also replaces the container of an agent."""
 RESOLVER = ("step-decided", "items-admitted", "items-created", "items-collected")
 """The crash points of a task-manager that resolves such a step."""
 
@@ -55,6 +57,7 @@ class Fault:
     lose, delay, slow, repeat, reorder: messages of all processes. jump: the wall clock of a process.
     leap: the clock of a server. outage: all processes and servers except the agents. power: an agent's machine is off.
     lost: the same, and an admin says so. revoke: a joined agent, which joins again afterwards.
+    container: an agent's container is replaced without a proof, and an admin releases its earlier tasks.
     ahead: the store's clock jumps `by` seconds, and is corrected at the end.
     wipe: the bus loses the status updates that no task-manager has read, as if their topic was deleted.
     """
@@ -179,6 +182,9 @@ class Plan:
         if stage == 5:
             agents = [name for name in members if _role(name) == "agent"]
             faults = sorted([*faults, *(_outage(random, agents) for _ in range(random.choice((1, 1, 2))))])
+            if seed % CONTAINER_EVERY == 0:
+                replaced = Fault(random.uniform(0.5, 3), "container", random.choice(agents), random.uniform(5, 20))
+                faults = sorted([*faults, replaced])
         plan = cls(seed, stage, sizes, faults, slots=random.choice((8, 16)))
         if lists and stage == 5 and seed % LISTS_EVERY == 0:
             return replace(plan, lists=LISTS, faults=sorted([*faults, *(_crash(random, point) for point in RESOLVER)]))

@@ -78,7 +78,7 @@ def _essential(steps: Sequence[Step]) -> list[Step]:
     for step in steps:
         if kept and replace(kept[-1], fate="") == step:
             continue
-        if kept and step.kind == "step.dies" and kept[-1].kind in ("fault.kill", "fault.power"):
+        if kept and step.kind == "step.dies" and kept[-1].kind in ("fault.kill", "fault.power", "fault.container"):
             continue
         failed = step.fate == "not answered" or step.kind == "step.refused"
         if not (failed and _content(step) in map(_content, kept)):

@@ -109,6 +109,28 @@ with simulation():
 
 
 @pytest.mark.long
+def test_an_admin_releases_the_tasks_of_replaced_containers() -> None:
+    program = """
+from simulation.cluster import Cluster
+from simulation.plan import ClusterSize, Fault, Plan, TaskKind
+from simulation.run import run_cluster, simulation
+
+with simulation():
+    faults = [Fault(7, "container", agent, 8) for agent in ("agent-1", "agent-2")]
+    kinds = [TaskKind(10.0, waits=True, timeout=600)]
+    cluster = Cluster(Plan(1, 5, ClusterSize(agents=2, tasks=4), faults, {"every": "1h"}, kinds=kinds))
+    assert not run_cluster(cluster).violations
+    for agent in ("agent-1", "agent-2"):
+        history = cluster.keys.history(cluster.members[agent].machine.killed[0].task_id)
+        print(sum("declaredLostBy" in entry for entry in cluster.servers["redis"].call("LRANGE", history, 0, -1)))
+"""
+    ended = subprocess.run(
+        [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=False
+    )
+    assert ended.stdout.split() == ["1", "1"], ended.stderr
+
+
+@pytest.mark.long
 def test_no_role_logs_an_error_in_a_run_without_faults() -> None:
     """Roles log an exception and continue, so an outdated replacement would silently switch a service off."""
     program = """

@@ -47,6 +47,11 @@ def test_each_release_needs_a_reason(release: str, found: list[str]) -> None:
     assert [one.split()[0] for one in violations_of(life)] == found
 
 
+def test_a_proof_is_false_if_the_command_ends_after_it() -> None:
+    life = task(SUBMIT, *RUN, f"{LOST} endedBy=recovery", journal=("2.1 start 1", "9 end 1"), waits_at_least=100)
+    assert [one.split()[0] for one in violations_of(life)] == ["I20"]
+
+
 def test_it_may_run_without_a_lease_and_despite_a_cancel_only_until_its_bound() -> None:
     steps = (SUBMIT, *RUN, "3 cancel RUNNING RUNNING 1")
     life = task(*steps, journal=ONCE, agent="agent-1", boot="b1", waits_at_least=100, wait_until=NOW)
