@@ -97,7 +97,9 @@ class FakeOs:
         return OpenFile(path.disk.files.setdefault(path.path, File()))
 
     def write(self, opened: OpenFile, data: bytes) -> int:
-        opened.file.data += data
+        # The runner catches the exception that kills its thread, and would store that as the result of its task.
+        if not process().dead:
+            opened.file.data += data
         return len(data)
 
     def ftruncate(self, opened: OpenFile, size: int) -> None:

@@ -117,7 +117,7 @@ from simulation.run import run_cluster, simulation
 
 with simulation():
     faults = [Fault(7, "container", agent, 8) for agent in ("agent-1", "agent-2")]
-    kinds = [TaskKind(10.0, waits=True, timeout=600)]
+    kinds = [TaskKind(7.5, waits=True)]
     cluster = Cluster(Plan(1, 5, ClusterSize(agents=2, tasks=4), faults, {"every": "1h"}, kinds=kinds))
     assert not run_cluster(cluster).violations
     for agent in ("agent-1", "agent-2"):
