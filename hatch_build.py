@@ -133,9 +133,12 @@ def allowed_files(root: Path) -> set[str]:
     """Return the files that the patterns in ALLOWED let through. As in Docker, the last match counts."""
     names: set[str] = set()
     for line in (root / ALLOWED).read_text().splitlines():
-        if line and not line.startswith("#"):
-            found = {path.relative_to(root).as_posix() for path in root.glob(line.removeprefix("!"))}
-            names = names | found if line.startswith("!") else names - found
+        allows = line.startswith("!")
+        # Searching all of .venv is slow, and useless while there is nothing to exclude.
+        if line and not line.startswith("#") and (allows or names):
+            paths = root.glob(line.removeprefix("!"))
+            found = {path.relative_to(root).as_posix() for path in paths if path.is_file()}
+            names = names | found if allows else names - found
     return names
 
 

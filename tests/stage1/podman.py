@@ -11,7 +11,7 @@ from pathlib import Path
 from dts_tools.lab.until import until
 
 IMAGE = "localhost/dts-test"
-_CONFIGURATION = """
+CONFIGURATION = """
 [containers]
 default_ulimits = []
 pids_limit = 0
@@ -33,7 +33,7 @@ class Podman:
         self.home = home
         self.shared = home / "shared"
         self.shared.mkdir()
-        (home / "containers.conf").write_text(_CONFIGURATION.format(home=home))
+        (home / "containers.conf").write_text(CONFIGURATION.format(home=home))
         storage = f"--root {home}/root --runroot {home}/run --tmpdir {home}/tmp --storage-driver vfs"
         self.program = self._wrapper("podman", storage)
         self.image = f"--network none --pull never --volume {self.shared}:{self.shared} {IMAGE}"

@@ -23,9 +23,11 @@ FIRST_RELEASE = "b60d140"
 PROGRAMS = {
     "busybox": "busybox-static",
     "bwrap": "bubblewrap",
+    "catatonit": "catatonit",
     "cc": "gcc libc6-dev",
     "curl": "curl",
     "dash": "dash",
+    "debootstrap": "debootstrap",
     "git": "git",
     "ip": "iproute2",
     "iptables": "iptables",

@@ -1,0 +1,78 @@
+"""A host for containers: a podman with its own storage and network namespace, under the name `docker`.
+
+No image is pulled. The Dockerfile's base is replaced by a minimal Debian with Debian's Python.
+`python -m tests.stage5.deploy.container_host FOLDER` makes such a host for experiments, with the image of HEAD.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.stage1.podman import CONFIGURATION
+
+ROOT = Path(__file__).parents[3]
+DOCKERFILE = "stage5_ops/deploy/Dockerfile"
+_DOCKER = """#!/bin/sh
+export CONTAINERS_CONF={home}/containers.conf
+podman="{podman} --root {home}/root --runroot {home}/run --tmpdir {home}/tmp --storage-driver overlay"
+if [ "$1" = build ]; then
+    shift
+    # Only a build needs this machine's network, for its packages.
+    exec nsenter --net={home}/outside $podman build --network host --pull-never --layers=false "$@"
+fi
+exec nsenter --net={home}/net $podman "$@"
+"""
+_BASE = """
+packed=$({root}/.ci/debian)
+mkdir base && cd base
+# As in Python's own images, there is no bytecode, and pip may install for the whole system.
+tar --extract --numeric-owner --file "$packed" --exclude __pycache__ --exclude EXTERNALLY-MANAGED --exclude ./usr/share/doc
+ln -s /usr/bin/python3 usr/local/bin/python
+echo force-unsafe-io > etc/dpkg/dpkg.cfg.d/quick
+echo 'Acquire::Languages "none";' > etc/apt/apt.conf.d/quick
+cp /etc/ssl/certs/ca-certificates.crt etc/host-certificates.crt
+tar --create --numeric-owner . | ../bin/docker import --quiet "$@" - docker.io/library/{name}
+cd .. && rm -rf base
+"""
+
+
+class ContainerHost:
+    """`home` must be a short path. Bridges, firewall rules and published ports exist only in its namespace."""
+
+    def __init__(self, home: Path) -> None:
+        self.home = home
+        self.docker = home / "bin/docker"
+        self.docker.parent.mkdir(parents=True)
+        self.docker.write_text(_DOCKER.format(home=home, podman=shutil.which("podman")))
+        self.docker.chmod(0o755)
+        (home / "containers.conf").write_text(CONFIGURATION.format(home=home))
+        self._shell("touch net outside; mount --bind /proc/$$/ns/net outside; unshare --net=net ip link set lo up")
+
+    def import_base(self) -> None:
+        """Store the stand-in under the name of the Dockerfile's base. It reaches packages as this machine does."""
+        (name,) = set(re.findall(r"^FROM (\S+)", (ROOT / DOCKERFILE).read_text(), re.MULTILINE))
+        variables = dict.fromkeys(("PIP_CERT", "SSL_CERT_FILE"), "/etc/host-certificates.crt")
+        variables["PATH"] = "/usr/local/bin:/usr/sbin:/usr/bin"
+        variables["LANG"] = "C.UTF-8"
+        if index := os.environ.get("PIP_INDEX_URL"):
+            variables |= dict.fromkeys(("PIP_INDEX_URL", "UV_DEFAULT_INDEX"), index)
+        changes = [f"--change=ENV {variable}={value}" for variable, value in variables.items()]
+        self._shell(_BASE.format(root=f"'{ROOT}'", name=name), *changes)
+
+    def close(self) -> None:
+        """Remove the containers, the namespace and `home`."""
+        self._shell("bin/docker rm --all --force --time 0; umount net outside; umount --quiet root/overlay || true")
+        shutil.rmtree(self.home)
+
+    def _shell(self, script: str, *arguments: str) -> None:
+        subprocess.run(["bash", "-eo", "pipefail", "-c", script, "bash", *arguments], cwd=self.home, check=True)
+
+
+if __name__ == "__main__":
+    host = ContainerHost(Path(sys.argv[1]).absolute())
+    host.import_base()
+    build = f"git archive HEAD | {host.docker} build -f {DOCKERFILE} -t dts:local -"
+    subprocess.run(build, shell=True, cwd=ROOT, check=True)
