@@ -21,6 +21,7 @@ from common.transports.redis.client import has_master
 from stage5_ops.base.cluster import PASSWORD, store_url
 from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.files import PARTIAL, sync, write_private
+from stage5_ops.base.image import in_image, mount_advice, owner_advice
 from stage5_ops.base.sqlite_urls import sqlite_file, sqlite_url
 from stage5_ops.base.valkey import ANSWER_WITHIN, Valkey, has_files
 
@@ -132,6 +133,7 @@ class DataDirectory:
         except OSError as error:
             raise BadSetting(
                 f"can't create the data directory {self.path}: {error.strerror}. Choose another one with --data"
+                f"{mount_advice(error)}"
             ) from error
 
     def state(self) -> State:
@@ -293,9 +295,15 @@ class DataDirectory:
         except FileNotFoundError:
             return
         except OSError as error:
-            raise BadSetting(f"can't open {self.path}: {error.strerror}. Choose another one with --data") from error
+            raise BadSetting(
+                f"can't open {self.path}: {error.strerror}. Choose another one with --data{mount_advice(error)}"
+            ) from error
         if not self.path.is_dir():
             raise BadSetting(f"{self.path} is a file. Name a directory with --data")
+        if owner != os.geteuid() and in_image():
+            raise BadSetting(
+                f"{self.path} belongs to the user {owner}, and you are {os.geteuid()}. {owner_advice(owner)}"
+            )
         if owner != os.geteuid():
             # Also for root, whose files the owner could not open afterwards.
             theirs, ours = _user_name(owner), _user_name(os.geteuid())

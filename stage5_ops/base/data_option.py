@@ -7,11 +7,19 @@ from pathlib import Path
 import click
 
 from stage5_ops.base.files import state_directory
+from stage5_ops.base.image import VOLUME, in_image
 
 
 def default_path() -> Path:
-    """Return the data directory for commands without --data. /var/lib/dts is not used: it is the agents' home."""
-    return state_directory("dts-server")
+    """Return the data directory for commands without --data. It is never /var/lib/dts, the agents' home."""
+    usual = state_directory("dts-server")
+    return VOLUME / "server" if in_image() and not _is_chosen(usual) else usual
+
+
+def _is_chosen(usual: Path) -> bool:
+    """Return whether a container has data or a mount at the usual place, or variables that have moved that place."""
+    has_own_home = os.environ.get("HOME", "/") not in ("/", "/root", str(VOLUME))
+    return has_own_home or "XDG_STATE_HOME" in os.environ or os.access(usual, os.F_OK)
 
 
 def directory_of_socket(redis_url: str | None) -> Path | None:
@@ -38,11 +46,12 @@ def _path(ctx: click.Context, param: click.Parameter, value: str | None) -> Path
     return None if value is None else Path(value).expanduser()
 
 
+_DEFAULT = f"~/.local/state/dts-server; for root /var/lib/dts-server; in the image {VOLUME}/server"
 data_option = click.option(
     "--data",
     metavar="DIR",
     type=click.Path(readable=False),
     callback=_path,
-    help="The server's data directory.  [default: ~/.local/state/dts-server; for root /var/lib/dts-server]",
+    help=f"The server's data directory.  [default: {_DEFAULT}]",
 )
 """Passes `data: Path | None`. `DataDirectory(None)` is the default directory."""

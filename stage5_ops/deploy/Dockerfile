@@ -25,7 +25,7 @@ COPY stage4_api stage4_api
 COPY stage5_ops stage5_ops
 RUN uv build --wheel --out-dir dist && uv pip install --python /opt/dts --no-deps dist/*.whl \
     && python -m compileall -q -j 0 /opt/dts/lib \
-    && install stage5_ops/deploy/entrypoint.sh /opt/dts/
+    && install stage5_ops/deploy/entrypoint.sh /opt/dts/bin/dts-entrypoint
 
 # No `dts launcher install` here: Docker blocks clone3 by default. Where it is allowed, glibc 2.39 or later is used.
 FROM python:3.12-slim
@@ -44,5 +44,5 @@ WORKDIR /var/lib/dts
 VOLUME /var/lib/dts
 # 7000: RPC of task-managers; 8080: console and API; 9464: metrics and health
 EXPOSE 7000 8080 9464
-ENTRYPOINT ["/opt/dts/entrypoint.sh"]
+ENTRYPOINT ["/opt/dts/bin/dts-entrypoint"]
 CMD ["server"]

@@ -3,9 +3,10 @@
 #   git archive HEAD | docker build -f stage5_ops/deploy/Dockerfile -t dts:local -
 #   export COMPOSE_FILE=$PWD/stage5_ops/deploy/compose.server.yaml
 #   docker compose up -d
-#   docker compose exec server cat /var/lib/dts/server/admin-token
+#   docker compose exec server dts server admin-token
 #
 # The console is at http://127.0.0.1:8080. `docker compose down` keeps the data; with --volumes it deletes them.
+# docs/docker.md has upgrade, backup and restore.
 #
 # Tasks run in this container as the server's user, so they can read its data. To keep them apart, add --no-agent, and
 # let other machines join, through a proxy with HTTPS in front of this port: see docs/agents.md. With
@@ -34,7 +35,8 @@ services:
     security_opt: ["no-new-privileges:true"]
     logging: {driver: json-file, options: {max-size: 20m, max-file: "5"}}
     healthcheck:
-      test: [CMD, python, -c, "import urllib.request as u; u.urlopen('http://127.0.0.1:8080/readyz', timeout=3)"]
+      # No argument may have a blank, because podman would split it there.
+      test: [CMD, curl, -fsS, --noproxy, 127.0.0.1, "http://127.0.0.1:8080/readyz"]
       interval: 10s
       timeout: 5s
       start_period: 30s

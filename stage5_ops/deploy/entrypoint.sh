@@ -6,6 +6,7 @@ case "$1 $2" in
     exec python -m stage5_ops "$@"
     ;;
 "scheduler "* | "manager "* | "api "* | "ask "* | "agent " | "agent -"*)
+    export DTS_LOG_FORMAT="${DTS_LOG_FORMAT:-json}"
     exec python -m stage5_ops "$@"
     ;;
 "server "*)

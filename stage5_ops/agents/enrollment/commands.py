@@ -17,6 +17,7 @@ from dts_tools.cli.errors import NotFound, Refused, Unreachable
 from dts_tools.cli.options import SECONDS, PairType, json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 from stage5_ops.base.data_option import data_option, default_path
+from stage5_ops.base.image import RUN_AGENT, in_image
 from stage5_ops.base.target_option import sees_projects
 
 if TYPE_CHECKING:
@@ -71,7 +72,7 @@ def token(
     \b
     Exit codes: 0 created · 2 wrong usage · 4 not allowed · 5 no server
     """
-    from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem
+    from stage5_ops.agents.enrollment.join_command import choose_url, join_command
     from stage5_ops.agents.enrollment.token_format import JoinToken
 
     terms = {name: options.pop(name) for name in ("expires", "uses", "reuse")}
@@ -95,9 +96,23 @@ def token(
         print_note(f"Run this on {where} before {created['expiresAt'][:16].replace('T', ' ')} UTC.{owner}")
         if created["reuse"] and not (labels or no_labels):
             print_note(f"Its labels will be: {_pairs(created['labels']) or 'none'}. Choose others with --label.")
+        if in_image():
+            print_note(f"To run it in a container, write this before it: {RUN_AGENT}")
+    _warn_of_url(url)
+
+
+def _warn_of_url(url: str) -> None:
+    from stage5_ops.agents.enrollment.join_command import url_problem
+
+    problem = url_problem(url)
     if not url:
         print_note("Replace URL by the https:// address of the API, or use --url.")
-    elif problem := url_problem(url):
+    elif problem == "loopback" and in_image():
+        print_note(
+            f"Other machines and containers can't join at {url}. Start the server's container with `-p 8080:8080` and "
+            "the command `server --name HOST`, and create another token; or name its proxy with --url."
+        )
+    elif problem:
         print_note(_WARNINGS[problem].format(url=url))
 
 

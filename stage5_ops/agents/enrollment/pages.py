@@ -18,6 +18,7 @@ from stage5_ops.agents.enrollment.install_source import UNKNOWN, install_source,
 from stage5_ops.agents.enrollment.join_command import choose_url, join_command, ssh_host, url_problem
 from stage5_ops.agents.enrollment.models import MAX_USES, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, loans_of, relabel
+from stage5_ops.base.image import RUN_AGENT, in_image
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import origin, safe_return_path
 
@@ -50,6 +51,7 @@ def create_token(visit: PageRequest) -> Response:
     # The admin of a project learns nothing about the server's files.
     source = install_source(recorded_origin(), ssh_host(url)) if visit.may("admin", EVERYWHERE) else UNKNOWN
     values = {"created": created, "command": command, "source": source, "version": release()}
+    values["container_command"] = f"{RUN_AGENT} {command}" if in_image() else ""
     return visit.page("join-command.html", 201, live=False, problem=url_problem(url), **values)
 
 

@@ -34,6 +34,7 @@ from stage5_ops.agents.joined.join import Enrollment
 from stage5_ops.agents.joined.known_servers import KnownServers
 from stage5_ops.agents.joined.run import REVOKED, check_settings, run_joined
 from stage5_ops.base.agent_api.errors import Refused
+from stage5_ops.base.image import RUN_AGENT, in_image
 from stage5_ops.base.kept_untrusted import keep_untrusted
 from stage5_ops.base.systemd import notify_when_ready
 
@@ -138,8 +139,11 @@ def _print_joined(directory: AgentDirectory, member: Membership, labels: dict[st
         text = json.dumps({"agent": member.agent, "url": member.url, "data": str(directory.path)})
     else:
         data = "" if directory.path == default_path() else f" --data {shlex.quote(str(directory.path))}"
-        text = f"Joined {member.url} as {member.agent}{_with_labels(labels)}. Start it with one of:\n"
-        text += f"  dts agent run{data}\n  dts service install agent{data} --now"
+        text = f"Joined {member.url} as {member.agent}{_with_labels(labels)}. "
+        if in_image():
+            text += f"Start it with the same volume, for example:\n  {RUN_AGENT} agent run{data}"
+        else:
+            text += f"Start it with one of:\n  dts agent run{data}\n  dts service install agent{data} --now"
     sys.stdout.write(f"{text}\n")
 
 
@@ -148,6 +152,10 @@ if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     with os.fdopen(int(sys.argv[2])) as file:
         given = json.load(file)
+    if os.getpid() == 1:
+        # Process 1 of a container gets only the signals that it handles, and a join may wait long for its server.
+        for stop_signal in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(stop_signal, lambda number, _: os._exit(128 + number))
     try:
         main(AgentDirectory(Path(sys.argv[1])), given)
     except DtsError as failure:

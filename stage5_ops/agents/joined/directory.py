@@ -20,6 +20,7 @@ from pathlib import Path
 
 from common.domain.errors import BadSetting, DuplicateAgent
 from stage5_ops.base.files import state_directory, sync, write_private
+from stage5_ops.base.image import mount_advice
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,5 +135,5 @@ class AgentDirectory:
         except OSError as error:
             raise BadSetting(
                 f"can't use the directory {self.path}: {error.strerror}; check its owner and the free space, or "
-                "choose another with --data"
+                f"choose another with --data{mount_advice(error)}"
             ) from error

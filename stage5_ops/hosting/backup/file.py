@@ -20,6 +20,7 @@ from typing import IO
 from pydantic import TypeAdapter
 
 from stage5_ops.base.files import PARTIAL, sync
+from stage5_ops.base.image import mount_advice
 from stage5_ops.base.kept_untrusted import Untrusted
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup, TargetInUse
 
@@ -112,7 +113,9 @@ def new_backup(path: Path, *, replace: bool = False) -> Iterator[zipfile.ZipFile
             Path(name).unlink(missing_ok=True)
     except OSError as error:
         advice = "Free some space, or choose" if error.errno in (errno.ENOSPC, errno.EDQUOT) else "Choose"
-        raise BackupError(f"can't write {path}: {error.strerror}. {advice} another path") from error
+        raise BackupError(
+            f"can't write {path}: {error.strerror}. {advice} another path{mount_advice(error)}"
+        ) from error
 
 
 def write_manifest(archive: zipfile.ZipFile, manifest: Manifest) -> None:
@@ -153,7 +156,9 @@ def open_backup(path: Path, progress: Progress) -> Iterator[BackupFile]:
     try:
         file = path.open("rb")
     except OSError as error:
-        raise BackupError(f"can't read {path}: {error.strerror}. Name a file that this user can read") from error
+        raise BackupError(
+            f"can't read {path}: {error.strerror}. Name a file that this user can read{mount_advice(error)}"
+        ) from error
     with file:
         _check(path, file, progress)
         try:

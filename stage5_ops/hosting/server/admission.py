@@ -12,6 +12,8 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.image import SERVER_NAME, container_id
+from stage5_ops.hosting.server.local_agent.files import read_identity
 from stage5_ops.hosting.server.member.membership import Forgotten
 from stage5_ops.hosting.server.shared_keys import CA_FILES, RPC_SECRET, SharedKeys, fingerprints
 from stage5_ops.hosting.server.store import ServerStore
@@ -113,6 +115,10 @@ class Admission:
 
     def _name(self) -> str:
         host = re.sub(r"[^A-Za-z0-9._-]", "-", socket.gethostname()).lstrip("._-")[:54] or "server"
+        if container_id():
+            # The next container on this volume must be the same machine.
+            identity = read_identity(self._directory.path)
+            host = identity.agent if identity else SERVER_NAME
         state = self._directory.state()
         if self._embedded and not state.private_address:
             return host

@@ -17,6 +17,7 @@ from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from stage4_api.api.hosts import is_local
 from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.image import SERVER_NAME, container_id, in_image
 from stage5_ops.hosting.server.addresses import Address, advertised_url
 
 log = logging.getLogger("dts.server")
@@ -105,7 +106,8 @@ class Endpoint:
     @property
     def login_command(self) -> str:
         """The command that logs in on this machine."""
-        url = self.url if self._https else f"http://{self.address.local}"
+        # A container may not reach itself by its public name.
+        url = self.url if self._https and not in_image() else self.local_url
         words = ["dts", "login", url, "--token-file", str(self._directory.admin_token)]
         if self.fingerprint:
             words += ["--fingerprint", self.fingerprint]
@@ -157,6 +159,9 @@ def _certified_names(certificate: Path) -> list[str]:
 
 def _resolvable_host_name() -> str:
     name = socket.gethostname()
+    if in_image() and name in (container_id(), SERVER_NAME):
+        # The container's host does not know these names.
+        return ""
     try:
         socket.getaddrinfo(name, None)
     except (OSError, UnicodeError):

@@ -30,6 +30,7 @@ from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.base.data_directory import SECRET_KEYS, SERVER, DataDirectory
 from stage5_ops.base.files import write_private
+from stage5_ops.base.image import in_image, on_host
 from stage5_ops.base.kept_untrusted import keep_untrusted
 from stage5_ops.base.settings.record import with_default
 from stage5_ops.base.systemd import notify_when_ready
@@ -219,8 +220,8 @@ class Server:
         if hold and not hold.complete:
             raise BadSetting("a restore into this store has not finished, so data is missing. Run `dts restore` again")
         if hold:
-            option = self._directory.option
-            log.warning("restored from a backup: nothing starts until you run `dts server resume%s`", option)
+            resume = on_host(f"dts server resume{self._directory.option}")
+            log.warning("restored from a backup: nothing starts until you run `%s`", resume)
 
     def _first_token(self, store: TaskStore) -> None:
         """Create the admin token at the first start. The file comes first, so that a crash loses no token."""
@@ -326,7 +327,8 @@ class Server:
         log.info("ready: the console is at %s, the data directory is %s", endpoint.url, directory.path)
         if self._agent and self._private:
             log.info("%s", KEPT_AGENT)
-        if directory.state().welcomed:
+        # Each new container has a new log.
+        if directory.state().welcomed and not in_image():
             return
         print_welcome(directory, endpoint, self._settings)
         with suppress(OSError):

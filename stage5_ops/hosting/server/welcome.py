@@ -1,4 +1,4 @@
-"""What a new server prints once: how to log in. Internal."""
+"""What a new server or container prints: how to log in. Internal."""
 
 import logging
 import os
@@ -20,6 +20,7 @@ from common.transports.redis.client import connect
 from stage5_ops.access.tokens.operations import issue_link
 from stage5_ops.access.tokens.store import TokenStore
 from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.image import in_image, on_host
 from stage5_ops.hosting.server.endpoint import Endpoint
 
 log = logging.getLogger("dts.server")
@@ -29,11 +30,11 @@ FIRST_COMMANDS = ("dts submit --wait 'echo hello'", "dts schedule add hello --ev
 
 def print_welcome(directory: DataDirectory, endpoint: Endpoint, settings: Settings) -> None:
     """Print the first steps. Only a terminal gets a login link, and never through the log."""
-    commands = (endpoint.login_command, *FIRST_COMMANDS)
+    commands = [on_host(command) for command in (endpoint.login_command, *FIRST_COMMANDS)]
     if logs.is_json_format():
         log.info("the admin token is in %s; next: %s", directory.admin_token, " && ".join(commands))
         return
-    lines = [f"Console:      {endpoint.url}", f"Admin token:  {directory.admin_token}", ""]
+    lines = [*_console_and_token(directory, endpoint), ""]
     if _prints_to_a_person() and (path := _admin_link(directory, settings)):
         address = settings.console_url.rstrip("/") or endpoint.url
         lines += ["Open this link to log in. It works once:", f"  {address}{path}", "", "Or, in another terminal:"]
@@ -45,6 +46,17 @@ def print_welcome(directory: DataDirectory, endpoint: Endpoint, settings: Settin
         text = logs.with_priority(text, logging.INFO)
     with suppress(OSError):
         os.write(sys.stdout.fileno(), os.fsencode(f"\n{text}\n\n"))
+
+
+def _console_and_token(directory: DataDirectory, endpoint: Endpoint) -> list[str]:
+    if not in_image():
+        return [f"Console:      {endpoint.url}", f"Admin token:  {directory.admin_token}"]
+    port = endpoint.address.port
+    urls = " or ".join(dict.fromkeys([endpoint.url, endpoint.local_url]))
+    lines = [f"Console:      {urls} on the host, if the port is published as {port}:{port}"]
+    if endpoint.has_own_ca:
+        lines.append("              Your browser will warn, because the certificate is from this server's own CA.")
+    return [*lines, f"Admin token:  {on_host('dts server admin-token')}{directory.option}"]
 
 
 def _prints_to_a_person() -> bool:

@@ -5,6 +5,7 @@ import threading
 
 from common.clock import Clock
 from common.domain.errors import BadSetting, Unready
+from stage5_ops.base.image import in_image
 from stage5_ops.hosting.systemd.scope import Scope
 
 WATCH_SECONDS = 5.0
@@ -30,6 +31,8 @@ class Systemctl:
             else "After `su` or `sudo` a user has no session: log in directly, or run `sudo loginctl enable-linger "
             "$USER` and `export XDG_RUNTIME_DIR=/run/user/$(id -u)`"
         )
+        if in_image():
+            advice = "Start the container with `--restart unless-stopped` instead; see `dts docs docker`"
         return f"systemd can't be reached ({output.partition(chr(10))[0].rstrip('.')}). {advice}"
 
     def run(self, *arguments: str) -> str:

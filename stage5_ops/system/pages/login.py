@@ -8,6 +8,7 @@ from common.domain.errors import DtsError, UnknownMethod
 from common.service.tasks import TaskService
 from stage4_api.api.problems import Problem
 from stage5_ops.access.tokens.operations import StoreTokens
+from stage5_ops.base.image import in_image
 from stage5_ops.console.catalogue import LANGUAGES
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import NEW_KEY, log_in, safe_return_path
@@ -86,7 +87,7 @@ def set_language(visit: PageRequest) -> Response:
 
 
 def _login_page(visit: PageRequest, status: int, **values: object) -> Response:
-    return visit.page("login.html", status, live=False, new_key=NEW_KEY, **values)
+    return visit.page("login.html", status, live=False, new_key=NEW_KEY, in_image=in_image(), **values)
 
 
 PAGES = [
