@@ -28,9 +28,9 @@ def container_id() -> str:
     return name if in_image() and re.fullmatch(r"[0-9a-f]{12}", name) else ""
 
 
-def on_host(command: str) -> str:
-    """Return what a person types to run `command` where this process runs."""
-    return f"docker exec {container_id() or 'CONTAINER'} {command}" if in_image() else command
+def on_host(command: str, container: str = "") -> str:
+    """Return what a person types to run `command` where this process runs, or in another `container`."""
+    return f"docker exec {container or container_id() or 'CONTAINER'} {command}" if in_image() else command
 
 
 def mount_advice(error: OSError) -> str:

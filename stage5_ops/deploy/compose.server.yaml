@@ -22,6 +22,9 @@ services:
     # to get HTTPS, and change the health check.
     command: [--data, /var/lib/dts/server, --listen, "0.0.0.0:8080", --behind-proxy]
     ports: ["127.0.0.1:8080:8080"]
+    environment:
+      # The default would follow the cores of the host, whatever limits this container has.
+      DTS_SLOTS: ${DTS_SLOTS:-4}
     # The agent's id, which must stay the same in a new container.
     hostname: dts-server
     volumes: ["data:/var/lib/dts"]

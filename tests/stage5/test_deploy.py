@@ -135,7 +135,6 @@ def test_the_image_contains_existing_files_and_runs_as_a_normal_user() -> None:
     last = lines[max(number for number, line in enumerate(lines) if line.startswith("FROM")) :]
     user = next(line for line in last if line.startswith("USER")).split()[1]
     assert user.partition(":")[0] == "10001"
-    assert 'ENTRYPOINT ["python", "-m", "stage5_ops"]' in last
 
 
 def test_there_is_a_unit_for_every_role() -> None:

@@ -23,7 +23,6 @@ FIRST_RELEASE = "b60d140"
 PROGRAMS = {
     "busybox": "busybox-static",
     "bwrap": "bubblewrap",
-    "catatonit": "catatonit",
     "cc": "gcc libc6-dev",
     "curl": "curl",
     "dash": "dash",

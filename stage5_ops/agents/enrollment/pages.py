@@ -137,6 +137,7 @@ def _read(form: Mapping[str, str]) -> NewJoinToken | str:
 def _page(visit: PageRequest, status: int, form: Mapping[str, str], wrong: str) -> Response:
     tokens = Enrollment.on(visit.context.service).list_join_tokens()[::-1]
     values = {"tokens": tokens, "form": form, "wrong": wrong, "lifetimes": LIFETIMES, "max_uses": MAX_USES}
+    values["in_image"] = in_image()
     return visit.page("join.html", status, live=False, is_local=url_problem(origin()) == "loopback", **values)
 
 

@@ -29,6 +29,7 @@ from stage5_ops.agents.sandbox.mounts import Mounts
 from stage5_ops.agents.sandbox.paths import SYSTEM
 from stage5_ops.agents.sandbox.python import Installation, modules_in
 from stage5_ops.agents.users.account import ANSWER_WITHIN
+from stage5_ops.base.image import in_image
 
 _ISOLATION = (
     *("--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"),
@@ -54,6 +55,8 @@ _LONGEST_LIST = 65_536
 def find_bubblewrap(user: TaskUser | None) -> Sequence[str]:
     """Return the program and the options with which this user has just made a sandbox. Raises NoSandbox."""
     if not (found := shutil.which("bwrap")):
+        if in_image():
+            raise NoSandbox("the image has no bubblewrap. Use `--untrusted refuse`, or an agent outside of a container")
         raise NoSandbox("bubblewrap is not installed. Install it, as with `apt install bubblewrap`")
     mounts = Mounts(user.can_enter if user else _can_enter)
     mounts.show(SYSTEM)

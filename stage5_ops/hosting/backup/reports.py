@@ -10,6 +10,7 @@ from common.domain.task import Task
 from common.store.tasks import TaskStore
 from common.text.formatting import plural
 from stage5_ops.base.data_directory import SECRET_KEYS
+from stage5_ops.base.image import in_image, on_host
 from stage5_ops.base.target import Target
 from stage5_ops.hosting.backup.file import KEYS, ArchiveContents, Manifest
 from stage5_ops.hosting.backup.restoring import Restored
@@ -100,6 +101,8 @@ def restored_report(
         lines.append("No task was unfinished.")
     rows = [(task.task_id, task.status, task.agent, task.spec.name) for task in restored.unfinished[:SHOWN]]
     start = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
+    if in_image():
+        start = f"start the server's container on this volume, with its earlier options{target.option}"
     machines = sorted(restored.machines.items())
     notes = [
         "Tokens and agents that were revoked after the backup have access again, until you revoke them again.",
@@ -113,7 +116,7 @@ def restored_report(
         "No task, schedule or notification starts until you resume this system. Next:",
         f"  1. {start}" if target.directory else "  1. start dts on this Redis",
         "  2. make sure that the old system and its agents are stopped",
-        f"  3. dts server resume{target.option}",
+        f"  3. {on_host('dts server resume', 'CONTAINER')}{target.option}",
     ]
     more = {"target": target.name, "counts": restored.counts, "storedUpdates": restored.updates, "hold": True}
     more["archiveRestored"] = restored.archive

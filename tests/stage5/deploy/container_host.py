@@ -15,6 +15,8 @@ from tests.stage1.podman import CONFIGURATION
 
 ROOT = Path(__file__).parents[3]
 DOCKERFILE = "stage5_ops/deploy/Dockerfile"
+ADDRESS = "10.88.0.1"
+"""The address of the host on podman's bridge."""
 _DOCKER = """#!/bin/sh
 export CONTAINERS_CONF={home}/containers.conf
 podman="{podman} --root {home}/root --runroot {home}/run --tmpdir {home}/tmp --storage-driver overlay"
@@ -29,7 +31,7 @@ _BASE = """
 packed=$({root}/.ci/debian)
 mkdir base && cd base
 # As in Python's own images, there is no bytecode, and pip may install for the whole system.
-tar --extract --numeric-owner --file "$packed" --exclude __pycache__ --exclude EXTERNALLY-MANAGED --exclude ./usr/share/doc
+tar --extract --numeric-owner --file "$packed" --exclude __pycache__ --exclude EXTERNALLY-MANAGED
 ln -s /usr/bin/python3 usr/local/bin/python
 echo force-unsafe-io > etc/dpkg/dpkg.cfg.d/quick
 echo 'Acquire::Languages "none";' > etc/apt/apt.conf.d/quick
@@ -61,6 +63,21 @@ class ContainerHost:
             variables |= dict.fromkeys(("PIP_INDEX_URL", "UV_DEFAULT_INDEX"), index)
         changes = [f"--change=ENV {variable}={value}" for variable, value in variables.items()]
         self._shell(_BASE.format(root=f"'{ROOT}'", name=name), *changes)
+
+    def run(self, script: str) -> str:
+        """Run a shell script on the host, in `home`, and return its standard output. It must succeed."""
+        shell = ["bash", "-eo", "pipefail", "-c", f'sudo() {{ "$@"; }}; {script}']
+        done = subprocess.run(
+            ["nsenter", f"--net={self.home}/net", *shell],
+            cwd=self.home,
+            env=os.environ | {"PATH": f"{self.docker.parent}:{os.environ['PATH']}", "no_proxy": f"127.0.0.1,{ADDRESS}"},
+            input="",
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}"
+        return done.stdout
 
     def close(self) -> None:
         """Remove the containers, the namespace and `home`."""

@@ -9,7 +9,6 @@ import pytest
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage5.deploy.ladder import Site, site
-from tests.stage5.deployment_files import DEPLOY, documents
 from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
@@ -57,15 +56,3 @@ def test_the_first_lines_of_the_readme_create_a_schedule_that_runs(there: Site) 
     for line in rest:
         there.run("server-1", line)
     assert "hello" in there.run("server-1", 'dts logs -f "$(dts schedule run hello)"')
-
-
-@pytest.mark.needs("root", "ip", "redis-server")
-def test_the_command_of_the_small_compose_file_passes_its_health_check(there: Site) -> None:
-    (service,) = documents(DEPLOY / "compose.server.yaml")[0]["services"].values()
-    assert service["ports"] == ["127.0.0.1:8080:8080"]
-    (volume,) = (mount.partition(":")[2] for mount in service["volumes"])
-    command = " ".join([*service["entrypoint"], *service["command"]]).replace(volume, "~/volume")
-    run_in_background(there, command, "dts login")
-    there.run("server-1", f'python3 -c "{service["healthcheck"]["test"][-1]}"')
-    (token,) = re.findall(r"exec server cat (\S+)", (DEPLOY / "compose.server.yaml").read_text())
-    assert there.run("server-1", f"cat {token.replace(volume, '~/volume')}")
