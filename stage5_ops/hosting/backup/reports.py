@@ -100,9 +100,6 @@ def restored_report(
     else:
         lines.append("No task was unfinished.")
     rows = [(task.task_id, task.status, task.agent, task.spec.name) for task in restored.unfinished[:SHOWN]]
-    start = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
-    if in_image():
-        start = f"start the server's container on this volume, with its earlier options{target.option}"
     machines = sorted(restored.machines.items())
     notes = [
         "Tokens and agents that were revoked after the backup have access again, until you revoke them again.",
@@ -114,7 +111,7 @@ def restored_report(
             for name, machine in machines
         ),
         "No task, schedule or notification starts until you resume this system. Next:",
-        f"  1. {start}" if target.directory else "  1. start dts on this Redis",
+        f"  1. {_how_to_start(target)}",
         "  2. make sure that the old system and its agents are stopped",
         f"  3. {on_host('dts server resume', 'CONTAINER')}{target.option}",
     ]
@@ -191,3 +188,10 @@ def _unrestored_archive_lines(target: Target, manifest: Manifest) -> list[str]:
 def _contents(manifest: Manifest) -> str:
     counts = {"task": manifest.tasks, "schedule": manifest.schedules, "workflow": manifest.workflows}
     return ", ".join(plural(number, noun) for noun, number in counts.items())
+
+
+def _how_to_start(target: Target) -> str:
+    if not target.directory:
+        return "start dts on this Redis"
+    command = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
+    return f"start a container on this volume, with the command: {command}" if in_image() else command
