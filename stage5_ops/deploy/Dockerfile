@@ -24,7 +24,6 @@ COPY stage3_kafka stage3_kafka
 COPY stage4_api stage4_api
 COPY stage5_ops stage5_ops
 RUN uv build --wheel --out-dir dist && uv pip install --python /opt/dts --no-deps dist/*.whl \
-    && python -m compileall -q -j 0 /opt/dts/lib \
     && install stage5_ops/deploy/entrypoint.sh /opt/dts/bin/dts-entrypoint
 
 # No `dts launcher install` here: Docker blocks clone3 by default. Where it is allowed, glibc 2.39 or later is used.
@@ -32,12 +31,15 @@ FROM python:3.12-slim
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends curl git jq openssh-client \
     && rm -rf /var/lib/apt/lists/*
-# The base has no bytecode, and the user below can't write any. Each start would compile the standard library again.
-RUN python -m compileall -q -j 0 -x '/(site-packages|tests?)/' "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 # Tasks run as this user, too, with the same permissions.
 RUN useradd --system --uid 10001 --create-home --home-dir /var/lib/dts --shell /usr/sbin/nologin dts \
     && install -d -o dts -g dts -m 0700 /var/lib/dts-archive
 COPY --from=build /opt/dts /opt/dts
+# Even the standard library has no bytecode yet, and the user below can't write any. This comes after COPY, because
+# podman rounds the times of the files there, which makes their bytecode stale.
+RUN python -m compileall -q -j 0 /opt/dts/lib \
+    && python -m compileall -q -j 0 -x '/(site-packages|tests?)/' \
+        "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 ENV PATH=/opt/dts/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 DTS_HOME=/var/lib/dts/home
 USER 10001:10001
 WORKDIR /var/lib/dts
