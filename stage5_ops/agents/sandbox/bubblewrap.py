@@ -56,7 +56,7 @@ def find_bubblewrap(user: TaskUser | None) -> Sequence[str]:
     """Return the program and the options with which this user has just made a sandbox. Raises NoSandbox."""
     if not (found := shutil.which("bwrap")):
         if in_image():
-            raise NoSandbox("the image has no bubblewrap. Use `--untrusted refuse`, or an agent outside of a container")
+            raise NoSandbox("the image has no bubblewrap. Move this agent out of its container")
         raise NoSandbox("bubblewrap is not installed. Install it, as with `apt install bubblewrap`")
     mounts = Mounts(user.can_enter if user else _can_enter)
     mounts.show(SYSTEM)

@@ -60,6 +60,17 @@ def test_the_page_says_how_to_install_join_and_start_at_boot(make_api: MakeApi) 
     assert re.findall("|".join(steps), page) == steps
 
 
+def test_in_the_image_the_page_also_has_a_command_for_docker(
+    make_api: MakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.agents.enrollment.pages.in_image", lambda: True)
+    browser = make_api().browser()
+    assert "-p 8080:8080" in browser.get("/join").text
+    page = browser.post("/join", **FORM).text
+    assert "<code>-p 8080:8080</code>" in page
+    assert re.search(r'id="container">docker run .* dts:local dts agent join http://localhost dts_join_', page)
+
+
 @pytest.mark.parametrize(
     ("form", "message"),
     [
