@@ -3,9 +3,10 @@
 #   git archive HEAD | docker build -f stage5_ops/deploy/Dockerfile -t dts:local -
 #   export COMPOSE_FILE=$PWD/stage5_ops/deploy/compose.server.yaml
 #   docker compose up -d
-#   docker compose exec server cat /var/lib/dts/server/admin-token
+#   docker compose exec server dts server admin-token
 #
 # The console is at http://127.0.0.1:8080. `docker compose down` keeps the data; with --volumes it deletes them.
+# docs/docker.md has upgrade, backup and restore.
 #
 # Tasks run in this container as the server's user, so they can read its data. To keep them apart, add --no-agent, and
 # let other machines join, through a proxy with HTTPS in front of this port: see docs/agents.md. With
@@ -24,6 +25,8 @@ services:
     environment:
       # Secrets may cross the bridge without TLS. The published port arrives from there, or from Docker Desktop's gateway.
       DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.85}.0/24,192.168.65.1
+      # The default would follow the cores of the host, whatever limits this container has.
+      DTS_SLOTS: ${DTS_SLOTS:-4}
     # The agent's id, which must stay the same in a new container.
     hostname: dts-server
     volumes: ["data:/var/lib/dts"]
@@ -37,7 +40,8 @@ services:
     security_opt: ["no-new-privileges:true"]
     logging: {driver: json-file, options: {max-size: 20m, max-file: "5"}}
     healthcheck:
-      test: [CMD, python, -c, "import urllib.request as u; u.urlopen('http://127.0.0.1:8080/readyz', timeout=3)"]
+      # No argument may have a blank, because podman would split it there.
+      test: [CMD, curl, -fsS, --noproxy, 127.0.0.1, "http://127.0.0.1:8080/readyz"]
       interval: 10s
       timeout: 5s
       start_period: 30s

@@ -27,6 +27,7 @@ PROGRAMS = {
     "cc": "gcc libc6-dev",
     "curl": "curl",
     "dash": "dash",
+    "debootstrap": "debootstrap",
     "git": "git",
     "ip": "iproute2",
     "iptables": "iptables",
