@@ -6,7 +6,6 @@ The declaration of an operation says how its arguments and its result are sent; 
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from itertools import takewhile
 from typing import Any
 
 from common.clock import Clock
@@ -70,9 +69,9 @@ def methods(service: TaskService) -> Methods:
     """Return the RPC methods that a task-manager serves, by name."""
 
     def serve(method: Callable[..., Any], call: CallSpec, parameters: Parameters, payload: Mapping[str, Any]) -> Any:
-        # An older caller leaves out the last arguments, which have defaults.
-        sent = takewhile(lambda parameter: parameter[0] in payload, parameters)
-        arguments = [codec.read(payload[name]) for name, codec in sent]
+        # An older caller leaves out the last arguments, which have defaults. Any other gap is an error.
+        count = sum(name in payload for name, _ in parameters)
+        arguments = [codec.read(payload[name]) for name, codec in parameters[:count]]
         result = call.result.write(method(*arguments))
         if call.changes:
             # Tests can crash the process here: the change is stored, but the caller has no answer yet.
