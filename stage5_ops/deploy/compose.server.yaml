@@ -23,8 +23,8 @@ services:
     command: [--data, /var/lib/dts/server, --listen, "0.0.0.0:8080", --behind-proxy]
     ports: ["127.0.0.1:8080:8080"]
     environment:
-      # Secrets may cross the bridge without TLS. The published port arrives from there, or from Docker Desktop's gateway.
-      DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.85}.0/24,192.168.65.1
+      # Secrets may cross the bridge without TLS. The published port arrives from there, too.
+      DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.85}.0/24
       # The default would follow the cores of the host, whatever limits this container has.
       DTS_SLOTS: ${DTS_SLOTS:-4}
     # The agent's id, which must stay the same in a new container.

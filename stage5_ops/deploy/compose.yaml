@@ -64,8 +64,8 @@ x-settings: &settings
   DTS_KAFKA_PASSWORD: ${DTS_KAFKA_PASSWORD:?set it in .env, see compose.env.example}
   DTS_RPC_SECRET: ${DTS_RPC_SECRET:?set it in .env, see compose.env.example}
   DTS_METRICS_LISTEN: 0.0.0.0:9464
-  # Secrets may cross the bridge without TLS. Published ports arrive from there, or from Docker Desktop's gateway.
-  DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.84}.0/24,192.168.65.1
+  # Secrets may cross the bridge without TLS. Published ports arrive from there, too.
+  DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.84}.0/24
   # For tasks with `submits`: the address at which they reach the APIs.
   #DTS_API_URL_FOR_TASKS: http://api-1:8080,http://api-2:8080
 
