@@ -164,6 +164,8 @@ def test_the_image_has_its_roles_tools_and_bytecode_and_can_be_extended(host: Co
     imports = 'python -v -c "import argparse, holidays, humanize, stage5_ops.base.image"'
     loaded = host.run(f"{inside} 'type curl git ssh jq uv rsync; {imports}' 2>&1")
     assert set(re.findall(r"code object from .*\.(pyc?)\b", loaded)) == {"pyc"}
+    # With a shared machine id, another host would look like a restarted one.
+    host.run(f"{inside} 'test ! -s /etc/machine-id'")
     installed = host.run(f"{inside} 'cd /opt/dts/lib/*/site-packages; find common dts_tools stage*'")
     tracked = host.run(f"cd {shlex.quote(str(ROOT))}; git ls-tree -r --name-only HEAD common dts_tools stage*")
     assert set(tracked.splitlines()) - set(installed.splitlines()) == set()
