@@ -41,6 +41,7 @@ from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from stage3_kafka.agent.heartbeat import LoadMeter, ResourceUsage
 from stage5_ops.agents.artifacts.wiring import support_artifacts
 from stage5_ops.agents.bundles.wiring import support_bundles
+from stage5_ops.agents.capacity.wiring import support_capacity
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.files import remove_abandoned_files
@@ -180,6 +181,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         support_artifacts: lambda *_: _NoService(),
         support_dependencies: lambda *_: _NoService(),
         support_bundles: lambda *_: None,
+        support_capacity: lambda *_: None,
         support_sandbox: lambda *_: None,
         support_values: lambda agent, _: agent.fields.extend([RETURNS, PARAM_FILES]),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
