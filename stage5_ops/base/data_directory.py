@@ -264,7 +264,8 @@ class DataDirectory:
             # A holder that was killed a moment ago still seems to run.
             if time.monotonic() - began > (0.3 if _runs(pid) else DYING_WITHIN):
                 advice = "Stop it, or choose another directory with --data" if holder == SERVER else "Wait for its end"
-                error = DirectoryInUse(f"{self.path} is in use by {holder or 'dts'} (process {pid}). {advice}")
+                where = f"process {pid} of this or another container" if in_image() else f"process {pid}"
+                error = DirectoryInUse(f"{self.path} is in use by {holder or 'dts'} ({where}). {advice}")
                 error.holder = holder
                 raise error
             threading.Event().wait(0.02)

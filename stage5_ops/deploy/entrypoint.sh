@@ -1,9 +1,16 @@
 #!/bin/sh
-# The entry point of the image. Its arguments are a command of `dts`, or a single role with its options.
+# The entry point of the image. Its arguments are a command of `dts`, a single role with its options, or a shell.
 case "$1 $2" in
 "--help "* | "-h "*)
     printf 'Without arguments, this image runs `dts server`. It takes any command of dts (try `help`), or a role:\n\n'
     exec python -m stage5_ops "$@"
+    ;;
+"agent --help" | "agent -h")
+    printf 'To join a `dts server`, see `agent join --help`. This is the role that connects to Redis itself:\n\n'
+    exec python -m stage5_ops "$@"
+    ;;
+"sh "* | "bash "* | /*)
+    exec "$@"
     ;;
 "scheduler "* | "manager "* | "api "* | "ask "* | "agent " | "agent -"*)
     export DTS_LOG_FORMAT="${DTS_LOG_FORMAT:-json}"

@@ -3,6 +3,7 @@
 import ctypes
 import errno
 import os
+import shutil
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -84,7 +85,8 @@ def _choose() -> tuple[Launcher, str]:
     except NotCompiled as error:
         if is_supported():
             return Launcher(PosixSpawn()), f"posix_spawn of {version()}"
-        advice = ". Run `dts launcher install` as this user" if os.uname().machine == "x86_64" else ""
+        can_compile = os.uname().machine == "x86_64" and shutil.which("cc")
+        advice = ". Run `dts launcher install` as this user" if can_compile else ""
         raise CantLaunch(f"{version()} is older than 2.39, and {error}{advice}") from error
 
 

@@ -97,7 +97,7 @@ def token(
         if created["reuse"] and not (labels or no_labels):
             print_note(f"Its labels will be: {_pairs(created['labels']) or 'none'}. Choose others with --label.")
         if in_image():
-            print_note(f"To run it in a container, write this before it: {RUN_AGENT}")
+            print_note(f"For a container, name the machine with --id NAME, and write this before it: {RUN_AGENT}")
     _warn_of_url(url)
 
 

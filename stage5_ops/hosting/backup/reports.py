@@ -11,6 +11,7 @@ from common.store.tasks import TaskStore
 from common.text.formatting import plural
 from stage5_ops.base.data_directory import SECRET_KEYS
 from stage5_ops.base.image import in_image, on_host
+from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.base.target import Target
 from stage5_ops.hosting.backup.file import KEYS, ArchiveContents, Manifest
 from stage5_ops.hosting.backup.restoring import Restored
@@ -126,13 +127,16 @@ def restored_report(
 
 
 def awaited_agents(store: TaskStore) -> list[str]:
-    """Return a note for each absent agent that running tasks wait for. Raises Unavailable."""
-    return [
-        f"{plural(count, 'task')} will wait for the agent {agent}, at most until the time limit. "
-        f"If it is stopped and won't connect to this system, log in and run: dts agent lost {agent}"
-        for agent, lease in store.leases(store.agents()).items()
-        if not lease and (count := sum(bool(task.wait_until) for task in store.with_agent(agent)))
-    ]
+    """Return a note for each absent or restarted agent that running tasks wait for. Raises Unavailable."""
+    notes = []
+    for agent, lease in store.leases(store.agents()).items():
+        boot = StoredLease(lease).boot
+        if waiting := [task for task in store.with_agent(agent) if task.wait_until and task.boot != boot]:
+            notes.append(
+                f"{plural(len(waiting), 'task')} will wait for the agent {agent}, at most until the time limit. "
+                f"If the old system's processes on that machine have ended, log in and run: dts agent lost {agent}"
+            )
+    return notes
 
 
 def _unfinished(task: Task) -> dict[str, Any]:

@@ -90,6 +90,7 @@ def test_a_team_follows_the_page_and_loses_nothing_to_a_kill(host: ContainerHost
     assert f"Console:      {URL} " in log
     token = host.run(re.findall(r"Admin token: +(.*)", log)[0]).strip()
     assert token not in log
+    assert "its volume has no name" not in log
     assert "Logged in" in host.run(re.findall(r"docker exec \w+ dts login .*", log)[0])
     api = Api(host, token)
     assert "docker exec CONTAINER dts server admin-token" in host.run(f"curl -f --cacert ca.pem {URL}/login")
@@ -147,6 +148,14 @@ def test_the_small_compose_file_is_healthy_after_the_advice_for_a_mounted_folder
     assert host.run("docker exec dts dts server admin-token") == host.run("cat folder/server/admin-token")
 
 
+def test_a_server_on_another_port_names_it_and_warns_of_a_forgotten_volume(host: ContainerHost) -> None:
+    port, listen = re.findall(r"`([^`]*9090)`", PAGE)
+    log = start(host, f"docker run -d --name dts {port} dts:local server --name {ADDRESS} {listen}")
+    assert "its volume has no name" in log
+    url = re.findall(r"Console: +(\S+)", log)[0]
+    assert "admin-token" in host.run(f"curl --fail --insecure {url}/login")
+
+
 def test_an_agent_that_waits_for_its_server_stops_at_a_signal(host: ContainerHost) -> None:
     host.run(f"docker run -d --name dts dts:local dts agent join {URL} dts_join_{'a' * 43}")
     wait_for_log(host, "waiting")
@@ -160,7 +169,7 @@ def test_the_image_has_its_roles_tools_and_bytecode_and_can_be_extended(host: Co
     (host.home / "more").mkdir()
     (host.home / "more/Dockerfile").write_text(blocks("More programs")[0])
     host.run("docker build -t more more")
-    inside = "docker run --rm --network none --entrypoint bash more -ec"
+    inside = "docker run --rm --network none more bash -ec"
     imports = 'python -v -c "import argparse, holidays, humanize, stage5_ops.base.image"'
     loaded = host.run(f"{inside} 'type curl git ssh jq uv rsync; {imports}' 2>&1")
     assert set(re.findall(r"code object from .*\.(pyc?)\b", loaded)) == {"pyc"}

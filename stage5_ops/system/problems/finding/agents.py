@@ -243,7 +243,7 @@ def _unready(agent: Agent) -> Problem:
         advice = phrase("found.quarantined-do", text, agent.host, name)
     elif agent.unready == LOSES_LEASE:
         summary = phrase("found.lapses", "Agent {} keeps losing its lease, which interrupts its work.", name)
-        text = "Check the network and any proxy between the machine {} and the servers, and read the agent's log."
+        text = "Read its log on the machine {}. Unless it keeps restarting, check the network and any proxy."
         advice = phrase("found.lapses-do", text, agent.host)
     elif agent.unready == UNREGISTERED:
         text = "Read its log on the machine {}. Check that it has the servers' DTS_ZOOKEEPER, and can reach it."

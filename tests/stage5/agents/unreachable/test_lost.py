@@ -16,6 +16,7 @@ from dts_tools.lab.until import until
 from stage4_api.manager.service import methods
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.base.confirmation import confirm
+from stage5_ops.hosting.backup.reports import awaited_agents
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.agents.unreachable.waiting import Outage
 
@@ -80,6 +81,15 @@ def test_the_new_boot_is_spared_even_if_it_is_cut_off_while_the_admin_decides(ou
     outage.scan()
     assert (outage.status(old), outage.status(new)) == ("PENDING", "RUNNING")
     assert outage.redis.zrange(outage.keys.evicted, 0, -1) == ["b"]
+
+
+def test_a_resume_also_names_an_agent_that_has_started_again(outage: Outage) -> None:
+    outage.run()
+    assert awaited_agents(outage.store) == []
+    outage.cut_off()
+    outage.boot("c")
+    (note,) = awaited_agents(outage.store)
+    assert note.endswith("dts agent lost db1")
 
 
 def test_the_call_of_an_older_api_names_no_boot(outage: Outage) -> None:
