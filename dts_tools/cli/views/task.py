@@ -92,6 +92,8 @@ def _status_details(task: AnyTask) -> Iterator[tuple[str, str]]:
     yield from (("warning", warning.message) for warning in task.warnings)
     if cause := failure_cause(task):
         yield "cause", cause
+    if task.unreachable_since:
+        yield "note", "no agent reports on it; --explain says why, and how to end the wait"
 
 
 def failure_cause(task: AnyTask) -> str:

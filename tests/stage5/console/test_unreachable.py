@@ -69,6 +69,8 @@ def test_a_cancel_and_the_explanation_name_the_command_that_ends_the_wait(redis_
         return CliRunner().invoke(root, [*command.split(), "--redis-url", redis_at.url]).output
 
     restart_without_proof(ConsoleBackend(redis_at.client()))
+    assert "waitUntil" in dts("get backup")
+    assert "--explain says why" in dts("get backup")
     assert "its agent has started again" in dts("get backup --explain")
     for _ in range(2):
         assert "`dts agent lost agent-1`" in dts("cancel backup")
