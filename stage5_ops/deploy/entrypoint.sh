@@ -25,4 +25,6 @@ case "$1 $2" in
     exec "$0" "$@"
     ;;
 esac
+# Docker gives this home to a --user that the image doesn't have. An agent keeps its data in its home.
+[ "$HOME" != / ] || export HOME=/var/lib/dts
 exec dts "$@"

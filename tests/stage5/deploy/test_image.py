@@ -156,8 +156,10 @@ def test_a_server_on_another_port_names_it_and_warns_of_a_forgotten_volume(host:
     assert "admin-token" in host.run(f"curl --fail --insecure {url}/login")
 
 
-def test_an_agent_that_waits_for_its_server_stops_at_a_signal(host: ContainerHost) -> None:
-    host.run(f"docker run -d --name dts dts:local dts agent join {URL} dts_join_{'a' * 43}")
+def test_an_agent_of_another_user_waits_for_its_server_and_stops_at_a_signal(host: ContainerHost) -> None:
+    host.run("mkdir own; chown 1000 own")
+    as_in_docker = "--user 1000 --passwd=false -v $PWD/own:/var/lib/dts"
+    host.run(f"docker run -d --name dts {as_in_docker} dts:local dts agent join {URL} dts_join_{'a' * 43}")
     wait_for_log(host, "waiting")
     assert host.run("docker stop --time 120 dts >&2; docker wait dts") == "143\n"
 
