@@ -181,6 +181,9 @@ class _Run:
                 self._step()
             self._await_background()
         finally:
+            # These refer to this object. The cycles would keep its output in memory until a garbage collection.
+            self.handlers.clear()
+            del self.on_deadline
             code, overrun, proof = self._clean_up()
         if code == 0 and self.all_ended:
             return _success_result(proof.means, certain=proof.certain)
