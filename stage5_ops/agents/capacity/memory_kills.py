@@ -38,7 +38,10 @@ class MemoryKills:
     """The counters of a memory limit. Their files stay open, because each attempt reads them. Thread-safe."""
 
     def __init__(self, limit: MemoryLimit, clock: Clock) -> None:
-        self.size = limit.size
+        self.cause = (
+            "the kernel killed a process for lack of memory. The agent's container or service has "
+            f"{format_bytes(limit.size)} for dts and all tasks; raise that limit, or lower DTS_SLOTS"
+        )
         self._kills = _open(limit.kills_file)
         self._reached = _open(limit.reached_file)
         self._lock = threading.Lock()
@@ -93,11 +96,7 @@ class MemoryCause:
         result = self.executor.run(task, cancelled, output)
         if not self.kills.explain(result, before):
             return result
-        cause = (
-            "while it ran, the kernel killed a process for lack of memory. The agent's container or service has "
-            f"{format_bytes(self.kills.size)} for dts and all tasks; raise that limit, or lower DTS_SLOTS"
-        )
-        return replace(result, error=f"{result.error.replace(PERHAPS_MEMORY, '')}; {cause}")
+        return replace(result, error=f"{result.error.replace(PERHAPS_MEMORY, '')}; while it ran, {self.kills.cause}")
 
 
 def _open(path: Path | None) -> int | None:

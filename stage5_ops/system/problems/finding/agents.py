@@ -237,8 +237,8 @@ def _unready(agent: Agent) -> Problem:
     summary = phrase("found.unready", "Agent {} can't start tasks: {}.", name, agent.unready)
     if agent.unready == QUARANTINED:
         text = (
-            "Read its log on the machine {}, and remove the cause. A direct agent needs the servers' DTS_KAFKA. "
-            "Then run `dts agent resume {}`."
+            "Read its log on the machine {}, and remove the cause, like a lack of memory. "
+            "A direct agent needs the servers' DTS_KAFKA. Then run `dts agent resume {}`."
         )
         advice = phrase("found.quarantined-do", text, agent.host, name)
     elif agent.unready == LOSES_LEASE:

@@ -50,4 +50,8 @@ def test_a_killed_child_names_memory_and_a_task_with_its_own_limit_waits(limited
         other = site.join("host")
         until(lambda: site.request("GET", f"/api/v1/tasks/{task_id}").json()["status"] == "SUCCESS", within=60)
         other.stop()
+
+        assert "was restarted" not in agent.log
+        agent.part().kill()
+        until(lambda: "restarted, perhaps because the kernel killed" in agent.log, within=60)
         agent.stop()
