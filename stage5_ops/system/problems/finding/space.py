@@ -7,11 +7,11 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from common.executors.containment.cgroups import hierarchies
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.process.settings import Settings
 from common.text.formatting import format_size
 from common.text.phrases import phrase
+from stage5_ops.agents.capacity.container import Container
 from stage5_ops.base.overview import ServerDisk
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.sqlite_urls import sqlite_file
@@ -87,14 +87,10 @@ def memory(survey: Survey) -> Iterator[Problem]:
 
 def _room_in_container(settings: Settings) -> int:
     """Return how much memory this server's control groups leave for its own store; 0 if that is not known."""
-    url, limits = urlsplit(settings.redis_url), []
-    if url.fragment or url.path.endswith(f"/{SOCKET}"):
-        with suppress(OSError, ValueError, IndexError):
-            groups = [group for own in hierarchies() for group in (own.directory, *own.directory.parents)]
-            files = [group / name for group in groups for name in ("memory.max", "memory.limit_in_bytes")]
-            limits = [int(text) for file in files if file.exists() and (text := file.read_text().strip()) != "max"]
-    limit = min(limits, default=0)
-    return max(limit - SERVER_BYTES, limit // 2)
+    url = urlsplit(settings.redis_url)
+    is_own_store = url.fragment or url.path.endswith(f"/{SOCKET}")
+    limit = Container().memory() if is_own_store else None
+    return max(limit.size - SERVER_BYTES, limit.size // 2) if limit else 0
 
 
 def _disk_advice(settings: Settings, directory: Path) -> str:

@@ -91,7 +91,9 @@ def test_a_containers_limit_counts_only_for_the_store_in_it(
     (own := tmp_path / "server").mkdir()
     (own / file).write_text("max\n")
     (tmp_path / file).write_text("500000\n")
-    monkeypatch.setattr(space, "hierarchies", lambda: [Hierarchy(own, frozenset())])
+    for group in (own, tmp_path):
+        (group / "cgroup.procs").touch()
+    monkeypatch.setattr("stage5_ops.agents.capacity.container.hierarchies", lambda _: [Hierarchy(own, frozenset())])
     assert system.problems() == []
     system.restart(redis_url=f"unix://{tmp_path}/valkey.sock")
     assert "container" in system.only("memory-full").advice
