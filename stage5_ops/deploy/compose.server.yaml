@@ -27,6 +27,8 @@ services:
       DTS_PRIVATE_NETWORKS: ${SUBNET:-172.29.85}.0/24
       # The default would follow the cores of the host, whatever limits this container has.
       DTS_SLOTS: ${DTS_SLOTS:-4}
+      # Add other settings here. Behind a proxy, links in messages need its address:
+      #DTS_CONSOLE_URL: https://dts.example.com
     # The agent's id, which must stay the same in a new container.
     hostname: dts-server
     volumes: ["data:/var/lib/dts"]
