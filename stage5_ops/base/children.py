@@ -22,7 +22,10 @@ def die_with(parent: int) -> None:
 
 def describe_exit(code: int) -> str:
     """Return how a process ended, for an exit code that is negative for a signal."""
-    return f"exited with code {code}" if code >= 0 else f"was ended by signal {-code} ({signal.strsignal(-code)})"
+    if code >= 0:
+        return f"exited with code {code}"
+    cause = ", for lack of memory unless somebody sent it" if code == -signal.SIGKILL else ""
+    return f"was ended by signal {-code} ({signal.strsignal(-code)}){cause}"
 
 
 def run_in_fork(work: Callable[[], None]) -> bool:

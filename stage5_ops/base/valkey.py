@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import socket
 import subprocess
 import threading
@@ -95,9 +96,11 @@ class Valkey:
         if self._launch(cancelled) or (self.repair() and self._launch(cancelled)):
             return
         assert self.process  # noqa: S101  set by _launch
+        problem = f"the store in {self._directory} can't start: Valkey {describe_exit(self.process.returncode)}"
+        if self.process.returncode == -signal.SIGKILL:
+            raise Unready(f"{problem}. Give its container, service or machine more memory; that needs no restore")
         raise Unready(
-            f"the store in {self._directory} can't start: Valkey {describe_exit(self.process.returncode)}: "
-            f"{' '.join(self._last_lines)} If its files are damaged, restore a backup into a new directory"
+            f"{problem}: {' '.join(self._last_lines)} If its files are damaged, restore a backup into a new directory"
         )
 
     def repair(self, *, anywhere: bool = False) -> str:

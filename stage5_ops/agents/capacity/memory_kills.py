@@ -40,7 +40,7 @@ class MemoryKills:
     def __init__(self, limit: MemoryLimit, clock: Clock) -> None:
         self.cause = (
             "the kernel killed a process for lack of memory. The agent's container or service has "
-            f"{format_bytes(limit.size)} for dts and all tasks; raise that limit, or lower DTS_SLOTS"
+            f"{format_bytes(limit.size)} for dts and all tasks; raise that limit"
         )
         self._kills = _open(limit.kills_file)
         self._reached = _open(limit.reached_file)

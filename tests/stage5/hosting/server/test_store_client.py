@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from common.domain.errors import Unanswered
+from common.domain.errors import Unanswered, Unready
 from common.domain.status import Status
 from common.features.queries.watches import END
 from common.store.leases import Leases
@@ -60,3 +60,17 @@ def test_hints_need_no_disk_and_later_changes_survive_a_crash(valkey: Valkey) ->
         assert redis.hget("task:a", "status") == Status.CANCELLED
         wakeups.ring(["agent-2"])
         assert wakeups.after(cursor, 0)[1] == ["agent-2"]
+
+
+def test_a_store_that_is_killed_while_it_loads_asks_for_memory_and_not_for_a_backup(tmp_path: Path) -> None:
+    with Valkey(tmp_path / "valkey") as valkey:
+        # With another socket it never answers, like a store that is still loading.
+        valkey.arguments = ["--port", "0", "--unixsocket", "other.sock"]
+
+        def kill() -> bool:
+            assert valkey.process
+            valkey.process.kill()
+            return False
+
+        with pytest.raises(Unready, match="more memory; that needs no restore"):
+            valkey.start(kill)
