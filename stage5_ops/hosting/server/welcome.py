@@ -31,7 +31,11 @@ FIRST_COMMANDS = ("dts submit --wait 'echo hello'", "dts schedule add hello --ev
 def print_welcome(directory: DataDirectory, endpoint: Endpoint, settings: Settings) -> None:
     """Print the first steps. Only a terminal gets a login link, and never through the log."""
     if in_image() and is_in_anonymous_volume(directory.path):
-        log.warning("the next container won't have this data, because its volume has no name. Use -v dts:%s", VOLUME)
+        log.warning(
+            "the next container won't have this data, because its volume has no name. Start again with -v dts:%s. "
+            "To keep the data, first make a backup, and restore it as `dts docs docker` shows",
+            VOLUME,
+        )
     commands = [on_host(command) for command in (endpoint.login_command, *FIRST_COMMANDS)]
     if logs.is_json_format():
         log.info("the admin token is in %s; next: %s", directory.admin_token, " && ".join(commands))
@@ -56,7 +60,7 @@ def _console_and_token(directory: DataDirectory, endpoint: Endpoint) -> list[str
     port = endpoint.address.port
     urls = " or ".join(dict.fromkeys([endpoint.url, endpoint.local_url]))
     lines = [f"Console:      {urls} on the host, if the port is published as {port}:{port}"]
-    lines.append("              For another port, use `-p PORT:PORT` and `server --listen 0.0.0.0:PORT`.")
+    lines.append("              For another port, change both numbers, and use `server --listen 0.0.0.0:PORT`.")
     if endpoint.has_own_ca:
         lines.append("              Your browser will warn, because the certificate is from this server's own CA.")
     return [*lines, f"Admin token:  {on_host('dts server admin-token')}{directory.option}"]
