@@ -1,4 +1,4 @@
-"""Converts the cron expressions of Quartz and XXL-JOB, which begin with seconds. Internal."""
+"""Converts the cron expressions of Quartz, XXL-JOB and Spring, which begin with seconds. Internal."""
 
 import re
 
@@ -22,10 +22,24 @@ def from_quartz(text: str) -> dict[str, str]:
         return {}
     five = words[1:6]
     cron = five_fields(five, sunday=1)
-    if not cron or ("?" not in five and cron != five_fields(five, sunday=0)):
+    if "?" not in five and cron != five_fields(five, sunday=0):
+        return {}
+    return _with_seconds(words[0], cron)
+
+
+def from_spring(text: str) -> dict[str, str]:
+    """Like `from_quartz`, for Spring's `@Scheduled`. There, day 1 is Monday, and an expression has no year."""
+    words = text.upper().split()
+    if len(words) != 6:
+        return {}
+    return _with_seconds(words[0], five_fields(words[1:], sunday=0))
+
+
+def _with_seconds(word: str, cron: str) -> dict[str, str]:
+    if not cron:
         return {}
     try:
-        seconds = SECOND.values(words[0])
+        seconds = SECOND.values(word)
         return {"cron": cron} if seconds == [0] else _interval(seconds, cron.split())
     except ValueError:
         return {}

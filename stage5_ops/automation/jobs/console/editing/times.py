@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo, available_timezones
 
 from common.domain.errors import DtsError, InvalidSchedule
 from common.features.schedules.cron_syntax import LONGEST
-from common.features.schedules.quartz import from_quartz
+from common.features.schedules.quartz import from_quartz, from_spring
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.decoding import trimmed
 from common.text.durations import duration_text
@@ -23,7 +23,7 @@ from stage5_ops.console.zones import with_zone
 DEFAULTS = {"time": "02:30", "every": "15m", "monthday": "1"}
 RULES = ("except", "calendar", "workday", "onDayOff", "from", "until", "overlap", "catchUp", "jitter", "lateAfter")
 """The form folds these fields away while they are empty."""
-FIELDS = ("repeat", "cron", "every", "offset", "time", "weekday", "monthday", "timezone", *RULES)
+FIELDS = ("repeat", "cron", "dialect", "every", "offset", "time", "weekday", "monthday", "timezone", *RULES)
 
 
 class TimesForm:
@@ -47,14 +47,15 @@ class TimesForm:
         return schedule
 
     def conversions(self) -> list[str]:
-        """Return a sentence for each Quartz expression, which says what is stored instead."""
+        """Return a sentence for each expression of Quartz or Spring, which says what is stored instead."""
         if self._texts["repeat"] != "cron":
             return []
         sentences = []
         for line in self._lines():
-            if fields := self._from_quartz(line):
-                stored = ", ".join(f"{name}: {value}" for name, value in fields.items())
-                sentences.append(self._words("editor.quartz", quartz=line, stored=fields.get("cron", stored)))
+            # `schedule` reports an expression with two meanings.
+            with suppress(InvalidSchedule):
+                if fields := self._converted(line):
+                    sentences.append(self._words("editor.converted", pasted=line, stored=_as_written(fields)))
         return sentences
 
     def _filled(self, *names: str) -> dict[str, str]:
@@ -65,21 +66,32 @@ class TimesForm:
         text = unicodedata.normalize("NFKC", self._texts["cron"])
         return [trimmed(line) for line in text.splitlines() if trimmed(line)]
 
-    def _from_quartz(self, line: str) -> dict[str, str]:
+    def _converted(self, line: str) -> dict[str, str]:
         if len(self._texts["cron"]) > LONGEST:
             return {}
-        fields = from_quartz(line)
+        fields = self._in_dialect(line)
         # A schedule with an interval can't have other times.
         if "every" in fields and len(self._lines()) > 1:
             return {}
         return fields
+
+    def _in_dialect(self, line: str) -> dict[str, str]:
+        """Convert an expression with seconds. Raises InvalidSchedule if the person must say where it is from."""
+        quartz = from_quartz(line)
+        spring = from_spring(line)
+        if self._texts["dialect"] == "spring":
+            return spring
+        if self._texts["dialect"] != "quartz" and quartz and spring and _weekdays(quartz) != _weekdays(spring):
+            meanings = {"quartz": _as_written(quartz), "spring": _as_written(spring)}
+            raise InvalidSchedule(self._words("editor.two-meanings", pasted=line, **meanings))
+        return quartz
 
     def _repetition(self) -> dict[str, Any]:
         if self._texts["repeat"] == "every":
             return {"every": self._texts["every"]} | self._filled("offset")
         if self._texts["repeat"] != "cron":
             return {"cron": self._chosen_cron()}
-        each = [self._from_quartz(line) or {"cron": line} for line in self._lines() or [""]]
+        each = [self._converted(line) or {"cron": line} for line in self._lines() or [""]]
         if len(each) == 1:
             return each[0]
         return {"cron": [fields["cron"] for fields in each]}
@@ -96,6 +108,14 @@ class TimesForm:
         if not (time and len(monthday.split()) == len(weekday.split()) == 1):
             raise InvalidSchedule(self._words("editor.no-time"))
         return f"{int(time[2])} {int(time[1])} {monthday} * {weekday}"
+
+
+def _weekdays(fields: Mapping[str, str]) -> set[str]:
+    return set(fields.get("cron", "*").split()[-1].split(","))
+
+
+def _as_written(fields: Mapping[str, str]) -> str:
+    return fields.get("cron") or ", ".join(f"{name}: {value}" for name, value in fields.items())
 
 
 def texts_of_times(schedule: Mapping[str, Any]) -> dict[str, str]:

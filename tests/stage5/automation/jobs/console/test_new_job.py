@@ -115,7 +115,9 @@ def test_a_form_that_is_sent_twice_creates_one_job(browser: Browser, backend: Co
 @pytest.mark.parametrize(
     ("pasted", "schedule"),
     [
-        ("0 0 12 ? * 2", {"cron": "0 12 * * MON"}),
+        ("0 0 12 ? * 2 *", {"cron": "0 12 * * MON"}),
+        ("0 0 12 ? * MON-FRI", {"cron": "0 12 * * MON-FRI"}),
+        ("0 0 12 ? * 1-7", {"cron": "0 12 * * SUN,MON,TUE,WED,THU,FRI,SAT"}),
         ("5/30 * * * * ?", {"every": "30s", "offset": "5s"}),
         ("0 0 2 * * ?\r\n30 9 * * 1", {"cron": ["0 2 * * *", "30 9 * * 1"]}),
         ("30 0 2 * * ?", None),
@@ -132,7 +134,37 @@ def test_quartz_is_converted_only_where_that_is_exact(
     assert stored(backend, "backup").get("schedule") == schedule
 
 
-@pytest.mark.parametrize("cron", ["0 12 ? * 2", "30 0 2 * * ?", "0 0 2 * * ? 2150", "H 2 * * *", "*/45 * * * *", ""])
+@pytest.mark.parametrize(
+    ("days", "in_spring", "in_quartz"),
+    [
+        ("? * 1-5", "MON-FRI", "SUN,MON,TUE,WED,THU"),
+        ("? * 6L", "SATL", "FRIL"),
+        ("? * 2#1", "TUE#1", "MON#1"),
+        ("* * 1-5", "MON-FRI", None),
+        ("? * 0", "SUN", None),
+    ],
+)
+def test_the_person_chooses_where_spring_and_quartz_differ(
+    browser: Browser, backend: ConsoleBackend, days: str, in_spring: str, in_quartz: str | None
+) -> None:
+    times = {"repeat": "cron", "cron": f"0 0 9 {days}"}
+    bare = {"scheduleId": "bare", "content": "true"}
+    for refused in (browser.post("/new-job", **FORM | times), browser.post("/schedules/new", **bare | times)):
+        assert refused.status == 422
+        assert f"0 9 * * {in_spring}" in refused.text
+        assert not re.search('"(spring|quartz)" selected', refused.text)
+    for dialect, expected in {"spring": in_spring, "quartz": in_quartz}.items():
+        browser.post("/new-job", **FORM | times | {"name": dialect, "dialect": dialect})
+        assert stored(backend, dialect).get("schedule") == (expected and {"cron": f"0 9 * * {expected}"})
+    assert (
+        f"0 9 * * {in_spring}"
+        in browser.followed(browser.post("/schedules/new", **bare | times, dialect="spring")).text
+    )
+
+
+@pytest.mark.parametrize(
+    "cron", ["0 0 9 ? * 1-5", "0 12 ? * 2", "30 0 2 * * ?", "0 0 2 * * ? 2150", "H 2 * * *", "*/45 * * * *", ""]
+)
 def test_advice_about_cron_is_chinese_and_has_no_backticks(browser: Browser, cron: str) -> None:
     browser.get("/language?to=zh-CN&back=/jobs")
     (advice,) = findings(browser.post("/new-job/preview", **FORM, repeat="cron", cron=cron).text)
