@@ -51,11 +51,14 @@ _LATER_FIELDS = {name for name, since in DECLARED.items() if since.version != FI
 """The fields that were added after the first release."""
 _values_of_later_fields = itemgetter(*_LATER_FIELDS)
 _LATER_DEFAULTS = _values_of_later_fields(DEFAULTS)
+CONTENT_OR_HTTP: dict[str, Any] = {"if": {"required": ["http"]}, "else": {"required": ["content"]}}
+"""A part of the JSON schema of tasks. Internal."""
 _REQUEST_FIELDS = {"task_id", "request_id", "project"}
 
 
 def _add_description(schema: dict[str, Any], model: type) -> None:
     """Describe TaskSpec in its JSON schema by the docstrings of all its groups of fields."""
+    schema.update(CONTENT_OR_HTTP)
     if model is TaskSpec:
         base_classes = reversed(AllFields.__mro__[1:])
         groups = [base for base in base_classes if issubclass(base, BaseFields)]
@@ -230,11 +233,11 @@ def _shortened(text: str) -> str:
 
 
 def _error_message(detail: ErrorDetails) -> str:
-    location = detail["loc"]
+    cause = detail.get("ctx", {}).get("error")
+    location = (*detail["loc"], *getattr(cause, "path", ()))
     # pydantic's location also names the members of a union type.
     parts = [str(part) for part in location if part not in ("str", "list[str]")]
     path = _shortened(".".join(parts))
-    cause = detail.get("ctx", {}).get("error")
     if isinstance(cause, BadItem):
         path = f"{path}.{cause.number}"
     if path in WORKFLOW_FIELDS:

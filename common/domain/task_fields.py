@@ -18,7 +18,7 @@ from common.domain.parsing.names import (
     Name,
     TypeName,
 )
-from common.domain.parsing.validation import DOCUMENT_CONFIG
+from common.domain.parsing.validation import DOCUMENT_CONFIG, BadField
 from common.domain.task_limits import CALL, DEFAULT_TIMEOUT, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
 from common.text.decoding import INVISIBLE
 from common.text.phrases import phrase
@@ -86,7 +86,7 @@ class BaseFields(BaseModel):
 
     name: Name = "task"
     type: TypeName = "SHELL"
-    content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)]
+    content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)] = ""
     args: list[Any] = Field(default_factory=list, max_length=MAX_ARGUMENTS)
     kwargs: Annotated[dict[str, Any], Since("0.2.0", read_by="nobody", child="free")] = Field(
         default_factory=dict, max_length=1000
@@ -107,7 +107,8 @@ class BaseFields(BaseModel):
         if isinstance(content, list) and not content:
             raise ValueError("must not be an empty list")
         texts = [content] if isinstance(content, str) else content
-        if not texts[0].strip().strip(INVISIBLE):
+        # `_check_content` decides about an empty text.
+        if content and not texts[0].strip().strip(INVISIBLE):
             raise ValueError("must not be empty")
         _check_texts(texts)
         return content
@@ -137,13 +138,20 @@ class BaseFields(BaseModel):
 
     def _check(self) -> None:
         """Raise ValueError if the fields don't fit together. Each group of fields extends this."""
+        self._check_content()
         self._check_size()
 
-    def _check_size(self) -> None:
+    def _check_content(self) -> None:
+        if not self.content:
+            raise BadField(
+                ("content",), "must not be empty" if "content" in self.model_fields_set else "Field required"
+            )
         if self.kwargs and self.type != CALL:
             raise ValueError(f"kwargs: only {CALL} tasks take them")
+
+    def _check_size(self) -> None:
         texts = [self.content] if isinstance(self.content, str) else list(self.content)
-        if self.type == CALL:
+        if self.type == CALL or self.kwargs:
             texts.append(_call_json(self))
         else:
             texts += self.args

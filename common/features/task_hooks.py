@@ -24,7 +24,7 @@ from common.domain.task_options import (
 from common.features.notifications.fields import NotifyFields, check_not_hidden
 from common.features.notifications.receivers import NotifyValue
 from common.features.stage5.attempt_paths import NO_PATHS, AttemptPaths
-from common.features.stage5.fields import STAGE_5_VALUES, AccessFields, ServerFields
+from common.features.stage5.fields import STAGE_5_VALUES, AccessFields, HttpFields, ServerFields
 from common.features.stage5.files import check_projects
 from common.features.stage5.jobs.job_run import JobRun, MayBeRun
 from common.features.stage5.state import Stage5State
@@ -34,6 +34,7 @@ __all__ = ["NO_PATHS", "AllFields", "AttemptPaths", "JobRun", "Ownership", "Requ
 
 
 class AllFields(
+    HttpFields,
     CallFields,
     ServerFields,
     ReuseFields,

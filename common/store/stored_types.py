@@ -5,6 +5,7 @@ from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from pydantic.fields import FieldInfo
+from typing_extensions import is_typeddict
 
 from common.domain.result import Result
 from common.domain.task import Task
@@ -49,4 +50,6 @@ def _types_of(annotation: Any) -> set[type]:
         return set(map(type, parts))
     if origin is Annotated:
         return _types_of(parts[0])
+    if is_typeddict(annotation):
+        return {dict}
     return {origin or annotation}

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Annotated, Any, Literal
 
 from pydantic import Field, StringConstraints, field_validator
+from pydantic.alias_generators import to_camel
 
 from common.domain.parsing.field_types import (
     MAX_DELAY,
@@ -14,9 +15,12 @@ from common.domain.parsing.names import (
     TagName,
     UserName,
 )
+from common.domain.parsing.validation import BadField, checking
 from common.domain.task_fields import BaseFields, Since, in_field, sorted_by_key
 from common.domain.task_limits import CALL
 from common.features.stage5.files import BundleId
+from common.features.stage5.http_call import HttpField
+from common.features.stage5.jobs.parameter_names import check_names
 from common.features.stage5.rates import RateText
 from common.text.phrases import phrase
 
@@ -119,6 +123,28 @@ class ServerFields(BaseFields):
             raise ValueError(in_field("dependencies", error.args[0])) from None
 
 
+class HttpFields(BaseFields):
+    """In stage 5, a task can have `http` instead of `content`. It then calls a URL from its agent's machine."""
+
+    http: Annotated[HttpField | None, Since("0.21.0", stage=5, child="free")] = None
+
+    def _check_content(self) -> None:
+        if not self.http:
+            super()._check_content()
+            return
+        if self.content:
+            raise ValueError(phrase("http.content", "content and http can't be combined: give one of them"))
+        unused = [name for name in _ONLY_FOR_PROGRAMS if getattr(self, name)]
+        if self.type != "SHELL":
+            unused.insert(0, "type")
+        if unused:
+            english = "a task with `http` runs no program of yours; remove this field"
+            raise BadField((to_camel(unused[0]),), phrase("http.no-program", english))
+        with checking("kwargs"):
+            check_names(self.kwargs)
+
+
+_ONLY_FOR_PROGRAMS = ("args", "script_encoding", "dependencies", "reuse", "retry_on", "encoded")
 WAIT, PROJECT, PARAM_FILES = "onAgentLost:wait", "dependencies:project", "paramFiles"
 STAGE_5_VALUES: Mapping[str, Callable[[ServerFields], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",

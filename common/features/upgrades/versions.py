@@ -25,6 +25,7 @@ DEPENDENCIES, SANDBOX = "dependencies", "sandbox"
 FILES, RETURNS, SUBMITS = "files", "returns", "submits"
 ENCODED = "encoded"
 RATES = "rates"
+HTTP = "http"
 LATE_AFTER, CALENDAR, AFTER = "lateAfter", "calendar", "after"
 SERVER_FIELDS = {
     **{to_camel(name): name for name, since in DECLARED.items() if (since.stage, since.read_by) == (5, "servers")},

@@ -136,7 +136,7 @@ def expand_tasks(
     sources = {reference.task for task in tasks.values() for reference in task.references.values()}
     for name in workflow.in_order():
         task = tasks[name]
-        if task.job and not task.content:
+        if task.job and not (task.content or task.http):
             raise InvalidWorkflow(f"{name}: a task that names a job can only be submitted by the API or by `dts`")
         values = {field_name: getattr(task, field_name) for field_name in task.model_fields_set - STEP_FIELDS}
         values["needs"] = [task_id_of(workflow_id, needed_name) for need in task.needs for needed_name in names[need]]

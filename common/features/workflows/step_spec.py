@@ -8,11 +8,11 @@ from pydantic import ConfigDict, Field, ValidationInfo, field_validator, model_v
 from pydantic.alias_generators import to_camel
 
 from common.domain.parsing.documents import BadField, checking
-from common.domain.task import CALL, TaskSpec
-from common.domain.task_fields import MAX_ARGUMENTS
+from common.domain.task import CALL, CONTENT_OR_HTTP, TaskSpec
 from common.features.stage5.fields import JobName
 from common.features.stage5.flows.references import ITEM, Condition, Reference, check_json, reference_in
 from common.features.stage5.flows.steps import JobOnEach, KeptRevision
+from common.features.stage5.http_call import referred_values
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.jobs.parameter_names import check_names, variable_of
 from common.features.stage5.jobs.parameter_values import as_text
@@ -47,9 +47,8 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     task gets its `params` as variables like PARAM_TAG, or as keyword arguments. It needs the tasks that it refers to.
     """
 
-    model_config = ConfigDict(json_schema_extra={"if": {"required": ["job"]}, "else": {"required": ["content"]}})
+    model_config = ConfigDict(json_schema_extra={"if": {"required": ["job"]}, "else": CONTENT_OR_HTTP})
 
-    content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)] = ""
     job: JobName | None = None
     params: dict[str, Any] = Field(default_factory=dict, max_length=MAX_PARAMS)
     shards: int | None = Field(None, ge=1, le=MAX_TASKS)
@@ -247,9 +246,13 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
                     raise BadField(("params", name), phrase("reference.elements", english, name))
         return list(lengths)
 
+    def _check_content(self) -> None:
+        if self.http or "content" in self.model_fields_set:
+            super()._check_content()
+
     @model_validator(mode="after")
     def _content_or_job(self) -> Self:
-        if not self.job and not self.content:
+        if not (self.job or self.content or self.http):
             raise ValueError(phrase("workflow.content", "content: is missing; give a command, or the name of a `job`"))
         if self.job and self.labels and not self.on_each:
             english = "beside `job`, they choose the machines of onEach; add `onEach: true`, or change the job itself"
@@ -285,7 +288,10 @@ STEP_FIELDS = frozenset(WorkflowTaskSpec.model_fields.keys() - TaskSpec.model_fi
 
 
 def fields_with(task: TaskSpec, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the field of a task that changes if it gets these values of its `params`."""
+    """Return the fields of a task that change if it gets these values of its `params`."""
     if task.type == CALL:
         return {"kwargs": task.kwargs | {name: value for name, value in values.items() if not is_element(name)}}
-    return {"env": task.env | {variable_of(name): as_text(value) for name, value in values.items()}}
+    env = task.env | {variable_of(name): as_text(value) for name, value in values.items()}
+    if task.http:
+        return {"env": env, "kwargs": task.kwargs | referred_values(task.http, values)}
+    return {"env": env}

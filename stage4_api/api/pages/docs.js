@@ -81,7 +81,7 @@ const operationOf = (method, path, operation, api) => {
   const schema = operation.requestBody?.content["application/json"].schema;
   if (schema) {
     form.append(table(["body", "kind", ""], fieldsOf(schema, api)));
-    const example = resolved(schema, api).required?.includes("content") ? '{"name": "hello", "content": "echo hello"}' : "{}";
+    const example = resolved(schema, api).properties?.content ? '{"name": "hello", "content": "echo hello"}' : "{}";
     form.append(element("textarea", { "aria-label": "body" }, example));
   }
   const shown = element("pre", { hidden: "" });

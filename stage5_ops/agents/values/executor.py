@@ -85,5 +85,6 @@ def _prepared(task: Task, directory: Path, owner: Owner | None) -> Task:
         # The directory comes last: until then, no process of that user can replace anything in it.
         for path in (*directory.rglob("*"), directory):
             os.lchown(path, *owner)
-    spec = spec.model_copy(update={"env": env, "kwargs": {}})
+    # A call of a URL takes its {from: NAME} from `kwargs`.
+    spec = spec.model_copy(update={"env": env, "kwargs": spec.kwargs if spec.http else {}})
     return replace(task, spec=spec, paths=task.paths.writing(str(directory)) if spec.sandbox else task.paths)

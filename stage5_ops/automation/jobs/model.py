@@ -76,7 +76,7 @@ class JobTask(TaskSpec):
     """The task of a job. By default it keeps running while its agent is unreachable."""
 
     on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
-    content: Content
+    content: Content = ""
     env: Env = Field(default_factory=dict)
     labels: Labels = Field(default_factory=dict)
 

@@ -105,7 +105,7 @@ def _declared(name: str, field: str, parameters: Parameters) -> Parameter:
 
 
 def _check_placeholders(task: TaskSpec, found: Mapping[tuple[str, str], Placeholder], parameters: Parameters) -> None:
-    code = {task.content[0], split_script(task.content)[0]} if task.type == "SHELL" else set(task.content)
+    code = {*task.content[:1], split_script(task.content)[0]} if task.type == "SHELL" else set(task.content)
     for (field, key), placeholder in found.items():
         with checking(field, key):
             parameter = _declared(placeholder.name, field, parameters)

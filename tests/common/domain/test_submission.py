@@ -90,7 +90,7 @@ def test_an_invalid_submission_is_refused(raw: bytes | str, message: str) -> Non
         ("content", " \n\t", "must not be empty"),
         ("content", [], "must not be an empty list"),
         ("content", ["", "x"], "must not be empty"),
-        ("content", None, "valid string"),
+        ("content", None, "required"),
         ("content", 5, "valid string"),
         ("content", ["x", None], "content.1"),
         ("content", {"cmd": "x"}, "valid string"),
@@ -249,7 +249,7 @@ def test_a_guessed_field_is_refused_with_the_right_name(field: str, guesses: str
 
 
 def test_all_errors_are_reported_at_once() -> None:
-    error_text = refused(b'{"content": "", "timeout": -1, "retrys": 1}')
+    error_text = refused(b'{"content": " ", "timeout": -1, "retrys": 1}')
     assert "content: must not be empty; timeout: " in error_text
     assert "'retrys' is not a field of a task (did you mean 'retries'?)" in error_text
 
@@ -379,6 +379,7 @@ def test_a_time_has_the_same_digest_in_every_time_zone() -> None:
         {"submits": True},
         {"returns": "json"},
         {"rates": {"bank": "1/s"}},
+        {"content": "", "http": {"url": "https://example.org"}},
         {"files": "sha256:" + "a" * 64},
         {"limits": {"db": 1}},
         {"needs": ["a"]},
@@ -460,6 +461,7 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "files",
             "returns",
             "rates",
+            "http",
             "retry_on",
             "encoded",
         )

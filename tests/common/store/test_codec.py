@@ -21,6 +21,7 @@ UNUSUAL: list[dict[str, Any]] = [
     {"start_at": "2027-01-01T00:00:00Z", "start_by": "2027-01-02T00:00:00Z", "needs": ["a"], "when": "always"},
     {"user": "postgres", "on_agent_lost": "wait", "secrets": {"A": "db"}, "secret_files": {"B": "key"}},
     {"submits": True},
+    {"content": "", "http": {"url": "https://example.org", "json": [None], "expect": {"status": 200}}},
     {"notify": {"url": "https://example.org/hook"}},
     {"type": "CALL", "retry_on": ["OSError", "shop.Declined"]},
     {"type": "CALL", "args": [1], "kwargs": {"0": 2}, "encoded": [0, "0"]},

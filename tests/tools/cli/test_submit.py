@@ -58,6 +58,7 @@ def test_every_option_reaches_the_task(dts: Dts) -> None:
         "secrets": {}, "secret_files": {}, "reuse": False, "dependencies": None, "late_after": None,
         "submits": False,
         "sandbox": False, "max_lost": None, "files": "", "returns": None, "retry_on": [], "rates": {},
+        "http": None,
         "encoded": [],
         "limits": {"db": 2}, "needs": [], "when": "success", "notify": {"url": "https://example.com/hook"},
     }  # fmt: skip

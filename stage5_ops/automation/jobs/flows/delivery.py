@@ -9,7 +9,7 @@ from common.domain.task_limits import CALL
 from common.features.stage5.fields import PARAM_FILES
 from common.features.stage5.flows.references import BadValue
 from common.features.stage5.jobs.parameter_values import as_text
-from common.features.upgrades.versions import ENCODED
+from common.features.upgrades.versions import ENCODED, HTTP
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
@@ -41,7 +41,7 @@ def check_size(size: int) -> None:
 def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dict[str, str]:
     """Return the fields to set in a task's hash, so that the task gets these parameters. Raises BadValue.
 
-    `fields` has the task's `type`, `env`, `kwargs` and `encoded`. Earlier values with the same names are replaced.
+    `fields` has the task's `type`, `http`, `env`, `kwargs` and `encoded`. Values with the same names are replaced.
     """
     if not values:
         return {}
@@ -67,7 +67,8 @@ def _for_command(fields: Mapping[str, str], values: Mapping[str, Any], kwargs: d
             continue
         env[variable], room = text, room - size
         # Lists and objects are files at any size, so that a script still works when they grow.
-        if not isinstance(value, list | dict):
+        # A call of a URL needs each value with its type.
+        if not (isinstance(value, list | dict) or fields.get(HTTP)):
             del kwargs[name]
     changes = {"env": compact_json(env)}
     if kwargs:

@@ -16,7 +16,7 @@ from common.domain.task_limits import CALL
 from common.features.stage5.fields import PARAM_FILES
 from common.features.stage5.flows.shared_values import PARTS, PLACEHOLDER
 from common.features.stage5.trust import SHARED
-from common.features.upgrades.versions import ENCODED
+from common.features.upgrades.versions import ENCODED, HTTP
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from dts_client.list_params import argument_of
@@ -65,9 +65,10 @@ class Sharing:
 
         `read` returns their values, and `version` changes when these do.
         """
-        task_type, count = step.stored.type, max(common.values())
-        key = version, task_type, _digest({name: step.plan.params[name] for name in common})
-        shared = self._once(step, key, lambda: self._share(step, delivery_fields({"type": task_type}, read()), count))
+        kind = _kind_of(step)
+        count = max(common.values())
+        key = version, *kind.values(), _digest({name: step.plan.params[name] for name in common})
+        shared = self._once(step, key, lambda: self._share(step, delivery_fields(kind, read()), count))
         if not shared:
             return {}
         # After a retry, the task still has its earlier values.
@@ -94,9 +95,7 @@ class Sharing:
             fields = {part: compact_json(entries) for part, entries in _without(step, of_item).items()}
             fields |= {ENCODED: compact_json(encoded)} if (encoded := step.task.spec.encoded) else {}
             common = {name: value for name, value in read().items() if name not in of_item}
-            return self._share(
-                step, fields | delivery_fields({"type": step.stored.type, **fields}, common), count, stored_as
-            )
+            return self._share(step, fields | delivery_fields(_kind_of(step) | fields, common), count, stored_as)
 
         return self._once(step, stored_as, share)
 
@@ -132,6 +131,11 @@ class Sharing:
         put_shared(self._store, step, name, texts)
         marks = {SHARED: name, "sharedBytes": str(len(data)), "stage5": "1"}
         return {PARAM_FILES: "", **fields, **dict(zip(PARTS, kept, strict=True)), **marks}
+
+
+def _kind_of(step: Step) -> dict[str, str]:
+    """Return the fields that decide in which form a task gets its values."""
+    return {"type": step.stored.type, HTTP: "1" if step.fields.get(HTTP) else ""}
 
 
 def _split(text: str, largest: int) -> tuple[str, str]:

@@ -212,7 +212,7 @@ def types_on_machine(lookup: Lookup, job_id: str, named: WorkflowTaskSpec) -> li
         return [task for task in tasks if task.labels.items() <= named.labels.items() and not vars(task).get("on_each")]
 
     deeper = paths_from(job_id, lambda at: [job for task in staying(at) if (job := vars(task).get("job"))])
-    return sorted({task.type for inner in (job_id, *deeper) for task in staying(inner) if task.content})
+    return sorted({task.type for inner in (job_id, *deeper) for task in staying(inner) if task.content or task.http})
 
 
 def check_labels_known(revision: Revision, named: WorkflowTaskSpec) -> None:
