@@ -11,8 +11,6 @@ from typing import Any, TypeVar
 
 HEAD_START = 0.5
 """The most seconds for which an address is tried alone, before the next one is tried beside it."""
-_KEEPALIVE = {"TCP_KEEPIDLE": 2, "TCP_KEEPALIVE": 2, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 4, "TCP_USER_TIMEOUT": 6000}
-"""Each operating system has only some of these options."""
 
 C = TypeVar("C", socket.socket, HTTPConnection)
 
@@ -103,10 +101,18 @@ def peer_of(line: socket.socket) -> str:
     return ""
 
 
-def detect_lost_link(line: socket.socket) -> None:
-    """Let the connection break when the other machine has not acknowledged anything for 6 s. A slow server does."""
+def detect_lost_link(line: socket.socket, *, within: int = 6) -> None:
+    """Let the connection break if the other machine acknowledges nothing `within` seconds. A slow server does."""
     line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for name, value in _KEEPALIVE.items():
+    options = {
+        "TCP_KEEPIDLE": within // 3,
+        "TCP_KEEPALIVE": within // 3,
+        "TCP_KEEPINTVL": within // 6,
+        "TCP_KEEPCNT": 4,
+        "TCP_USER_TIMEOUT": within * 1000,
+    }
+    for name, value in options.items():
+        # Each operating system has only some of these options.
         with suppress(AttributeError, OSError):
             line.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 

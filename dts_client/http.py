@@ -5,9 +5,7 @@ import os
 import re
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
+from contextlib import ExitStack, contextmanager
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
@@ -31,6 +29,7 @@ from dts_client.interception import NO_SERVER, hooks
 from dts_client.json_types import Document as Document  # noqa: PLC0414
 from dts_client.login import Login, attempt_login, uses_attempt_token
 from dts_client.pool import Pool, Request, Response, without_login
+from dts_client.retry_after import seconds_to_wait
 from dts_client.tls import trusting
 from dts_client.tracing import trace_headers
 
@@ -291,7 +290,8 @@ def _read(answer: Response, base: str) -> Document:
     if status >= 300:
         ours = isinstance(document, dict) and ("code" in document or "detail" in document)
         error = error_of_problem(status, document) if ours else _foreign(status, headers, base)
-        if isinstance(error, Unavailable) and (rest := _retry_after(headers)) is not None:
+        rest = seconds_to_wait(headers.get("retry-after", ""), date=headers.get("date", ""))
+        if isinstance(error, Unavailable) and rest is not None:
             error.rest = rest  # type: ignore[attr-defined]  # read by `rest_of`
         raise error
     if not isinstance(document, dict):
@@ -358,17 +358,6 @@ _HINTS = {
     503: ": a proxy has no API to pass the request to",
     504: ": a proxy waited too long for the API",
 }
-
-
-def _retry_after(headers: Mapping[str, str]) -> float | None:
-    """Return the seconds to wait. The header has a number or a date (RFC 9110, 10.2.3)."""
-    text = headers.get("retry-after", "").strip()
-    if text.isdecimal():
-        return float(text)
-    with suppress(ValueError, TypeError):
-        now = parsedate_to_datetime(headers["date"]) if "date" in headers else datetime.now(UTC)
-        return max(0.0, (parsedate_to_datetime(text) - now).total_seconds())
-    return None
 
 
 def rest_of(error: Unavailable, otherwise: float) -> float:

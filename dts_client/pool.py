@@ -19,10 +19,13 @@ from dts_client.dialer import Dialer, detect_lost_link, peer_of
 from dts_client.errors import BadSetting, NotConnected, Unanswered
 from dts_client.interception import NO_SERVER, hooks
 from dts_client.proxy import ascii_host, proxy_advice, proxy_to_server
+from dts_client.strict_response import StrictResponse
 from dts_client.tls import handshake_error, trusting
 
 MOST_IDLE = 16
 BLOCK = 262_144
+DEAD_AFTER = 60
+"""Seconds after which a request without a time limit gives up a machine that acknowledges nothing."""
 
 
 class Request(NamedTuple):
@@ -45,9 +48,20 @@ class Response(NamedTuple):
 
 
 class Pool:
-    """Thread-safe. `base` is a valid URL. Raises BadSetting."""
+    """Thread-safe. `base` is a valid URL. Raises BadSetting.
 
-    def __init__(self, base: str, context: ssl.SSLContext | None, connect_within: float, answer_within: float) -> None:
+    Plain HTTP uses HTTP_PROXY only with `plain_proxy`, because a proxy could read the token.
+    """
+
+    def __init__(
+        self,
+        base: str,
+        context: ssl.SSLContext | None,
+        connect_within: float,
+        answer_within: float | None,
+        *,
+        plain_proxy: bool = False,
+    ) -> None:
         url = urlsplit(base)
         secure = url.scheme == "https"
         usual_port = 443 if secure else 80
@@ -55,13 +69,19 @@ class Pool:
         self._host = ascii_host(url.hostname or "").replace("%25", "%")
         self._port = usual_port if url.port is None else url.port
         self._context = (context or trusting()) if secure else None
-        # Plain HTTP is always direct, because a proxy could read the token.
-        self._proxy = proxy_to_server(self._host, self._port, os.environ) if secure else None
+        self.proxy = None
+        if secure or plain_proxy:
+            self.proxy = proxy_to_server(self._host, self._port, os.environ, scheme=url.scheme)
         # Only the resolver needs the last dot of a name, or the zone of an IPv6 address.
         name = self._host.removesuffix(".").partition("%")[0]
         self._name = f"[{name}]" if ":" in name else name
         host_header = self._name if self._port == usual_port else f"{self._name}:{self._port}"
         self._headers = {"Host": host_header, "User-Agent": "dts-client"}
+        self._origin = ""
+        if self.proxy and not secure:
+            # Without a tunnel, the request itself tells the proxy where it goes.
+            self._origin = f"http://{host_header}"
+            self._headers.update(self.proxy.headers)
         self._connect_within, self._answer_within = connect_within, answer_within
         self._idle: list[HTTPConnection] = []
         self._dialer, self._peer = Dialer(), ""
@@ -105,7 +125,8 @@ class Pool:
             with self._unanswered():
                 # A server that refuses a large body may answer and close before it has read all of it.
                 with suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
-                    connection.request(request.method, path, request.body, {**self._headers, **request.headers})
+                    headers = {**self._headers, **request.headers}
+                    connection.request(request.method, self._origin + path, request.body, headers)
                 answer = connection.getresponse()
             with closing(answer):
                 yield Response(answer.status, {name.lower(): text for name, text in answer.getheaders()}, body(answer))
@@ -140,9 +161,10 @@ class Pool:
         return None
 
     def _connect(self) -> HTTPConnection:
-        if proxy := self._proxy:
+        if proxy := self.proxy:
             connection = HTTPConnection(proxy.host, proxy.port, self._connect_within)
-            connection.set_tunnel(self._name, self._port, {"Host": f"{self._name}:{self._port}", **proxy.headers})
+            if self._context:
+                connection.set_tunnel(self._name, self._port, {"Host": f"{self._name}:{self._port}", **proxy.headers})
         else:
             connection = HTTPConnection(self._host, self._port, self._connect_within)
         # It would connect again without TLS.
@@ -150,7 +172,9 @@ class Pool:
         try:
             self._dialer.connect(connection)
             self._peer = peer_of(connection.sock)
-            if self.has_choice:
+            if self._answer_within is None:
+                detect_lost_link(connection.sock, within=DEAD_AFTER)
+            elif self.has_choice:
                 detect_lost_link(connection.sock)
             if self._context:
                 connection.sock = self._context.wrap_socket(connection.sock, server_hostname=self._name.strip("[]"))
@@ -159,6 +183,7 @@ class Pool:
             unreachable = NotConnected(f"can't reach the API at {self._base}: {self._why(error)}")
             # In early releases of Python 3.11, the traceback of a refused tunnel keeps its socket open.
             raise handshake_error(error, self._base) or unreachable from error.with_traceback(None)
+        connection.response_class = StrictResponse
         return connection
 
     @contextmanager
@@ -173,7 +198,7 @@ class Pool:
     def _why(self, error: Exception) -> str:
         # Other errors may quote the bytes of a server that does not speak HTTP.
         text = (error.strerror or str(error)) if isinstance(error, OSError) else repr(error)[:200]
-        return text + proxy_advice(self._proxy)
+        return text + proxy_advice(self.proxy)
 
 
 def without_login(url: str) -> str:

@@ -60,12 +60,12 @@ def configured_proxy(scheme: str, host: str, port: int, environ: Mapping[str, st
     )
 
 
-def proxy_to_server(host: str, port: int, environ: Mapping[str, str]) -> Proxy | None:
-    """Return the proxy for HTTPS to a dts server; never one for loopback. Raises BadSetting."""
+def proxy_to_server(host: str, port: int, environ: Mapping[str, str], *, scheme: str = "https") -> Proxy | None:
+    """Return the proxy for a server; never one for loopback. Raises BadSetting."""
     if bypasses_proxy(host.removesuffix("."), port, THIS_MACHINE):
         return None
     try:
-        return configured_proxy("https", host, port, {name: value for name, value in environ.items() if value})
+        return configured_proxy(scheme, host, port, {name: value for name, value in environ.items() if value})
     except ValueError as error:
         raise BadSetting(str(error)) from None
 

@@ -1,4 +1,4 @@
-"""RetryAfter: the exception by which a function names the time of its next attempt. outcomes.py reads it."""
+"""RetryAfter, by which a function names the time of its next attempt, and the parser of the header Retry-After."""
 
 import math
 import os
@@ -13,6 +13,8 @@ from typing import Never, SupportsFloat
 from dts_client.task_rules import LONGEST_RETRY_AFTER
 
 _IGNORED = "warning: this time is ignored, because only functions on agents of dts 0.19.0 or newer can set it"
+_UNIX_TIMES = 1e9
+"""From here on, a number is a time and not a wait."""
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400}
 _WITH_UNIT = r"([0-9]+(?:\.[0-9]+)?) ?(ms|s|m|h|d) ?"
 
@@ -77,6 +79,29 @@ class RetryAfter(Exception):
         if "TASK_ATTEMPT" in os.environ and not hasattr(sys, "_dts_retry_after"):
             return f"{text}; {_IGNORED}"
         return text
+
+
+def seconds_to_wait(header: str, *, date: str = "", now: float | None = None) -> float | None:
+    """Return the seconds that a header Retry-After asks for; None if it is empty or invalid. Internal.
+
+    A time in it is compared with the answer's header `date`, because clocks differ, or else with `now`.
+    """
+    if now is None:
+        now = time.time()
+    if not header:
+        return None
+    with suppress(ValueError, TypeError, OverflowError):
+        if date and isinstance(sent := _parse(date), datetime):
+            now = sent.timestamp()
+    with suppress(ValueError, TypeError, OverflowError):
+        wait = _parse(header)
+        if isinstance(wait, datetime):
+            return max(0.0, wait.timestamp() - now) if wait.tzinfo else None
+        if 0 <= wait < _UNIX_TIMES:
+            return wait
+        if abs(wait - now) <= LONGEST_RETRY_AFTER:
+            return max(0.0, wait - now)
+    return None
 
 
 def _describe_arguments(wait: object, others: tuple[object, ...], named: Mapping[str, object]) -> str:

@@ -19,6 +19,7 @@ from common.domain.errors import Unanswered, Unavailable
 from common.process.release import release
 from dts_client.dialer import Dialer, detect_lost_link, first_connection, peer_of
 from dts_client.errors import Untrusted
+from dts_client.retry_after import seconds_to_wait
 from dts_client.tls import UNKNOWN_ISSUER, WRONG_ADDRESS, WRONG_HOST, handshake_error
 from stage5_ops.base.agent_api.errors import OVERLOADED
 from stage5_ops.base.agent_api.protocol import LEASE, RENEW
@@ -217,12 +218,12 @@ class HttpConnection:
             why = f"no answer within {timeout:.3g} s" if isinstance(error, TimeoutError) else "the connection was cut"
             raise Unanswered(f"{self.name} did not answer: {why}") from error
         self._used_at = time.monotonic()
-        retry_after = answer.getheader("Retry-After", "").strip()
+        retry_after = seconds_to_wait(answer.getheader("Retry-After", ""), date=answer.getheader("Date", ""))
         return Response(
             answer.status,
             content,
             answer.getheader("Location", ""),
-            retry_after=float(retry_after) if retry_after.isdecimal() else 0.0,
+            retry_after=retry_after or 0.0,
             overloaded=answer.getheader(OVERLOADED) is not None,
         )
 

@@ -6,14 +6,13 @@ import string
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from time import monotonic, time
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 
 from dts_client.proxy import ascii_host
+from dts_client.retry_after import seconds_to_wait
 from dts_client.tls import trusting
 from stage5_ops.automation.notifications.delivery.addresses import Network, is_address, is_allowed_address, is_loopback
 from stage5_ops.automation.notifications.delivery.proxies import Proxies, Proxy
@@ -88,9 +87,8 @@ class WebhookClient:
         end = monotonic() + self._within
         try:
             with self._request(url, body, headers, end) as answer:
-                return Reply(
-                    answer.status, answer.read(ANSWER_READ), _seconds(answer.getheader("Retry-After", ""), now)
-                )
+                wait = seconds_to_wait(answer.getheader("Retry-After", ""), now=now)
+                return Reply(answer.status, answer.read(ANSWER_READ), wait or 0.0)
         except (OSError, HTTPException, ValueError) as error:
             if monotonic() >= end or isinstance(error, TimeoutError):
                 raise NotSent(f"no answer within {self._within:g} s") from error
@@ -191,18 +189,6 @@ def _cut_at(end: float, line: socket.socket) -> Iterator[None]:
 def _cut(line: socket.socket) -> None:
     with suppress(OSError):
         line.shutdown(socket.SHUT_RDWR)
-
-
-def _seconds(retry_after: str, now: float) -> float:
-    """Return how long a Retry-After asks to wait. It is a number of seconds or a date."""
-    text = retry_after.strip()
-    if text.replace(".", "", 1).isdecimal():
-        return float(text) if len(text) < 10 else 0.0
-    try:
-        date = parsedate_to_datetime(text)
-        return max(0.0, date.replace(tzinfo=date.tzinfo or UTC).timestamp() - now)
-    except (ValueError, OverflowError):
-        return 0.0
 
 
 def _reason(error: Exception) -> str:
