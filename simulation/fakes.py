@@ -48,6 +48,7 @@ from stage5_ops.agents.secrets.files import remove_abandoned_files
 from stage5_ops.agents.unreachable.agent.boots import KEPT, BootRecords
 from stage5_ops.agents.unreachable.agent.machine import machine_identity, seconds_suspended
 from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.system.metrics.endpoint import process_metrics
 
@@ -182,6 +183,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         support_dependencies: lambda *_: _NoService(),
         support_bundles: lambda *_: None,
         support_capacity: lambda *_: None,
+        support_http: lambda *_: None,
         support_sandbox: lambda *_: None,
         support_values: lambda agent, _: agent.fields.extend([RETURNS, PARAM_FILES]),
         process_metrics: lambda *_: (CollectorRegistry(), ()),

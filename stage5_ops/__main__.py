@@ -61,6 +61,7 @@ from stage5_ops.agents.unreachable.agent.container import lock_if_main_process
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
+from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.automation.descendants.gate import TokenGate
 from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
@@ -97,6 +98,7 @@ def compose_agent(
     users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot)
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
     transfers = ManagerServer(resources.opened(managers.sibling()), settings.agent)
+    support_http(agent_process, users)
     support_values(agent_process, users)
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_submits(agent_process)

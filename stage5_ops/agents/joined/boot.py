@@ -39,6 +39,7 @@ from stage5_ops.agents.submits.wiring import support_submits
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
+from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.base.agent_api.errors import Overloaded
 from stage5_ops.base.agent_api.protocol import STOPPING
@@ -73,6 +74,7 @@ def compose(
     users = task_users(settings, always=True)
     process = AgentProcess(resources, signals, fence_link, backend, users=users)
     transfers, questions = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(2))
+    support_http(process, users)
     support_values(process, users)
     uploader = support_artifacts(process, users, transfers, questions)
     support_submits(process, find_api)

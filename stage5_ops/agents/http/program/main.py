@@ -1,0 +1,131 @@
+"""Sends the request once, prints the answer, and writes the report for the agent. Internal."""
+
+import json
+import os
+import socket
+import ssl
+import sys
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from dataclasses import asdict, replace
+from http.client import IncompleteRead
+from pathlib import Path
+from typing import Any
+
+from dts_client.errors import BadSetting, NotConnected, Unanswered, Untrusted
+from dts_client.pool import Pool, Response
+from dts_client.proxy import proxy_advice
+from dts_client.retry_after import seconds_to_wait
+from dts_client.tls import UNKNOWN_ISSUER, WRONG_ADDRESS, WRONG_HOST
+from stage5_ops.agents.http.program.body import Body, print_body
+from stage5_ops.agents.http.program.encoders import parse_json
+from stage5_ops.agents.http.program.messages import CALL_FILE, DOUBTFUL, MAY_GO_ON, REPORT_FILE, UNFILLED, Call, CallFailed, Refused, Report
+from stage5_ops.agents.http.program.request import build_request
+from stage5_ops.agents.http.program.variables import VARIABLE, Variables
+from stage5_ops.agents.http.program.verdict import check_body, status_error, status_text
+
+CONNECT_WITHIN = 30.0
+
+
+def main() -> None:
+    """The only argument is the directory of the call's files."""
+    directory = Path(sys.argv[1])
+    call = Call(**json.loads((directory / CALL_FILE).read_bytes()))
+    variables = Variables(os.environ, call.params)
+    report = Report()
+    try:
+        _send(call, variables, report)
+    except (Refused, BadSetting) as error:
+        report.error = f"{error}. Nothing was sent"
+    except CallFailed as error:
+        report.error = str(error)
+    if names := ", ".join(sorted(variables.unfilled)[:5]):
+        report.warnings[UNFILLED] = (
+            f"not filled in: {names}. Write a parameter like $PARAM_DAY, and list other variables in `secrets` or `env`"
+        )
+    # An answer's JSON can have half of a surrogate pair, which can't be stored.
+    (directory / REPORT_FILE).write_text(json.dumps(asdict(report), ensure_ascii=False), "utf-8", "replace")
+    sys.exit(1 if report.error else 0)
+
+
+def _send(call: Call, variables: Variables, report: Report) -> None:
+    origin, request = build_request(call.http, variables, os.environ)
+    expect = variables.fill_json("expect", call.http.get("expect", {}))
+    server = _name_of_server(call, origin)
+    pool = Pool(origin, None, CONNECT_WITHIN, None, plain_proxy=True)
+    try:
+        with closing(pool), pool.request(request) as response:
+            _receive(call, response, expect, report)
+    except (NotConnected, Untrusted) as error:
+        raise CallFailed(f"can't connect to {server}: {_cause(error)}{proxy_advice(pool.proxy)}") from None
+    except Unanswered as error:
+        raise CallFailed(f"no whole answer from {server}: {_cause(error)}. {MAY_GO_ON}") from None
+
+
+def _receive(call: Call, response: Response, expect: Mapping[str, Any], report: Report) -> None:
+    headers = response.headers
+    report.retry_after = seconds_to_wait(headers.get("retry-after", ""), date=headers.get("date", ""))
+    # The agent reads the output in the task's `outputEncoding`.
+    sys.stdout.reconfigure(encoding=call.output_encoding or "utf-8", errors="replace")  # type: ignore[union-attr]
+    if error := status_error(response.status, expect.get("status")):
+        with suppress(CallFailed, Unanswered):
+            print_body(response, sys.stdout)
+        raise CallFailed(error)
+    try:
+        body = print_body(response, sys.stdout)
+        if response.status in (204, 304) or call.http["method"] == "HEAD":
+            body = replace(body, has_end_mark=True)
+        if warning := check_body(response, body, expect):
+            report.warnings[DOUBTFUL] = warning
+        if call.returns:
+            report.retryable = False
+            _write_value(body, call.returns)
+    except CallFailed as failure:
+        raise CallFailed(f"{status_text(response.status)}, but {failure}") from None
+
+
+def _write_value(body: Body, returns: str) -> None:
+    problem = body.problem
+    if returns == "json" and not problem:
+        try:
+            parse_json(body.text)
+        except ValueError:
+            problem = "is not JSON"
+    if problem:
+        raise CallFailed(
+            f"the answer {problem}. So it is no value for `returns: {returns}`. "
+            "The task is not retried, because that would repeat the application's work"
+        )
+    Path(os.environ["TASK_RETURN"]).write_bytes(body.text.encode())
+
+
+def _name_of_server(call: Call, origin: str) -> str:
+    """The agent masks a secret URL, but not its host alone."""
+    for found in VARIABLE.finditer(call.http["url"]):
+        if (found[1] or found[2]) in call.secret_variables and origin not in call.http["url"]:
+            return "the URL's host"
+    return origin
+
+
+def _cause(error: Exception) -> str:
+    """Describe the error below one of the pool, whose own text is about the dts API and has the address."""
+    cause = error.__cause__
+    if isinstance(cause, ssl.SSLCertVerificationError):
+        return _certificate_problem(cause)
+    if getattr(cause, "reason", "") == "WRONG_VERSION_NUMBER":
+        return "it does not speak HTTPS; check the port, or write http://"
+    if isinstance(cause, socket.gaierror | UnicodeError):
+        return "the host name is unknown"
+    if isinstance(cause, OSError):
+        return cause.strerror or str(cause)
+    if isinstance(cause, IncompleteRead):
+        return "it broke off before its last chunk"
+    return "it sent invalid HTTP"
+
+
+def _certificate_problem(error: ssl.SSLCertVerificationError) -> str:
+    if error.verify_code in (WRONG_HOST, WRONG_ADDRESS):
+        return "its certificate is for other host names"
+    if error.verify_code in UNKNOWN_ISSUER:
+        return "its certificate is from an unknown CA; set SSL_CERT_FILE to a file with that CA which the task can read"
+    return f"its certificate is invalid: {error.verify_message}"

@@ -1,0 +1,110 @@
+"""Decides whether an answer is the expected one. Internal."""
+
+import json
+from collections.abc import Iterator, Mapping
+from http.client import responses
+from typing import Any
+
+from dts_client.pool import Response
+from stage5_ops.agents.http.program.body import Body
+from stage5_ops.agents.http.program.encoders import parse_content_type, parse_json
+from stage5_ops.agents.http.program.messages import MAY_GO_ON, CallFailed
+
+_CODES = ("code", "errcode", "errorCode", "errno", "statusCode")
+_GOOD_CODES = ("", "ok", "success")
+_FLAGS = ("success", "ok")
+_NOT_JSON = object()
+
+
+def status_text(status: int) -> str:
+    """Return a text like "HTTP 404 Not Found". Tomcat sends only the number."""
+    return f"HTTP {status} {responses.get(status, '')}".strip()
+
+
+def status_error(status: int, expected: int | None) -> str:
+    """Return why this status is a failure, or ''."""
+    if status == expected or (not expected and 200 <= status < 300):
+        return ""
+    text = status_text(status)
+    if expected:
+        text += f", but `expect.status` is {expected}"
+    if 300 <= status < 400:
+        return f"{text}. Redirects are not followed, because they often lead to a login; check the URL and the token"
+    if status in (502, 504):
+        return f"{text}. {MAY_GO_ON}"
+    return text
+
+
+def check_body(response: Response, body: Body, expect: Mapping[str, Any]) -> str:
+    """Raise CallFailed if the body is cut or unexpected. Returns a warning, or ''."""
+    try:
+        document = parse_json(body.text)
+    except ValueError:
+        document = _NOT_JSON
+    may_be_cut = not body.has_end_mark and not isinstance(document, dict | list)
+    if may_be_cut and document is _NOT_JSON and _begins_as_json(response, body):
+        raise CallFailed(f"the answer broke off before the end of its JSON. {MAY_GO_ON}")
+    if "json" in expect:
+        if document is _NOT_JSON:
+            raise CallFailed(f"`expect.json` can't be checked: the answer {body.problem or 'is not JSON'}")
+        if difference := next(_differences(expect["json"], document, ""), ""):
+            raise CallFailed(difference)
+        return ""
+    if not expect and (sign := next(_signs_of_failure(document), "")):
+        return f"the answer has {sign}, which looks like a failure. Say in `expect.json` what a good answer contains"
+    if not expect and response.status == 202:
+        return "HTTP 202 means that the work is not done yet. If that is enough, set `expect: {status: 202}`"
+    if may_be_cut:
+        return "the answer has no Content-Length and no chunks, so it may be cut. Let the application send one of them"
+    return ""
+
+
+def _begins_as_json(response: Response, body: Body) -> bool:
+    content_type = parse_content_type(response.headers.get("content-type", ""))
+    if not (text := body.text.lstrip()):
+        return content_type.is_json and not body.problem
+    return content_type.is_json and text.startswith(("{", "[", '"'))
+
+
+def _differences(expected: Any, found: Any, path: str) -> Iterator[str]:
+    """Objects may have more keys than expected. Lists must have the same length and order."""
+    if isinstance(expected, dict) and isinstance(found, dict):
+        for key, item in expected.items():
+            inner = f"{path}.{key}" if path else key
+            if key in found:
+                yield from _differences(item, found[key], inner)
+            else:
+                yield f"the answer has no `{inner}`; expected {_shown(item)}"
+    elif isinstance(expected, list) and isinstance(found, list) and len(expected) == len(found):
+        for index, item in enumerate(expected):
+            yield from _differences(item, found[index], f"{path}[{index}]")
+    elif expected != found or isinstance(expected, bool) != isinstance(found, bool):
+        subject = f"the answer's `{path}`" if path else "the answer"
+        yield f"{subject} is {_shown(found)}; expected {_shown(expected)}"
+
+
+def _signs_of_failure(document: Any) -> Iterator[str]:
+    if not isinstance(document, dict):
+        return
+    for key, value in document.items():
+        if _means_failure(key, value):
+            yield f'"{key}": {_shown(value)}'
+
+
+def _means_failure(key: str, value: Any) -> bool:
+    text = str(value).lower()
+    is_status = len(text) == 3 and text.isdecimal()
+    if key in _CODES:
+        is_good = value is None or text.lstrip("0") in _GOOD_CODES or (is_status and text.startswith("2"))
+        return not is_good
+    if key == "status":
+        return text in ("error", "fail", "failed", "failure") or (is_status and text >= "400")
+    if key in _FLAGS:
+        return text == "false"
+    return key in ("error", "errors") and bool(value)
+
+
+def _shown(value: Any) -> str:
+    """Return a value whole or not at all, because a secret that is cut might not be masked."""
+    text = json.dumps(value, ensure_ascii=False)
+    return text if len(text) <= 200 else "a long value"
