@@ -43,12 +43,12 @@ from stage5_ops.agents.artifacts.wiring import support_artifacts
 from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.capacity.wiring import support_capacity
 from stage5_ops.agents.dependencies.wiring import support_dependencies
+from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.files import remove_abandoned_files
 from stage5_ops.agents.unreachable.agent.boots import KEPT, BootRecords
 from stage5_ops.agents.unreachable.agent.machine import machine_identity, seconds_suspended
 from stage5_ops.agents.users.task_users import task_users
-from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.system.metrics.endpoint import process_metrics
 

@@ -52,6 +52,7 @@ from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.agents.gateway.scheduling.gathering import Gathering
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.output.poller import PacePoller
 from stage5_ops.agents.output.store import PaceStore
 from stage5_ops.agents.sandbox.wiring import support_sandbox
@@ -61,7 +62,6 @@ from stage5_ops.agents.unreachable.agent.container import lock_if_main_process
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
-from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.automation.descendants.gate import TokenGate
 from stage5_ops.automation.jobs.flows.run_variables import add_run_variables

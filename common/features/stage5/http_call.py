@@ -14,6 +14,7 @@ from pydantic import AfterValidator, ConfigDict, Field, with_config
 from typing_extensions import TypedDict
 
 from common.domain.parsing.validation import BadField, checking
+from common.features.stage5.jobs.parameter_names import variable_of
 from common.text.decoding import UNSAFE
 from common.text.phrases import phrase
 
@@ -82,7 +83,13 @@ def parameters_of(call: HttpCall | None) -> dict[tuple[str, ...], str]:
 
 def referred_values(call: HttpCall | None, values: Mapping[str, Any]) -> dict[str, Any]:
     """Return those of these parameters that a call needs in the task's `kwargs`."""
-    return {name: values[name] for name in parameters_of(call).values() if name in values}
+    names = list(parameters_of(call).values())
+    variables = {found.strip("${}") for found in _VARIABLE.findall(json.dumps(call))}
+    for name, value in values.items():
+        # In its variable, a list looks like text, and would be sent where it has no encoding.
+        if isinstance(value, list | dict) and variable_of(name) in variables:
+            names.append(name)
+    return {name: values[name] for name in names if name in values}
 
 
 def _checked(given: HttpCall) -> HttpCall:

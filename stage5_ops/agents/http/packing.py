@@ -7,7 +7,17 @@ from pathlib import Path
 import dts_client
 
 _PACKAGE = "stage5_ops.agents.http.program"
-_CLIENT_MODULES = ("dialer", "errors", "interception", "pool", "proxy", "retry_after", "strict_response", "task_rules", "tls")
+_CLIENT_MODULES = (
+    "dialer",
+    "errors",
+    "interception",
+    "pool",
+    "proxy",
+    "retry_after",
+    "strict_response",
+    "task_rules",
+    "tls",
+)
 
 
 def pack_program() -> bytes:

@@ -24,6 +24,7 @@ from stage5_ops.agents.artifacts.wiring import support_artifacts
 from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.capacity.wiring import support_capacity
 from stage5_ops.agents.dependencies.wiring import support_dependencies
+from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.joined.backend import GatewayBackend
 from stage5_ops.agents.joined.client import GatewayClient
 from stage5_ops.agents.joined.exchange import Exchange
@@ -39,7 +40,6 @@ from stage5_ops.agents.submits.wiring import support_submits
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
-from stage5_ops.agents.http.wiring import support_http
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.base.agent_api.errors import Overloaded
 from stage5_ops.base.agent_api.protocol import STOPPING

@@ -19,7 +19,17 @@ from dts_client.retry_after import seconds_to_wait
 from dts_client.tls import UNKNOWN_ISSUER, WRONG_ADDRESS, WRONG_HOST
 from stage5_ops.agents.http.program.body import Body, print_body
 from stage5_ops.agents.http.program.encoders import parse_json
-from stage5_ops.agents.http.program.messages import CALL_FILE, DOUBTFUL, MAY_GO_ON, REPORT_FILE, UNFILLED, Call, CallFailed, Refused, Report
+from stage5_ops.agents.http.program.messages import (
+    CALL_FILE,
+    DOUBTFUL,
+    MAY_GO_ON,
+    REPORT_FILE,
+    UNFILLED,
+    Call,
+    CallFailed,
+    Refused,
+    Report,
+)
 from stage5_ops.agents.http.program.request import build_request
 from stage5_ops.agents.http.program.variables import VARIABLE, Variables
 from stage5_ops.agents.http.program.verdict import check_body, status_error, status_text

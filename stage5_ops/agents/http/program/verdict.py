@@ -45,10 +45,7 @@ def check_body(response: Response, body: Body, expect: Mapping[str, Any]) -> str
     if may_be_cut and document is _NOT_JSON and _begins_as_json(response, body):
         raise CallFailed(f"the answer broke off before the end of its JSON. {MAY_GO_ON}")
     if "json" in expect:
-        if document is _NOT_JSON:
-            raise CallFailed(f"`expect.json` can't be checked: the answer {body.problem or 'is not JSON'}")
-        if difference := next(_differences(expect["json"], document, ""), ""):
-            raise CallFailed(difference)
+        _check_json(expect["json"], document, body)
         return ""
     if not expect and (sign := next(_signs_of_failure(document), "")):
         return f"the answer has {sign}, which looks like a failure. Say in `expect.json` what a good answer contains"
@@ -57,6 +54,13 @@ def check_body(response: Response, body: Body, expect: Mapping[str, Any]) -> str
     if may_be_cut:
         return "the answer has no Content-Length and no chunks, so it may be cut. Let the application send one of them"
     return ""
+
+
+def _check_json(expected: Any, document: Any, body: Body) -> None:
+    if document is _NOT_JSON:
+        raise CallFailed(f"`expect.json` can't be checked: the answer {body.problem or 'is not JSON'}")
+    if difference := next(_differences(expected, document, ""), ""):
+        raise CallFailed(difference)
 
 
 def _begins_as_json(response: Response, body: Body) -> bool:

@@ -37,7 +37,11 @@ def test_a_large_answer_is_printed_as_it_arrives_in_little_memory(call: Caller, 
     attempt.printed("begun")
     seen.set()
     until(sent.is_set, 60)
-    (process,) = (child for child in psutil.Process().children() if child.status() != psutil.STATUS_ZOMBIE and "call.pyz" in str(child.cmdline()))
+    (process,) = (
+        child
+        for child in psutil.Process().children()
+        if child.status() != psutil.STATUS_ZOMBIE and "call.pyz" in str(child.cmdline())
+    )
     assert process.memory_info().rss < 60_000_000
     assert process.uids().real == (os.geteuid() or 65534)
     attempt.cancel()

@@ -31,7 +31,7 @@ def test_a_value_arrives_unchanged() -> None:
     assert json.loads(request_with(ODD, json=["$V"]).body or "") == [ODD]
     assert json.loads(request_with(ODD, **body_of("application/json", r'["\"", "$V"]')).body or "") == ['"', ODD]
     xml = request_with(ODD, **body_of("text/xml", '<a b="$V">$V<![CDATA[$V$V]]></a>')).body
-    element = fromstring(xml or "")  # noqa: S314
+    element = fromstring(xml or "")
     assert (element.get("b"), element.text) == (ODD, ODD * 3)
     form = body_of("application/x-www-form-urlencoded; charset=GBK", "v=$V")
     assert request_with("结+", **form).body == b"v=%BD%E1%2B"
