@@ -101,12 +101,13 @@ class Tasks(Api[T]):
 
         return Bundles(self._http)
 
-    def submit(self, content: Content, **fields: Any) -> T:
+    def submit(self, content: Content = "", **fields: Any) -> T:
         """Submit a task and return it. `fields` are those of a task, like `retries=2`, and task_id or request_id.
 
         Times may be datetimes with a time zone, and durations timedeltas. Without an id the task gets a request_id, so
         that repeating a request creates no second task; Unanswered names it. Raises InvalidTask, and Rejected if a task
         with this id has other fields, or if the queue is full. `files=["report.py", "sql/"]` uploads these first.
+        A call of a URL has `http={"url": ...}` and no content.
         """
         fields = with_options({"content": content, **fields})
         if not any(fields.get(name) for name in ("request_id", "task_id", "requestId", "taskId")):

@@ -300,7 +300,10 @@ def _read(answer: Response, base: str) -> Document:
 
 
 def with_upgrade_advice(problem: str) -> str:
-    """Correct all messages in which a server before 0.19 takes `rates` for a typing error. Internal."""
+    """Correct all messages in which an older server takes `rates` or `http` for a typing error. Internal."""
+    # Outside a task, `http` is a mistake on any server.
+    unknown = r"(?:'http' is not a field of a task|\b(?:task|tasks\.[\w-]+)\.http' is not a field of a \w++)(?! \(this)"
+    problem = re.sub(unknown, r"\g<0> (this server is too old for http, so upgrade it)", problem)
     wrong = r"(['.]rates' is not a field of a \w+(?:; | \())did you mean 'retries'\?"
     return re.sub(wrong, r"\1this server is too old for rates, so upgrade it", problem)
 

@@ -143,9 +143,8 @@ class BaseFields(BaseModel):
 
     def _check_content(self) -> None:
         if not self.content:
-            raise BadField(
-                ("content",), "must not be empty" if "content" in self.model_fields_set else "Field required"
-            )
+            why = phrase("pydantic.missing", "Field required")
+            raise BadField(("content",), "must not be empty" if "content" in self.model_fields_set else why)
         if self.kwargs and self.type != CALL:
             raise ValueError(f"kwargs: only {CALL} tasks take them")
 

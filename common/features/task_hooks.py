@@ -26,6 +26,7 @@ from common.features.notifications.receivers import NotifyValue
 from common.features.stage5.attempt_paths import NO_PATHS, AttemptPaths
 from common.features.stage5.fields import STAGE_5_VALUES, AccessFields, HttpFields, ServerFields
 from common.features.stage5.files import check_projects
+from common.features.stage5.http_call import check_parameters
 from common.features.stage5.jobs.job_run import JobRun, MayBeRun
 from common.features.stage5.state import Stage5State
 from common.features.stage5.teams.projects import PROJECT_FIELD, Ownership, project_fields
@@ -77,6 +78,10 @@ class RequestFields(AllFields, MayBeRun):
     @classmethod
     def _headers_given(cls, notify: NotifyValue | None) -> NotifyValue | None:
         return check_not_hidden(notify)
+
+    def _check_http(self) -> None:
+        super()._check_http()
+        check_parameters(self.http, self.kwargs)
 
     def _check_dependencies(self) -> None:
         super()._check_dependencies()

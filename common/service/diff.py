@@ -8,12 +8,12 @@ from typing_extensions import TypedDict
 from common.features.notifications.headers import hide_headers
 from common.features.notifications.receivers import HIDDEN
 from common.features.notifications.urls import hide_urls
-from common.text.passwords import hide_passwords, is_password
+from common.text.passwords import hide_passwords, is_password, is_password_header
 
 Path = tuple[str, ...]
 _NULL = object()
 """A null that a task gets as a value. In any other field, null is the same as leaving the field out."""
-_FIELDS_WITH_VALUES = frozenset({"params", "kwargs", "forEach", "onlyIf", "args"})
+_FIELDS_WITH_VALUES = frozenset({"params", "kwargs", "forEach", "onlyIf", "args", "json"})
 """The fields in which a null is such a value."""
 
 
@@ -73,6 +73,9 @@ def _mask_value(path: Path, value: Any) -> Any:
         return int(value)
     if not isinstance(value, str):
         return value
+    if "http" in path and is_password_header(path[-1], value):
+        # The keys in its JSON have the same names for passwords.
+        return HIDDEN
     masked = hide_passwords(value)
     is_variable = path[-2:-1] == ("env",)
     if is_variable and masked == value and is_password(path[-1], value):

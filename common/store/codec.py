@@ -139,7 +139,7 @@ def decode_task(fields: dict[str, str]) -> Task:
         raise CorruptTask(f"task {fields.get('taskId', '?')!r} can't be read back: {problems}") from error
 
 
-_EXCERPTED = {f"truncated:{name}": name for name in ("content", "args", "kwargs", "env", "returned")}
+_EXCERPTED = {f"truncated:{name}": name for name in ("content", "http", "args", "kwargs", "env", "returned")}
 """The fields that lists of tasks shorten, by the name of the field that marks them as shortened (summaries.lua)."""
 
 

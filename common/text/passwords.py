@@ -2,6 +2,8 @@
 
 import re
 
+from common.text.syntax.call_variables import variables_in
+
 _NAME = re.compile(
     r"PASSW(?:OR)?D|PASSPHRASE|SECRET|CREDENTIAL|APIKEY|TOKEN(?![A-Z])|(?<![A-Z])(?:PG|DB|SSH|FTP|SMTP)?PASS(?![A-Z])"
     r"|_PWD?$|_(?:KEY|AUTH)$",
@@ -32,6 +34,14 @@ _IN_OPTIONS = [
 def is_password(name: str, value: str) -> bool:
     """Return whether a variable's name says that it is a password, or its value has one, like postgres://u:pw@db."""
     return _named_like_password(name, value) or bool(passwords_in(value))
+
+
+def is_password_header(name: str, value: str) -> bool:
+    """Return whether an HTTP header has a password itself, and not a variable for one."""
+    if variables_in(value) or name.lower().endswith("idempotency-key"):
+        return False
+    is_login = name.lower().endswith(("authorization", "cookie"))
+    return is_login or _named_like_password(name.replace("-", "_"), value)
 
 
 def passwords_in(text: str) -> list[tuple[str, int, int]]:

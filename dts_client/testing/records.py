@@ -26,7 +26,7 @@ DEFAULTS: Document = {
     **dict.fromkeys(("reuse", "sandbox", "submits"), False),
     **dict.fromkeys(("content", "outputEncoding", "strategy", "scriptEncoding", "user", "files"), ""),
     **dict.fromkeys(("maxRetryDelay", "startAt", "startBy", "startWithin", "memory", "processes", "cwd", "notify")),
-    **dict.fromkeys(("dependencies", "lateAfter", "maxLost", "returns")),
+    **dict.fromkeys(("dependencies", "lateAfter", "maxLost", "returns", "http")),
     **{name: [] for name in ("args", "needs", "retryOn", "encoded")},
     **{name: {} for name in ("kwargs", "env", "labels", "tags", "limits", "rates", "secrets", "secretFiles")},
 }

@@ -136,7 +136,7 @@ class Raised(ApiModel):
 class TaskDocument(TaskSpec):
     """A task. Times are ISO 8601 in UTC; fields without a value are null.
 
-    `truncated` names the fields that are shortened. In lists of tasks, these can be content, args, kwargs, env,
+    `truncated` names the fields that are shortened. In lists of tasks, these can be content, http, args, kwargs, env,
     returned and result. For a single task, `result` is the whole output up to 1 MiB, and otherwise the first KiB and
     the last three KiB. An archived task lacks the large values in kwargs and env that it shared with other tasks.
     """

@@ -9,6 +9,7 @@ from itertools import islice
 
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import field_mistakes
+from common.features.admission.http_mistakes import http_mistakes
 from common.features.admission.mistake import Mistake, Path
 from common.features.admission.shell_mistakes import shell_mistakes
 from common.features.admission.time_mistakes import time_mistakes
@@ -20,12 +21,19 @@ MOST = 20
 _FUNCTION = re.compile(r"[^\W\d][\w.]{0,200}:[^\W\d][\w.]{0,200}")
 
 
-def mistakes_of_task(task: TaskSpec, path: Path = (), around: Collection[When] = ()) -> Iterator[Mistake]:
-    """Yield the mistakes of one task. `around` says which variables its workflow, schedule or job may set."""
+def mistakes_of_task(
+    task: TaskSpec, path: Path = (), around: Collection[When] = (), parameters: Collection[str] = ()
+) -> Iterator[Mistake]:
+    """Yield the mistakes of one task. `around` says which variables its workflow, schedule or job may set.
+
+    `parameters` are those of its job.
+    """
     yield from field_mistakes(path, task)
     yield from time_mistakes(path, task)
     yield from shell_mistakes(path, task)
     yield from variable_mistakes(path, task, around)
+    if task.http:
+        yield from http_mistakes((*path, "http"), task, around, parameters)
     if warning := function_warning(task):
         yield Mistake((*path, "content"), str(task.content).strip(), warning)
 

@@ -8,9 +8,11 @@ from functools import lru_cache
 from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.features.admission.variables import BASH_VARIABLES, VARIABLES, When
+from common.features.stage5.http_call import texts_in
 from common.features.stage5.jobs.parameter_names import variable_of
 from common.text.decoding import interpreter_of
 from common.text.phrases import phrase
+from common.text.syntax.call_variables import variables_in
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import USE_BASH, may_be_dash, shell_and_script
 from common.text.syntax.variable_reads import Read, relied_on
@@ -48,6 +50,8 @@ def variable_mistakes(path: Path, task: TaskSpec, around: Collection[When] = ())
 
 def relies_on(task: TaskSpec, name: str, *, except_by: Read = Read.EMPTY_DEFAULT) -> bool:
     """Return whether the script reads a variable of dts that it neither sets nor tests itself."""
+    if task.http:
+        return name not in task.env and any(name in variables_in(text) for _, text in texts_in(task.http))
     return name in str(task.content) and any(found == name and read is not except_by for found, read in _reads(task))
 
 
@@ -56,6 +60,13 @@ def return_warning(task: TaskSpec) -> str:
     if task.returns or not relies_on(task, "TASK_RETURN"):
         return ""
     return _set_only("TASK_RETURN", When.RETURNS)
+
+
+def why_not_set(task: TaskSpec, name: str, around: Collection[When]) -> str:
+    """Return a warning if this is a variable of dts that the task does not get; otherwise ''."""
+    when = VARIABLES[name].when if name in VARIABLES else When.ALWAYS
+    is_missing = when in _ADVICE and when not in around and not _fulfils(task, when)
+    return _set_only(name, when) if is_missing else ""
 
 
 def _reads(task: TaskSpec) -> list[tuple[str, Read]]:
@@ -78,9 +89,8 @@ def _reads(task: TaskSpec) -> list[tuple[str, Read]]:
 def _why_missing(task: TaskSpec, name: str, read: Read, around: Collection[When]) -> str:
     if name in BASH_VARIABLES:
         return _only_in_bash(task, name, read)
-    if variable := VARIABLES.get(name):
-        is_missing = variable.when in _ADVICE and variable.when not in around and not _fulfils(task, variable.when)
-        return _set_only(name, variable.when) if is_missing else ""
+    if name in VARIABLES:
+        return why_not_set(task, name, around)
     # Other names may come from a file that the script loads.
     if not name.startswith(("PARAM_", "TASK_", "DTS_")) or _loads_variables(split_script(task.content)[0]):
         return ""

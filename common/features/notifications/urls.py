@@ -6,7 +6,7 @@ from typing import Any
 
 from common.features.notifications.receivers import HIDDEN, list_receivers
 
-_USERS_DATA = frozenset({"args", "kwargs", "env", "labels", "tags", "params", "returned"})
+_USERS_DATA = frozenset({"args", "kwargs", "env", "labels", "tags", "params", "returned", "json"})
 """Fields in which `notify` is only a word."""
 _BEGINNING = r"((?:[a-z]+\+)?https?:(?:\\?/){2}[^/\\?#\"]*)"
 _URL = re.compile(rf"{_BEGINNING}(.*)", re.IGNORECASE | re.DOTALL)

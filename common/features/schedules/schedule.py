@@ -8,6 +8,7 @@ from typing import Any, Self
 from pydantic import Field, field_validator, model_validator
 
 from common.domain.errors import InvalidSchedule
+from common.domain.parsing.documents import checking
 from common.domain.task import TaskSpec
 from common.features.notifications.receivers import NotifyField
 from common.features.schedules.timetable import (
@@ -27,6 +28,7 @@ from common.features.schedules.timetable import (
 from common.features.schedules.timing import LAST_DAY
 from common.features.stage5.fields import LATE_AFTER, JobName, LateAfter, Params
 from common.features.stage5.files import FILES_OF_TASKS, BundleId, check_projects
+from common.features.stage5.http_call import check_parameters
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.workflow import Workflow
 from common.text.phrases import Phrase, phrase
@@ -95,6 +97,9 @@ class Schedule(Timetable):
             raise ValueError('say what it runs: either `task`, like {"content": "backup"}, or `workflow`, or `job`')
         if self.params and not self.job:
             raise ValueError("params: only a job has parameters; give a task `env` or `args`")
+        if self.task:
+            with checking("task"):
+                check_parameters(self.task.http, self.task.kwargs)
         if self.start_by_next and not self.task:
             raise ValueError(
                 "startByNext: it works only with `task`; give the tasks of a workflow or job `startWithin`"

@@ -24,6 +24,11 @@ def command_of(schedule: Mapping[str, Any]) -> str:
             for name, value in task.get("params", {}).items()
         }
         return " ".join(["job", task["job"], *(f"{name}={shlex.quote(text)}" for name, text in values.items())])
+    if task.get("http"):
+        # Loaded late, because it needs pydantic.
+        from common.features.stage5.http_call import call_line
+
+        return call_line(task["http"])
     content = task.get("content") or ""
     return _cron_line(content) or (content if isinstance(content, str) else shlex.join(content))
 

@@ -129,9 +129,12 @@ class HttpFields(BaseFields):
     http: Annotated[HttpField | None, Since("0.21.0", stage=5, child="free")] = None
 
     def _check_content(self) -> None:
-        if not self.http:
+        if self.http:
+            self._check_http()
+        else:
             super()._check_content()
-            return
+
+    def _check_http(self) -> None:
         if self.content:
             raise ValueError(phrase("http.content", "content and http can't be combined: give one of them"))
         unused = [name for name in _ONLY_FOR_PROGRAMS if getattr(self, name)]

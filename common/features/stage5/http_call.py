@@ -1,29 +1,27 @@
 """The field `http` of a task: a call of a URL instead of a command. Internal.
 
 Such a task has the type SHELL and an empty `content`. Servers never put values into the call. Its process takes
-`$NAME` from its variables, and `{from: NAME}` from the task's `kwargs`, where a value keeps its JSON type.
+`$NAME` from its variables, and `{from: NAME}` from the task's `kwargs`, which have all parameters as JSON.
 """
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Annotated, Any, Literal, Required, cast
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, ConfigDict, Field, with_config
+from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, with_config
 from typing_extensions import TypedDict
 
 from common.domain.parsing.validation import BadField, checking
-from common.features.stage5.jobs.parameter_names import variable_of
 from common.text.decoding import UNSAFE
 from common.text.phrases import phrase
+from common.text.syntax.call_variables import VARIABLE, parameter_in
 
 MAX_CALL = 65_536
 """Bytes of the field as JSON. The scheduler reads it for each task that it places."""
 Method = Literal["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"]
 _CONFIG = ConfigDict(strict=True, extra="forbid")
-_PARAMETER = re.compile(r"[A-Za-z][A-Za-z0-9_]*")
-_VARIABLE = re.compile(r"\$[A-Za-z_]\w*|\$\{[A-Za-z_]\w*\}", re.ASCII)
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#%&'*+.^_`|~-]{1,100}")
 _OWN_HEADERS = re.compile(r"content-length|transfer-encoding|dts-(task-id|attempt|shard-index|shard-total)")
 
@@ -59,12 +57,10 @@ def call_line(call: Mapping[str, Any]) -> str:
     return f"{method_of(call)} {call.get('url', '')}"
 
 
-def parameter_in(value: object) -> str:
-    """Return the name in {from: NAME}, or '' for other values. {from: 1, to: 2} is data."""
-    if not isinstance(value, dict) or len(value) != 1:
-        return ""
-    name = value.get("from")
-    return name if isinstance(name, str) and _PARAMETER.fullmatch(name) else ""
+def call_text(call: Mapping[str, Any]) -> str:
+    """Return a whole call for people, with a line for each part."""
+    names = [name for name in call if name not in ("method", "url")]
+    return "\n".join([call_line(call), *(f"{name}: {json.dumps(call[name], ensure_ascii=False)}" for name in names)])
 
 
 def values_in(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
@@ -75,27 +71,45 @@ def values_in(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple
             yield from values_in(item, (*path, str(key)))
 
 
-def parameters_of(call: HttpCall | None) -> dict[tuple[str, ...], str]:
-    """Return the name of each {from: NAME} by its path, like ("http", "json", "day")."""
-    found = values_in(call, ("http",))
-    return {path: name for path, value in found if "json" in path and (name := parameter_in(value))}
+def texts_in(call: HttpCall, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], str]]:
+    """Yield the texts and keys of a call, with their paths."""
+    for place, value in values_in(call, path):
+        if isinstance(value, str):
+            yield place, value
+        elif isinstance(value, dict):
+            yield from ((place, key) for key in value)
 
 
-def referred_values(call: HttpCall | None, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return those of these parameters that a call needs in the task's `kwargs`."""
-    names = list(parameters_of(call).values())
-    variables = {found.strip("${}") for found in _VARIABLE.findall(json.dumps(call))}
-    for name, value in values.items():
-        # In its variable, a list looks like text, and would be sent where it has no encoding.
-        if isinstance(value, list | dict) and variable_of(name) in variables:
-            names.append(name)
-    return {name: values[name] for name in names if name in values}
+def check_parameters(call: HttpCall | None, parameters: Collection[str]) -> None:
+    """Raise BadField, with a path inside the task, unless each {from: NAME} names one of the parameters."""
+    for path, value in values_in(call, ("http",)):
+        name = parameter_in(value)
+        if name and "json" in path and name not in parameters:
+            english = "there is no parameter {}; add it to the `params` of a job or step, or send such data in `body`"
+            raise BadField(path, phrase("http.no-parameter", english, repr(name[:70])))
+
+
+def _with_known_keys(given: object) -> object:
+    """The usual message for an unknown key would suggest the fields of a task."""
+    _check_keys(given, HttpCall.__annotations__)
+    if isinstance(given, dict) and given.get("expect") is not None:
+        with checking("expect"):
+            _check_keys(given["expect"], HttpExpect.__annotations__)
+    return given
+
+
+def _check_keys(given: object, known: Collection[str]) -> None:
+    if not isinstance(given, dict):
+        raise BadField((), phrase("http.object", "must be an object; its keys are {}", ", ".join(known)))
+    for key in given:
+        if key not in known:
+            english = "is unknown; the keys are {}. Fields of the task, like timeout, belong beside `http`"
+            raise BadField((str(key)[:50],), phrase("http.key", english, ", ".join(known)))
 
 
 def _checked(given: HttpCall) -> HttpCall:
     """Return a call as it is stored. Raises ValueError, whose text has no value of the call."""
     call = _without_empty_parts(given)
-    _check_size(call)
     with checking("url"):
         _check_url(call["url"])
     with checking("headers"):
@@ -118,29 +132,32 @@ def _without_empty_parts(given: HttpCall) -> HttpCall:
     call: dict[str, Any] = dict(given)
     call["headers"] = dict(sorted(given.get("headers", {}).items())) or None
     call["expect"] = {name: value for name, value in given.get("expect", {}).items() if value is not None} or None
-    return cast(HttpCall, {name: call[name] for name in HttpCall.__annotations__ if call.get(name) is not None})
+    call = {name: call[name] for name in HttpCall.__annotations__ if call.get(name) is not None}
+    # Python's tuples become lists, and its keys texts.
+    return cast(HttpCall, json.loads(_as_json(call)))
 
 
-def _check_size(call: HttpCall) -> None:
+def _as_json(call: Mapping[str, Any]) -> bytes:
     try:
-        size = len(json.dumps(call, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode())
+        data = json.dumps(call, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
     except (TypeError, ValueError, RecursionError):
         raise ValueError(phrase("http.not-json", "must contain only JSON values and valid Unicode")) from None
-    if size > MAX_CALL:
+    if len(data) > MAX_CALL:
         english = "has {} bytes; at most {} are allowed. Pass large values as parameters"
-        raise ValueError(phrase("http.large", english, size, MAX_CALL))
+        raise ValueError(phrase("http.large", english, len(data), MAX_CALL))
+    return data
 
 
 def _check_url(url: str) -> None:
     invalid = phrase("http.url", "must be a URL like https://example.com/jobs, or a variable like $BILLING_URL")
     if UNSAFE.search(url) or re.search(r"[\t\r\n]", url) or url != url.strip():
         raise ValueError(invalid)
-    if _VARIABLE.match(url):
+    if VARIABLE.match(url):
         # Only the task's process knows the value.
         return
     try:
         # A digit is valid in a host, a port and a path.
-        parts = urlsplit(_VARIABLE.sub("1", url))
+        parts = urlsplit(VARIABLE.sub("1", url))
         _ = parts.port
     except ValueError:
         raise ValueError(invalid) from None
@@ -164,4 +181,4 @@ def _check_headers(headers: Mapping[str, str]) -> None:
             raise BadField((name,), phrase("http.header-value", "must be one line of ASCII characters"))
 
 
-HttpField = Annotated[HttpCall, AfterValidator(_checked)]
+HttpField = Annotated[HttpCall, BeforeValidator(_with_known_keys), AfterValidator(_checked)]

@@ -10,9 +10,11 @@ from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.features.admission.variables import When
 from common.features.stage5.files import bundles_of, nearest_files
 from common.features.stage5.flows.references import ITEM, Condition
+from common.features.stage5.http_call import HttpCall, values_in
 from common.features.workflows.plain_references import plain_references
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.text.phrases import phrase
+from common.text.syntax.call_variables import parameter_in
 from common.text.syntax.ignores import Kind
 
 
@@ -44,7 +46,7 @@ def task_mistakes(
     """Yield the mistakes in the tasks of one document. `parameters` are those of its job."""
     steps = {path[-1] for path, task in tasks.items() if isinstance(task, WorkflowTaskSpec)}
     for path, task in tasks.items():
-        yield from mistakes_of_task(task, path, around)
+        yield from mistakes_of_task(task, path, around, parameters)
         data: dict[str, object] = {"content": task.content, "args": task.args, "kwargs": task.kwargs, "env": task.env}
         sources = {"task": steps.difference(path[-1:]), "from": parameters}
         if isinstance(task, WorkflowTaskSpec):
@@ -60,10 +62,18 @@ def task_mistakes(
             sources["from"] = parameters if task.for_each is None else [*parameters, ITEM]
             if isinstance(task.on_each, list):
                 yield from label_mistakes((*path, "onEach"), dict.fromkeys(task.on_each, ""))
+        if task.http:
+            yield from _steps_in_call((*path, "http"), task.http, sources["task"])
         for field, values in data.items():
             for mistake in plain_references((*path, *field.split(".")), values, sources):
                 yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     yield from slower_rates(tasks, fastest_rates(tasks.values()))
+
+
+def _steps_in_call(path: Path, call: HttpCall, steps: Collection[str]) -> Iterator[Mistake]:
+    """Yield the references to steps, which a call can't have. A parameter may have the name of a step."""
+    filled = {place for place, value in values_in(call, path) if parameter_in(value)}
+    return (mistake for mistake in plain_references(path, call, {"task": steps}) if mistake.path not in filled)
 
 
 def step_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:

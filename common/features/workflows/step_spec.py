@@ -12,7 +12,6 @@ from common.domain.task import CALL, CONTENT_OR_HTTP, TaskSpec
 from common.features.stage5.fields import JobName
 from common.features.stage5.flows.references import ITEM, Condition, Reference, check_json, reference_in
 from common.features.stage5.flows.steps import JobOnEach, KeptRevision
-from common.features.stage5.http_call import referred_values
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.jobs.parameter_names import check_names, variable_of
 from common.features.stage5.jobs.parameter_values import as_text
@@ -293,5 +292,5 @@ def fields_with(task: TaskSpec, values: Mapping[str, Any]) -> dict[str, Any]:
         return {"kwargs": task.kwargs | {name: value for name, value in values.items() if not is_element(name)}}
     env = task.env | {variable_of(name): as_text(value) for name, value in values.items()}
     if task.http:
-        return {"env": env, "kwargs": task.kwargs | referred_values(task.http, values)}
+        return {"env": env, "kwargs": task.kwargs | dict(values)}
     return {"env": env}

@@ -14,6 +14,9 @@ _CONSTANTS = {str: "text", bool: "boolean", int: "number", float: "number"}
 def returned_type(name: str, step: WorkflowTaskSpec, named: TaskSpec | None = None) -> ValueType:
     """`named` is the task of the job that the step names, if that is known. Raises ValueError if it has no value."""
     task = named if step.job else step
+    if task and task.http and not task.returns:
+        english = "{} returns no value; for the body of its answer, give it `returns: json`, `text` or `lines`"
+        raise ValueError(phrase("http.no-value", english, repr(name)))
     if task and task.type in ("SHELL", "PYTHON") and not task.returns:
         english = '{} returns no value; give it `returns: json`, `text` or `lines`, and write to "$TASK_RETURN"'
         raise ValueError(phrase("reference.no-value", english, repr(name)))

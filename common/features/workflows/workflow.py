@@ -17,6 +17,7 @@ from common.domain.task import MAX_NEEDS
 from common.features.notifications.receivers import NotifyField
 from common.features.stage5.fields import LATE_AFTER, LateAfter
 from common.features.stage5.files import FILES_OF_TASKS, BundleId, check_projects, nearest_files
+from common.features.stage5.http_call import check_parameters
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.projects import PROJECT_FIELD, project_fields
 from common.features.workflows.step_spec import BESIDE_JOB, MAX_ITEMS, MAX_TASKS, STEP_FIELDS, WorkflowTaskSpec
@@ -125,6 +126,9 @@ class Workflow(MayBeRun):
     @model_validator(mode="after")
     def _values_fit(self) -> Self:
         for name, task in self.tasks.items():
+            if task.http and not self.has_parameters:
+                with checking("tasks", name):
+                    check_parameters(task.http, {*task.param_names, *task.kwargs})
             for need_path, reference in task.references.items():
                 with checking("tasks", name, *need_path):
                     if reference.task:

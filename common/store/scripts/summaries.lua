@@ -6,7 +6,7 @@ local most_bytes = tonumber(ARGV[3])
 local count = #KEYS - 7
 local function task_key(n) return KEYS[7 + n] end
 
-local long = { content = true, args = true, kwargs = true, env = true, returned = true }
+local long = { content = true, http = true, args = true, kwargs = true, env = true, returned = true }
 local found = {}
 for n = 1, count do
   local task = redis.pcall('HGETALL', task_key(n))

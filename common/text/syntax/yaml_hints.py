@@ -180,7 +180,7 @@ class YamlSource:
             raise BadSyntax(event.start_mark.line + 1, advice)
         if not event.style and (advice := self._cut(event, path)):
             raise BadSyntax(event.end_mark.line + 1, advice)
-        if path[-1:] == ("content",) and "env" not in path[-2:] and "kwargs" not in path:
+        if path[-1:] == ("content",) and "env" not in path[-2:] and "kwargs" not in path and not _is_in_call(path):
             self._check_command(event)
 
     def _cut(self, event: Any, path: Path) -> str:
@@ -195,7 +195,7 @@ class YamlSource:
                 "yaml.inner-quote",
                 sign,
             )
-        free = path[-1:] == ("name",) or not _FREE_TEXT.isdisjoint(path[-2:-1])
+        free = path[-1:] == ("name",) or not _FREE_TEXT.isdisjoint(path[-2:-1]) or _is_in_call(path)
         if sign == "#" and free and rest[:1] not in ("", " ", "\t", "#"):
             return Phrase(
                 f"YAML reads the # as a comment; if it is text, {QUOTE}; otherwise put a space after the #",
@@ -232,6 +232,11 @@ class YamlSource:
         """Return the next characters in the line after an event."""
         end = event.end_mark
         return self._lines[end.line][end.column : end.column + 500] if end.line < len(self._lines) else ""
+
+
+def _is_in_call(path: Path) -> bool:
+    """Return whether a value is a text that the `http` of a task sends."""
+    return "http" in path and bool(re.search(r"(^|/)(task|tasks/[^/]+)/http/(url|body|json)\b", "/".join(path)))
 
 
 def _open_quote(text: str) -> str:

@@ -25,7 +25,7 @@ from dts_tools.doctor.history.spellings import in_decimals
 from dts_tools.doctor.scanning import scan_members
 
 Fields = Mapping[str, str]
-_TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "secrets", "secretFiles")
+_TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "http", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
     *(*_TEXTS, *_JSON, "approval", "step", "attempt", "followed", "builtAt", UNRESOLVED, SHARED),
@@ -230,12 +230,13 @@ def _expected(spec: Mapping[str, Any], params: Mapping[str, Any]) -> dict[str, A
         content = [
             as_text(item) for word in map(filled, content) for item in (word if isinstance(word, list) else [word])
         ]
+    gets_kwargs = spec.get("type") == "CALL" or "http" in spec
     return {
         **{name: spec.get(name) for name in (*_TEXTS, *_JSON)},
         "content": content,
         "type": spec.get("type", "SHELL"),
         "env": _without_added(env | variables),
-        "kwargs": {**spec.get("kwargs", {}), **params} if spec.get("type") == "CALL" else None,
+        "kwargs": {**spec.get("kwargs", {}), **params} if gets_kwargs else None,
     }
 
 

@@ -12,6 +12,7 @@ from common.domain.task import Task, TaskSpec
 from common.features.operations.declarations import Document
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.files import nearest_files
+from common.features.stage5.http_call import call_text
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.expansion import MACHINE, SHARD, SHARDS
 from common.features.workflows.store import StoredWorkflow
@@ -165,7 +166,11 @@ def _with_defaults(entry: CoveredTask, step: WorkflowTaskSpec, named: Revision) 
 
 def _settings(spec: TaskSpec) -> CoveredTask:
     # Not `model_dump`: it would turn {from: NAME} into an object, where clients expect text.
-    return cast(CoveredTask, {to_camel(name): getattr(spec, name) for name in _SHOWN}) | {"attempts": spec.retries + 1}
+    settings = {to_camel(name): getattr(spec, name) for name in _SHOWN}
+    if spec.http:
+        # Older clients show only `content`, and nobody should approve a call unseen.
+        settings |= {"http": spec.http, "content": call_text(spec.http)}
+    return cast(CoveredTask, settings) | {"attempts": spec.retries + 1}
 
 
 def _written(spec: TaskSpec, revision: Revision) -> CoveredTask:

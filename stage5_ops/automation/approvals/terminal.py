@@ -152,8 +152,9 @@ def _task_details(task: CoveredTask, request: RequestDocument) -> Iterator[tuple
     if task["needs"]:
         yield "needs", ", ".join(task["needs"]) + ("" if task["when"] == "success" else f" (when: {task['when']})")
     content = task["content"]
+    label = "http" if task.get("http") else "command"
     yield (
-        "command" if task["type"] == "SHELL" else task["type"],
+        label if task["type"] == "SHELL" else task["type"],
         content if isinstance(content, str) else shlex.join(content),
     )
     if task.get("files"):

@@ -88,7 +88,9 @@ def _possible_conditions(job: Job) -> set[When]:
     if job.task:
         possible.add(When.NEEDS)
     # A step with its own `onEach` usually means the machine that it runs on.
-    if any(MACHINE in str(task.content) and not getattr(task, "on_each", False) for task in job.tasks.values()):
+    if any(
+        MACHINE in str(task.http or task.content) and not getattr(task, "on_each", False) for task in job.tasks.values()
+    ):
         possible.add(When.ROLLOUT)
     return possible
 
@@ -107,7 +109,7 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
         english = "{} is compared as plain text. To compare two values, let a step return the result"
         why = phrase("job.literal-equals", english, operand[:200])
         yield Mistake((*path, "onlyIf", condition.comparison), operand, why)
-    yield from _of_script((*path, "content"), COMMENT.sub("", script), task, variables)
+    yield from _of_script((*path, "http" if task.http else "content"), COMMENT.sub("", script), task, variables)
 
 
 def _of_script(text_path: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:

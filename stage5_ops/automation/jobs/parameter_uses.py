@@ -12,6 +12,7 @@ from common.domain.task import CALL, TaskSpec
 from common.domain.task_fields import MAX_ARGUMENTS
 from common.features.admission.mistake import Mistake, Path
 from common.features.stage5.flows.references import ITEM, Condition, Reference
+from common.features.stage5.http_call import check_parameters
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.workflows.value_types import ValueType, check_use
 from common.features.workflows.workflow import WorkflowTaskSpec
@@ -73,6 +74,7 @@ def check_uses(task: TaskSpec, parameters: Parameters) -> None:
     """Raise BadField unless each {from: NAME} of a task names a parameter that fits its field."""
     if placeholders := placeholders_of(task):
         _check_placeholders(task, placeholders, parameters)
+    _check_call(task, parameters)
     if not isinstance(task, WorkflowTaskSpec):
         return
     if task.for_each is not None and ITEM in map(str.lower, parameters):
@@ -89,6 +91,13 @@ def check_uses(task: TaskSpec, parameters: Parameters) -> None:
             # The values for another job are checked with that job (references/checks.py).
             if not (task.job and path[0] == "params"):
                 _check_reference(path[0], reference, _declared(reference.param, path[0], parameters))
+
+
+def _check_call(task: TaskSpec, parameters: Parameters) -> None:
+    if task.http:
+        own = getattr(task, "param_names", [])
+        not_hidden = [name for name in parameters if name.upper() not in map(str.upper, own)]
+        check_parameters(task.http, {*not_hidden, *own, *task.kwargs})
 
 
 def _declared(name: str, field: str, parameters: Parameters) -> Parameter:

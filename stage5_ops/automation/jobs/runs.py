@@ -14,7 +14,6 @@ from common.domain.task import CALL, MAX_CONTENT, Submission, TaskSpec
 from common.features.schedules.schedule import load_zone
 from common.features.stage5.fields import shortest
 from common.features.stage5.files import nearest_files
-from common.features.stage5.http_call import referred_values
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.trust import ANY, FROM_TRUSTED, Trust
@@ -154,9 +153,8 @@ def _fields(
             if path == ("params", path[-1]) and path[-1].isidentifier() and run.params.get(reference.param, "") is None:
                 fields["env"].setdefault(variable_of(path[-1]), "")
     if task.http:
-        of_job = {name: value for name, value in run.params.items() if name not in (own or ())}
-        fields["kwargs"] = task.kwargs | referred_values(task.http, of_job)
-    if filled or own or task.http:
+        fields["kwargs"] = task.kwargs | dict(values)
+    if filled or own:
         _check_size(fields)
     return fields
 

@@ -65,7 +65,7 @@ def test_the_options_of_the_caller_win_in_any_spelling() -> None:
 
 
 def test_options_and_limits_are_those_of_the_server() -> None:
-    others = {"type", "content", "args", "kwargs", "encoded", "script_encoding"}
+    others = {"type", "content", "http", "args", "kwargs", "encoded", "script_encoding"}
     assert Options.__optional_keys__ == Submission.model_fields.keys() - others
     assert (arguments.MAX_BYTES, arguments.MAX_ITEMS) == (MAX_CONTENT, MAX_ITEMS)
 

@@ -19,7 +19,7 @@ from stage5_ops.history.archive.store.wanted import WantedStore
 
 UNREAD = "\n... this output is in the archive, which can't be read now ...\n"
 """The `result` of a task in a list, while the archive is unavailable."""
-_SHORTENED = ("content", "args", "kwargs", "env", "returned")
+_SHORTENED = ("content", "http", "args", "kwargs", "env", "returned")
 _PROGRESS = (MarkedTask.status, MarkedTask.updated_at, MarkedTask.attempt)
 
 

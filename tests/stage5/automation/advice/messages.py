@@ -93,6 +93,17 @@ FIELDS = [
     Case("document.near", "«concurrency: 1→§1»" + TASK, has("oneAtATime", True)),
     Case("document.near", "task:\n  «script: [true, echo b]→§1»", has("task.content", "FIRST && SECOND")),
     Case("effect.no-retries", task("retryDelay: 5, «→§1»"), has("task.retries", 3)),
+    Case(
+        "http.unfilled-near",
+        "params: {day: {type: date}}\ntask: {http: {url: 'http://a/«{day}→§1»'}}",
+        has("task.http.url", "http://a/${PARAM_DAY}"),
+    ),
+    Case("http.fragment", "task: {http: {url: 'http://a/?b=«#→§1»1'}}", has("task.http.url", "http://a/?b=%231")),
+    Case(
+        "http.no-value",
+        "workflow: {tasks: {a: {http: {url: 'http://a'}, «→§1»}, b: {content: date, params: {x: {task: a}}}}}",
+        has("workflow.tasks.a.returns", "json"),
+    ),
     Case("effect.rate-ceiling", task("rates: {bank: «999/s→§1»}"), has("task.rates.bank", "200/s")),
     Case("field.rate-as-limit", task("«limits→§2»: {bank: 9/s}"), has("task.rates.bank", "9/s")),
     Case("effect.job-zone", "«timezone: Asia/Tokyo→»\ntask: {content: echo $TZ, «→§2»}", prints("Asia/Tokyo")),

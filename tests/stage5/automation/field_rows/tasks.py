@@ -32,6 +32,7 @@ TASK: list[Warned | Counts] = [
     Warned("args", {"content": ". ./clean.sh", "args": ["-n"]}, "as a list", {"content": 'ls "$@"', "args": ["-n"]}),
     Warned("content", {"content": "backup &> log"}, "2>&1", {"content": "backup > log 2>&1"}),
     Warned("env", {"env": {"PATH": "~/bin:$PATH"}}, "stay plain text", {"env": {"PATH": "/opt/bin"}}),
+    Refused("http", {"http": {"url": "http://a"}}, "give one", {"content": "", "http": {"url": "http://a"}}),
     Refused("kwargs", {"kwargs": {"a": 1}}, "only CALL", {**CALL, "kwargs": {"a": 1}}),
     Refused("encoded", {"encoded": [0]}, "only CALL", {**CALL, "args": [1], "encoded": [0]}),
     Warned("env", {"env": {"TASK_ID": "7"}}, "overwrites", {"env": {"TICKET_ID": "7", "TMPDIR": "/srv"}}),

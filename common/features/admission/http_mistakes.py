@@ -1,0 +1,77 @@
+"""Finds the parts of `http` that would not be sent as their author meant them. Internal."""
+
+import re
+from collections.abc import Collection, Iterator
+from difflib import get_close_matches
+
+from common.domain.task import TaskSpec
+from common.features.admission.mistake import Mistake, Path
+from common.features.admission.variable_mistakes import why_not_set
+from common.features.admission.variables import VARIABLES, When
+from common.features.stage5.http_call import HttpCall, texts_in, values_in
+from common.features.stage5.jobs.parameter_names import variable_of
+from common.text.passwords import is_password_header
+from common.text.phrases import phrase
+from common.text.syntax.call_variables import meant_variable, parameter_in, unfilled_in, variables_in
+
+
+def http_mistakes(path: Path, task: TaskSpec, around: Collection[When], of_job: Collection[str]) -> Iterator[Mistake]:
+    """Yield the mistakes in the call at `path`. `of_job` are the parameters of the task's job."""
+    if not task.http:
+        return
+    parameters = {*of_job, *task.kwargs, *getattr(task, "param_names", ())}
+    own = {*map(variable_of, parameters), *task.env, *task.secrets, *task.secret_files}
+    known = own | VARIABLES.keys()
+    for place, text in texts_in(task.http, path):
+        for written in unfilled_in(text, known):
+            yield Mistake(place, "", _why_unfilled(written[:80], known))
+        for name in variables_in(text):
+            if name in task.secret_files:
+                english = "${} is the path of a file; to send the secret itself, move it to `secrets`"
+                yield Mistake(place, name, phrase("http.secret-file", english, name))
+            elif name not in own and (why := why_not_set(task, name, around)):
+                yield Mistake(place, name, why)
+    yield from _plain_objects(path, task.http, parameters)
+    yield from _format_mistakes(path, task.http)
+    yield from _passwords(path, task.http)
+
+
+def _passwords(path: Path, call: HttpCall) -> Iterator[Mistake]:
+    for name, value in call.get("headers", {}).items():
+        if is_password_header(name, value):
+            english = "every viewer can read this value; keep it in `secrets`, and write its variable here"
+            yield Mistake((*path, "headers", name), "", phrase("http.password", english))
+
+
+def _why_unfilled(written: str, known: Collection[str]) -> str:
+    for word in re.findall(r"\w+", written):
+        similar = get_close_matches(word.upper(), known, n=1, cutoff=0.85)
+        if meant := meant_variable(word, known) or "".join(similar):
+            return phrase("http.unfilled-near", "{} is sent as plain text; write `{}`", written, f"${{{meant}}}")
+    english = "{} is sent as plain text; only $NAME is filled in, from the task's parameters, `env` and `secrets`"
+    return phrase("http.unfilled", english, written)
+
+
+def _plain_objects(path: Path, call: HttpCall, parameters: Collection[str]) -> Iterator[Mistake]:
+    """Yield the objects that look like {from: NAME}, but are data."""
+    english = "is sent as plain data; only {{from: NAME}} is filled in. Pass other references in the `params` of a step"
+    for place, value in values_in(call.get("json"), (*path, "json")):
+        if not isinstance(value, dict) or parameter_in(value):
+            continue
+        if value.keys() - {"at", "default"} == {"from"} and str(value["from"]) in parameters:
+            yield Mistake(place, "", phrase("http.plain-object", english))
+
+
+def _format_mistakes(path: Path, call: HttpCall) -> Iterator[Mistake]:
+    if re.search(r"#(?!\{)", call["url"]):
+        english = "the part after # is never sent; if it belongs to a value, write `%23` for the #"
+        yield Mistake((*path, "url"), "", phrase("http.fragment", english))
+    for place, value in ((path, call.get("json")), ((*path, "expect"), call.get("expect", {}).get("json"))):
+        if isinstance(value, str) and value.lstrip().startswith(("{", "[")):
+            english = "is one text, and not an object or a list; remove the quotes around it"
+            yield Mistake((*place, "json"), "", phrase("http.quoted-json", english))
+    body = call.get("body", "")
+    has_format = re.match(r"\s*[{\[<]|\w+=", body) or variables_in(body)
+    if has_format and "content-type" not in map(str.lower, call.get("headers", {})):
+        english = "has no header Content-Type, so neither dts nor the application knows its format; add that header"
+        yield Mistake((*path, "body"), "", phrase("http.no-type", english))

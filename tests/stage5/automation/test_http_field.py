@@ -1,0 +1,114 @@
+"""The field `http` before it runs: errors, warnings, and what readers see of it."""
+
+from typing import Any
+
+import pytest
+
+from common.domain.errors import InvalidTask, InvalidWorkflow
+from common.domain.task import Submission
+from common.features.notifications.urls import hide_urls
+from common.features.schedules.summary import command_of
+from common.features.workflows.workflow import Workflow
+from common.service.diff import changed_fields
+from tests.stage5.automation.advice.following import messages_for, read
+
+URL = "url: 'https://billing/settle'"
+DAY = "params: {day: {type: date, default: today}}\n"
+
+
+def job(call: str = URL, beside: str = "") -> str:
+    return f"{DAY}task: {{http: {{{call}}}, {beside}}}"
+
+
+def step(json: str, beside: str = "") -> str:
+    call = f"http: {{{URL}, json: {json}}}"
+    return f"{DAY}workflow: {{tasks: {{a: {{content: date, returns: json}}, b: {{{call}, {beside}}}}}}}"
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (job(beside="content: date"), "give one of them"),
+        (job(beside="type: HTTP"), "task.type: a task with `http`"),
+        (job(beside="args: [a]"), "task.args: a task with `http`"),
+        (job(beside="kwargs: {..: 1}"), "can't be the name"),
+        (job(f"{URL}, timeout: 5"), "task.http.timeout: is unknown"),
+        (job(f"{URL}, expect: 200"), "task.http.expect: must be an object"),
+        (job(f"{URL}, expect: {{code: 200}}"), "the keys are status, json"),
+        (job(f"{URL}, expect: {{status: 204, json: 1}}"), "has no body"),
+        (job(f"{URL}, json: 1, body: a"), "give one of them"),
+        (job(f"{URL}, method: get, json: 1"), "GET sends no body"),
+        (job(f"{URL}, headers: {{A: a, a: b}}"), "twice"),
+        (job(f"{URL}, headers: {{Dts-Task-Id: a}}"), "dts sets"),
+        (job(f'{URL}, headers: {{A: "a\\nB: b"}}'), "one line"),
+        (job(f"{URL}, json: [{{from: dya}}]"), "task.http.json.0: there is no parameter 'dya'"),
+        (job("url: billing/settle"), "must be a URL"),
+        (job("url: 'file:///tmp/a'"), "must be a URL"),
+        (job("url: 'https://ann:pw@billing'"), "a user or a password"),
+        (f"every: 1h\ntask: {{http: {{{URL}, json: {{from: day}}}}}}", "no parameter"),
+        (f"task:\n  http:\n    {URL}\n    json:\n      day: #{{day}}", "as a comment"),
+        (step("{from: item}"), "no parameter"),
+        (step("{x: {task: a}}"), "directly in `params`"),
+        (step("{from: item, at: /id}", "forEach: [1]"), "plain data"),
+        (job(f"{URL}, json: {{day: {{day}}}}"), "has no value"),
+        (job(f"{URL}, json: '[1]'"), "remove the quotes"),
+        (job(f"{URL}, body: <a/>"), "Content-Type"),
+        (job(f"{URL}, headers: {{Authorization: Bearer abc}}"), "every viewer"),
+        (job(f"{URL}, headers: {{Authorization: $KEY}}"), "$KEY is sent as plain text"),
+        (job(f"{URL}, headers: {{Authorization: $KEY}}", "secretFiles: {KEY: a}"), "path of a file"),
+        (job(f"{URL}, json: $TASK_SHARD"), "with `shards`"),
+        (job(f"{URL}, json: $TASK_SCHEDULED_AT"), "no schedule starts"),
+    ],
+)
+def test_a_mistake_gets_one_message(text: str, message: str) -> None:
+    (found,) = messages_for(text)
+    assert message in found
+
+
+@pytest.mark.parametrize(
+    "written",
+    ["${day}", "$day", "$DAY", "{{ day }}", "#{day}", "{day}", ":day", "%DAY%", "${{ inputs.day }}", "$PARAM_DYA"],
+)
+def test_other_spellings_of_a_variable_are_reported(written: str) -> None:
+    for call in (f"url: 'http://a/{written}'", f"{URL}, json: {{a: ['/{written}']}}"):
+        assert messages_for(job(call)) == [f"{written} is sent as plain text; write `${{PARAM_DAY}}`"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        job("url: $URL, headers: {Authorization: Bearer $KEY, X-Version: 2}", "secrets: {URL: a, KEY: b}"),
+        job("url: 'http://a:8080/%E4%B8%AD?$filter=a&day=$PARAM_DAY&id=${TASK_ID}'", "env: {A: {from: day}}"),
+        job(f"{URL}, json: {{query: 'query($id: ID) {{shop{{id}}}}', price: $5, since: {{from: 2027-01-01}}}}"),
+        step("[{from: a}, {from: item}, {from: day}]", "forEach: [1], params: {a: {task: a}}"),
+        f"task:\n  http:\n    {URL}\n    json:\n      content: “好”",
+    ],
+)
+def test_a_right_call_gets_no_message_and_is_read_back_unchanged(text: str) -> None:
+    assert messages_for(text) == []
+    definition = read(text)
+    assert definition.of(definition.document()).document() == definition.document()
+
+
+def test_only_jobs_and_steps_have_parameters() -> None:
+    call = {"url": "http://a", "json": {"from": "day"}}
+    with pytest.raises(InvalidTask, match=r"http\.json: there is no parameter"):
+        Submission.of(http=call)
+    with pytest.raises(InvalidWorkflow, match=r"tasks\.a\.http\.json: there is no parameter"):
+        Workflow.of({"tasks": {"a": {"http": call}}})
+
+
+def test_the_empty_parts_of_a_generated_client_do_not_change_a_request() -> None:
+    full = '{"content":null,"http":{"json":null,"headers":{},"expect":{"status":null},"url":"http://a"}}'
+    assert Submission.parse(full).digest() == Submission.of(http={"url": "http://a"}).digest()
+    assert Submission.parse(full).digest() != Submission.of(http={"url": "http://b"}).digest()
+
+
+def test_lists_viewers_and_diffs_show_a_call() -> None:
+    before = read(job()).document()
+    json = "{notify: 'https://shop/done', note: null, password: abc}"
+    after: Any = read(job(f"{URL}, headers: {{X-Api-Key: abc}}, json: {json}")).document()
+
+    assert command_of(after) == "POST https://billing/settle"
+    assert hide_urls(after) == after
+    assert [change["new"] for change in changed_fields(before, after)] == ["***", "https://shop/done", "null", "***"]
