@@ -2,8 +2,6 @@
 
 import re
 
-from common.text.syntax.call_variables import variables_in
-
 _NAME = re.compile(
     r"PASSW(?:OR)?D|PASSPHRASE|SECRET|CREDENTIAL|APIKEY|TOKEN(?![A-Z])|(?<![A-Z])(?:PG|DB|SSH|FTP|SMTP)?PASS(?![A-Z])"
     r"|_PWD?$|_(?:KEY|AUTH)$",
@@ -38,7 +36,7 @@ def is_password(name: str, value: str) -> bool:
 
 def is_password_header(name: str, value: str) -> bool:
     """Return whether an HTTP header has a password itself, and not a variable for one."""
-    if variables_in(value) or name.lower().endswith("idempotency-key"):
+    if re.search(r"(?<!\w)\$[{A-Za-z_]", value) or name.lower().endswith("idempotency-key"):
         return False
     is_login = name.lower().endswith(("authorization", "cookie"))
     return is_login or _named_like_password(name.replace("-", "_"), value)

@@ -6,7 +6,7 @@ The process of a call gets a copy of this file, so it can import only the standa
 import re
 from collections.abc import Container, Iterator
 
-VARIABLE = re.compile(r"\$(?:([A-Z]\w*)|\{(\w+)\})", re.ASCII)
+VARIABLE = re.compile(r"\$(?:([A-Za-z_]\w*)|\{(\w+)\})", re.ASCII)
 _LOOKALIKE = re.compile(
     r"[$#]\{[\w .:-]{1,60}\}|\$?\{\{[\w .-]{1,60}\}\}|\{from: ?\w{1,70}\}|@option\.\w{1,70}@|\$\(date\b[^()]{0,60}\)"
     r"|\$([A-Za-z_]\w*)|\{(\w+)\}|\$\((\w+)\)|%(\w{3,70})%|(?<=/):(\w+)",
@@ -30,12 +30,11 @@ def variables_in(text: str) -> list[str]:
 def unfilled_in(text: str, variables: Container[str]) -> Iterator[str]:
     """Yield all that looks like a variable, but stays as it is in a task with these variables."""
     for found in _LOOKALIKE.finditer(text):
-        if names := variables_in(found[0]):
-            is_unfilled = names[0] not in variables
-        else:
-            # OData's $filter and GraphQL's {id} are no mistakes, unless the task has such a value.
-            is_unfilled = not found.lastindex or bool(meant_variable(found[found.lastindex], variables))
-        if is_unfilled:
+        if any(name in variables for name in variables_in(found[0])):
+            continue
+        word = "".join(found.groups(""))
+        # OData's $filter and GraphQL's {id} are no mistakes, unless the task has such a value.
+        if not word or re.match(r"\$[A-Z]", found[0]) or meant_variable(word, variables):
             yield found[0]
 
 

@@ -12,6 +12,7 @@ from http.client import IncompleteRead
 from pathlib import Path
 from typing import Any
 
+from common.text.syntax.call_variables import VARIABLE
 from dts_client.errors import BadSetting, NotConnected, Unanswered, Untrusted
 from dts_client.pool import Pool, Response
 from dts_client.proxy import proxy_advice
@@ -31,7 +32,7 @@ from stage5_ops.agents.http.program.messages import (
     Report,
 )
 from stage5_ops.agents.http.program.request import build_request
-from stage5_ops.agents.http.program.variables import VARIABLE, Variables
+from stage5_ops.agents.http.program.variables import Variables
 from stage5_ops.agents.http.program.verdict import check_body, status_error, status_text
 
 CONNECT_WITHIN = 30.0

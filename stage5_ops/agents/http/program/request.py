@@ -7,10 +7,11 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import SplitResult, urlsplit
 
+from common.text.syntax.call_variables import VARIABLE
 from dts_client.pool import Request
 from stage5_ops.agents.http.program.encoders import body_encoder, in_header, in_url, parse_content_type, parse_json
 from stage5_ops.agents.http.program.messages import Refused
-from stage5_ops.agents.http.program.variables import VARIABLE, Value, Variables
+from stage5_ops.agents.http.program.variables import Value, Variables
 
 
 def build_request(http: Mapping[str, Any], variables: Variables, environ: Mapping[str, str]) -> tuple[str, Request]:

@@ -1,16 +1,12 @@
 """Variables: puts a task's variables into the texts of its call. Internal."""
 
 import json
-import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from common.text.syntax.call_variables import VARIABLE, parameter_in, unfilled_in
 from stage5_ops.agents.http.program.messages import Refused
-
-VARIABLE = re.compile(r"\$(?:([A-Za-z_]\w*)|\{(\w+)\})", re.ASCII)
-_PARAMETER = re.compile(r"[A-Za-z][A-Za-z0-9_]*")
-_LOOKALIKE = re.compile(r"[$#]\{[\w .:-]{1,60}\}|\$?\{\{[\w .-]{1,60}\}\}|\$([A-Za-z_]\w*)|\{(\w+)\}", re.ASCII)
 
 
 class Value(NamedTuple):
@@ -74,8 +70,7 @@ class Variables:
             return [self.fill_json(place, item) for item in template]
         if not isinstance(template, dict):
             return template
-        name = template.get("from")
-        if len(template) == 1 and isinstance(name, str) and _PARAMETER.fullmatch(name):
+        if name := parameter_in(template):
             if name not in self._params:
                 raise Refused(f"http.{place}: the task has no parameter {json.dumps(name)}")
             return self._params[name]
@@ -85,15 +80,8 @@ class Variables:
         return filled
 
     def _literal(self, text: str) -> str:
-        for found in _LOOKALIKE.finditer(text):
-            word = found[1] or found[2]
-            # OData's $filter and GraphQL's {id} are no mistakes, unless the task has such a value.
-            if not word or re.match(r"\$[A-Z]", found[0]) or self._resembles_value(word):
-                self.unfilled.add(found[0])
+        self.unfilled.update(unfilled_in(text, self._texts))
         return text
-
-    def _resembles_value(self, word: str) -> bool:
-        return word in self._texts or f"PARAM_{word.upper().removeprefix('PARAM_')}" in self._texts
 
 
 def _in_json_text(value: Value) -> str:
