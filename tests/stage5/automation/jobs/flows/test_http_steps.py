@@ -1,0 +1,71 @@
+"""A call gets each parameter with its type, wherever the value comes from."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from dts_tools.lab.until import until
+from tests.stage5.agents.http.application import serving, whole
+from tests.stage5.agents.joined.servers import Site
+
+pytestmark = pytest.mark.long
+
+JOBS = """
+jobs:
+  http-inner:
+    params: {count: {type: integer}}
+    task: {http: {url: URL/inner, json: {from: count}}}
+  http-outer:
+    params:
+      shops: {type: list, default: ['7', $TASK_ID]}
+      note: {type: text, optional: true}
+    workflow:
+      tasks:
+        first:
+          params: {dry: true}
+          http: {url: URL/first, json: {shops: {from: shops}, note: {from: note}, dry: {from: dry}, count: 3}}
+          returns: json
+        large: {content: 'printf %0600000d 0 > "$TASK_RETURN"', returns: text}
+        each:
+          forEach: {task: first, at: /shops}
+          params: {count: {task: first, at: /count}, large: {task: large}}
+          http: {url: URL/each, json: [{from: item}, {from: count}, {from: note}, {from: large}]}
+        shards:
+          shards: 2
+          params: {count: {task: first, at: /count}, large: {task: large}}
+          http: {url: URL/shards, json: [$TASK_SHARD, {from: count}, {from: note}, {from: large}]}
+        constant: {job: http-inner, params: {count: 1}}
+        late: {job: http-inner, params: {count: {task: first, at: /count}}}
+"""
+
+
+def test_values_of_jobs_steps_and_items_keep_their_types(site: Site, tmp_path: Path) -> None:
+    with serving() as app, site.client() as client:
+        app.respond = lambda request: [whole(request.body[:200])]
+        file = tmp_path / "calls.yaml"
+        file.write_text(JOBS.replace("URL", app.url))
+        assert "warning" not in site.server.succeeds("apply", file)
+        run = client.wait_for_run(client.run_job("http-outer"), 120)
+        assert run.status == "SUCCESS", site.dts("get", run.run_id).stdout
+
+    bodies = sorted((request.line, request.body.replace(b"0" * 600_000, b"large")) for request in app.received)
+    assert [json.loads(body) for _, body in bodies] == [
+        ["$TASK_ID", 3, None, "large"],
+        ["7", 3, None, "large"],
+        {"shops": ["7", "$TASK_ID"], "note": None, "dry": True, "count": 3},
+        1,
+        3,
+        ["0", 3, None, "large"],
+        ["1", 3, None, "large"],
+    ]
+
+
+def test_a_call_does_not_get_around_a_custom_executor_for_commands(own_site: Site, tmp_path: Path) -> None:
+    (tmp_path / "strict.py").write_text("class Strict:\n    def run(self, *_):\n        raise PermissionError")
+    env = {"PYTHONPATH": str(tmp_path), "DTS_EXECUTORS": '{"SHELL": "strict:Strict"}'}
+    own_site.join("strict", "role=strict", env=env)
+    with serving() as app, own_site.client() as client:
+        task_id = client.submit(http={"url": app.url}, labels={"role": "strict"}).task_id
+        until(lambda: "custom executor for SHELL" in own_site.dts("get", task_id, "--explain").stdout, within=60)
+        assert app.received == []
