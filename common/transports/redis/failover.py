@@ -67,7 +67,8 @@ class _Secure(ReconnectOnFailover, TlsConnection):
 
 
 class _Local(ReconnectOnFailover, UnixDomainSocketConnection):
-    pass
+    def activate_maint_notifications_handling_if_enabled(self, check_health: bool = True) -> None:
+        """Do nothing. Maintenance notifications need a host, and redis-py 8.0.0 raises ValueError without one."""
 
 
 def failover_connection(scheme: str) -> type[AbstractConnection]:
