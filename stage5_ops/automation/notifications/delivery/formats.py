@@ -43,6 +43,9 @@ def chat_error(form: str, answer: bytes) -> str:
     fields = response_fields(answer)
     if form == "teams" and (status := re.search(rb"returned HTTP error (\d{3})", answer)):
         return f"teams refused it: HTTP error {status[1].decode()}"
+    if form and fields and _reports_error(fields):
+        reason = response_error(answer) or fields.get("errcode") or fields.get("code") or "it gave no reason"
+        return f"{form} refused it: {reason}"
     if form not in ("dingtalk", "feishu", "wecom", "telegram"):
         # Slack and Mattermost answer `ok`, connectors of Teams a number, and other servers JSON or nothing.
         taken = not form or fields is not None or re.fullmatch(rb"ok|\d*", answer.strip().lower())
@@ -52,6 +55,17 @@ def chat_error(form: str, answer: bytes) -> str:
     code = fields.get("errcode", fields.get("code", fields.get("StatusCode", 0)))
     refused = fields.get("ok") is not True if form == "telegram" else code not in (0, "0", None)
     return f"{form} refused it: {response_error(answer) or code}" if refused else ""
+
+
+def _reports_error(fields: Mapping[str, Any]) -> bool:
+    """Return whether an answer has the error of any chat. Many servers accept the messages of another, like Slack."""
+    # Slack has `ok`, and Rocket.Chat `success`.
+    verdict = fields.get("ok", fields.get("success"))
+    if isinstance(verdict, bool):
+        return not verdict
+    # Mattermost has `status_code`, Discord `code`, and Teams `error`. Some servers confirm with the code 200.
+    code = fields.get("status_code", fields.get("code", fields.get("errcode")))
+    return bool(fields.get("error")) or (isinstance(code, int) and code >= 400)
 
 
 def _code_block(lines: list[str], most: int) -> str:

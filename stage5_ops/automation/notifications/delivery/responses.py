@@ -26,7 +26,11 @@ def response_fields(answer: bytes) -> dict[str, Any] | None:
 def response_error(answer: bytes) -> str:
     """Return the error message in the answer of a chat; '' if it has none."""
     fields = response_fields(answer) or {}
-    return next((str(fields[name]) for name in ("errmsg", "msg", "description", "message") if fields.get(name)), "")
+    if isinstance(fields.get("error"), dict):
+        # Teams has its message inside the error.
+        fields = fields["error"] | fields
+    names = ("errmsg", "msg", "description", "message", "error")
+    return next((str(fields[name]) for name in names if fields.get(name)), "")
 
 
 def retry_after(answer: bytes) -> float:

@@ -89,6 +89,28 @@ def test_a_chat_that_refuses_with_status_200_did_not_get_the_message(
     assert chat_error("feishu", b"<html>")
 
 
+@pytest.mark.parametrize(
+    ("form", "answer", "reason"),
+    [
+        ("slack", {"ok": False, "error": "channel_not_found"}, "channel_not_found"),
+        ("slack", {"ok": False}, "it gave no reason"),
+        ("slack", {"success": False, "error": "invalid-channel"}, "invalid-channel"),
+        ("mattermost", {"status_code": 403, "message": "locked"}, "locked"),
+        ("discord", {"code": 10015, "message": "Unknown Webhook"}, "Unknown Webhook"),
+        ("teams", {"error": {"code": "Disabled", "message": "turned off"}}, "turned off"),
+        ("wecom", {"success": False, "msg": "no route"}, "no route"),
+    ],
+)
+def test_an_error_inside_a_200_is_a_refusal_for_every_chat(form: str, answer: object, reason: str) -> None:
+    assert chat_error(form, json.dumps(answer).encode()) == f"{form} refused it: {reason}"
+    assert chat_error("", json.dumps(answer).encode()) == ""
+
+
+def test_servers_that_accept_slacks_messages_confirm_in_their_own_ways() -> None:
+    for answer in (b"ok", b'{"ok": true, "message": {}}', b'{"success": true}', b'{"code": 200, "error": null}'):
+        assert chat_error("slack", answer) == ""
+
+
 def test_a_robot_of_dingtalk_can_check_the_signature(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
     receiver.status, receiver.answer = 200, b'{"errcode": 0}'
     harness.ends("job", notify={"url": f"dingtalk+{receiver.url}#SEC+1/2"})
