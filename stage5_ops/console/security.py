@@ -267,11 +267,7 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
     request.max_content_length = TALL_FORM if page.tall else FORM
     request.max_form_memory_size = request.max_content_length
     if not _is_same_origin():
-        raise Problem(
-            FORBIDDEN,
-            phrase("page.other-site", "the request was refused, because it came from a page of another site"),
-            advised=True,
-        )
+        raise Problem(FORBIDDEN, _why_origin_is_refused(), advised=True)
     sent_key = request.form.get("form_key", "")
     is_of_earlier_session = g.new_session or sent_key == NEW_KEY
     if is_of_earlier_session and not visit.console.access.open:
@@ -286,6 +282,20 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
             ),
             advised=True,
         )
+
+
+def _why_origin_is_refused() -> str:
+    origin = urlsplit(request.headers.get("Origin", "")).netloc
+    # Over plain HTTP, browsers send no Sec-Fetch-Site. A proxy and another site then look the same.
+    if not origin or request.headers.get("Sec-Fetch-Site") in ("cross-site", "same-site"):
+        return phrase("page.other-site", "the request was refused, because it came from a page of another site")
+    return phrase(
+        "page.other-host",
+        "the request was refused, because it came from a page at {}, but its header Host is {}. "
+        "A proxy in front of dts must pass on that header; in nginx, add `proxy_set_header Host $http_host;`",
+        origin[:100],
+        request.host[:100],
+    )
 
 
 def _is_same_origin() -> bool:

@@ -113,6 +113,13 @@ def test_a_post_from_another_site_is_refused(
     assert backend.store.counts()["PENDING"] == 1  # type: ignore[index]
 
 
+@pytest.mark.parametrize("site", ["same-origin", ""])
+def test_behind_a_proxy_that_replaces_the_host_the_refusal_names_that_header(guarded: ConsoleApp, site: str) -> None:
+    response = guarded.browser().post("/login", headers={"Origin": "http://dts.example", "Sec-Fetch-Site": site})
+    assert response.status == 403
+    assert "dts.example, but its header Host is localhost" in response.text
+
+
 def test_a_post_without_the_key_of_its_session_is_refused(
     guarded: ConsoleApp, backend: ConsoleBackend, tokens: Tokens
 ) -> None:
