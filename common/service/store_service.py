@@ -154,6 +154,11 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         """Add entries to the audit log: requests that were refused before they reached this service."""
         self._audit.record(entries)
 
+    @changes(None, None)
+    def swap_receipt(self, name: str, expected: str, new: str) -> str:
+        """See TaskStore.swap_receipt. Internal."""
+        return self._store.swap_receipt(name, expected, new)
+
     # Not repeatable: a second call would find nothing, and report that.
     @changes(_audit_by_queue("letter.replay"), Role.ADMIN, project=From.SERVER, repeatable=False, first="letters")
     def replay_letters(self, chosen: Sequence[str] | None, by: str) -> HandledLetters:

@@ -16,6 +16,9 @@ from common.store.reasons import quota_reason
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
+RECEIPTS_KEPT = 86_400
+"""For how many seconds a receipt is kept."""
+
 
 class SubmitOperations(BaseWriter):
     """The operations of clients. Internal."""
@@ -69,6 +72,13 @@ class SubmitOperations(BaseWriter):
             keys.append(self.keys.request(store_hooks.stored_key(submission.project, submission.request_id)))
         with redis_errors():
             return bool(keys and self._redis.exists(*keys))
+
+    def swap_receipt(self, name: str, expected: str, new: str) -> str:
+        """Replace the receipt of a request if it is the expected one, and return what is stored then. Internal.
+
+        '' stands for no receipt. See stage4_api/api/idempotency.py.
+        """
+        return str(self._scripts.call("swap_receipt", "", [self.keys.receipt(name)], [expected, new, RECEIPTS_KEPT]))
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks.

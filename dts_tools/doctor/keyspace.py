@@ -17,6 +17,7 @@ class KeyKind(Enum):
     HISTORY = auto()
     LOG = auto()
     REQUEST = auto()
+    RECEIPT = auto()
     LEASE = auto()
     HOLDING = auto()
     """An agent's list of tasks."""
@@ -86,6 +87,7 @@ class KeySpace:
         self._registry_prefix = keys.registry("")[0]
         self._prefixes = {
             keys.request(""): KeyKind.REQUEST,
+            keys.receipt(""): KeyKind.RECEIPT,
             keys.moving(queue, ""): KeyKind.MOVING,
             keys.held(queue, ""): KeyKind.HELD,
             keys.office(""): KeyKind.OFFICE,

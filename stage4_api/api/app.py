@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import cache, partial
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 import flask
 from flask import Flask, Response, g, request
@@ -28,7 +28,9 @@ from common.service.tasks import TaskService
 from stage4_api.api import agents, audit, bulk, docs, history, output, schedules, system, tasks, workflows
 from stage4_api.api.access import AccessControl, bearer_token, create_access_control
 from stage4_api.api.denial_log import DenialLog
+from stage4_api.api.idempotency import handle_once, idempotency_key
 from stage4_api.api.openapi import openapi
+from stage4_api.api.preconditions import refuse_unsupported
 from stage4_api.api.problems import BAD_PATH, FORBIDDEN, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_body, parse_path, parse_query, read_body
 from stage4_api.api.routes import (
@@ -92,7 +94,9 @@ HEADERS = {
     "Cache-Control": "no-cache, private",
 }
 """The default headers of all responses."""
-REQUEST_HEADERS = "Authorization, Content-Type, If-None-Match, Last-Event-ID, Prefer, X-Request-Id"
+REQUEST_HEADERS = (
+    "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id"
+)
 RESPONSE_HEADERS = "Allow, ETag, Location, Preference-Applied, Retry-After, X-Request-Id"
 
 
@@ -224,6 +228,7 @@ def _add_route(app: Api, route: Route, access: AccessControl, settings: Settings
         # Raises if the body doesn't match the route's model, for example because of an unknown field.
         body = parse_body(route.body, raw)
         request = _build_request(ids, query, body, token, settings.api, admin=admin)
+        refuse_unsupported(route, request)
         context = access.context_for(token, app.context, project)
         # Health checks need no role, and are answered even if the API is busy.
         with context.worker() if route.role else nullcontext():
@@ -277,6 +282,9 @@ def _set_caller(token: Token | None, route: Route, access: AccessControl) -> boo
 def _handle(app: Api, route: Route, request: Request, context: Context, token: Token | None) -> Reply | Response:
     """Call the route's handler. If it refuses a caller who is limited to projects, the audit log records that."""
     try:
+        if route.receipt and idempotency_key(request):
+            handle = cast(Callable[[], Reply], partial(route.handler, context, request))
+            return handle_once(app.context, route, request, handle, context.project)
         return route.handler(context, request)
     except NeedsAdmin as error:
         if request.rights and request.rights.limited:
@@ -319,6 +327,10 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
         raw_path = request.environ.get("RAW_URI", "").partition("?")[0]
         _check_path(raw_path)
         if request.method == "OPTIONS":
+            is_preflight = "Access-Control-Request-Method" in request.headers
+            if request.path == "/readyz" and not is_preflight and isinstance(app, Api):
+                # HAProxy checks with OPTIONS by default.
+                system.check_ready(app.context)
             return _answer_options(origins)
         return None
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, cast
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered
@@ -16,6 +17,7 @@ from common.service.store_service import StoreService
 from dts_client.api import WITH_TASK
 from dts_client.status import Submitted
 from stage4_api.api import models, requests
+from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
 from stage4_api.api.problems import (
     INVALID_BODY,
     INVALID_TASK,
@@ -28,12 +30,12 @@ from stage4_api.api.problems import (
 )
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
-from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_task_id
+from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_key, with_task_id
 
 
 def submit_batch(context: Context, request: Request) -> Reply:
     """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
-    items = [_parse_item(text, context) for text in request.body.tasks]
+    items = [_parse_item(text, context, _key_of_item(request, at)) for at, text in enumerate(request.body.tasks)]
     items = [_check_args(context, request, item) for item in items]
     warnings = [_warnings_of(item, context) for item in items]
     submitted = _submit_valid(context, request, items)
@@ -116,6 +118,8 @@ def _submit_valid(context: Context, request: Request, items: Sequence[Submission
     except Unanswered as error:
         ids = [item.task_id if isinstance(item, Submission) else None for item in items]
         detail = f"{error}. The tasks may exist: submit them again with the same requestIds and these taskIds, in order"
+        if idempotency_key(request):
+            detail = f"{error}. The tasks may exist: send the same request again, with the same Idempotency-Key"
         raise Problem(UNANSWERED, detail, taskIds=ids) from error
 
 
@@ -169,9 +173,14 @@ def _wants_task(request: Request) -> bool:
     return WITH_TASK in map(str.strip, preferences)
 
 
-def _parse_item(item: str, context: Context) -> Submission | Problem:
+def _key_of_item(request: Request, position: int) -> str:
+    key = idempotency_key(request)
+    return f"{key}#{position}" if key else ""
+
+
+def _parse_item(item: str, context: Context, key: str) -> Submission | Problem:
     try:
-        return with_task_id(Submission.parse(item), context)
+        return with_task_id(with_key(Submission.parse(item), key), context)
     except InvalidTask as error:
         return problem_from_error(error)
 
@@ -248,7 +257,8 @@ ROUTES = [
         submit_batch,
         Body(requests.Batch, requests.Batch.parse, None),
         Prefer=f"{WITH_TASK}: if the batch has only one task, its result includes `task`, unless that can't be read",
+        **IDEMPOTENCY_KEY,
     ),
-    _bulk_route("cancel", StoreService.cancel, cancel_tasks, json_body(requests.Chosen)),
-    _bulk_route("retry", StoreService.retry, retry_tasks, json_body(requests.Chosen)),
+    replace(_bulk_route("cancel", StoreService.cancel, cancel_tasks, json_body(requests.Chosen)), receipt=True),
+    replace(_bulk_route("retry", StoreService.retry, retry_tasks, json_body(requests.Chosen)), receipt=True),
 ]

@@ -12,6 +12,7 @@ from common.domain.task import Submission
 from common.moved.schemas import RENAMED_SCHEMAS
 from common.process.release import release
 from stage4_api.api import models, problems
+from stage4_api.api.idempotency import IDEMPOTENCY_KEY
 from stage4_api.api.problems import CONTENT_TYPE, ProblemType
 from stage4_api.api.routes import NoQuery, ResponseSpec, Route
 
@@ -105,19 +106,17 @@ def _parameters_in_query(model: type[BaseModel]) -> Iterable[dict[str, Any]]:
 
 def _parameters_in_headers(route: Route) -> Iterable[dict[str, Any]]:
     known = dict(route.headers)
-    if route.method == "GET" and _is_json(route):
+    if route.receipt:
+        known |= IDEMPOTENCY_KEY
+    if route.has_etag:
         known["If-None-Match"] = "an ETag; if it is still current, the answer is 304"
     for name, about in known.items():
         yield {"name": name, "in": "header", "description": about, "schema": {"type": "string"}}
 
 
-def _is_json(route: Route) -> bool:
-    return any(returns.content_type == "application/json" for returns in route.answers.values())
-
-
 def _answers(route: Route) -> dict[str, Any]:
     found = {str(status): _answer(returns) for status, returns in route.answers.items()}
-    if route.method == "GET" and _is_json(route):
+    if route.has_etag:
         found["200"]["headers"]["ETag"] = _header("changes whenever the document does")
         found["304"] = {"description": "The document has not changed.", "headers": _common_headers()}
     return found
@@ -143,7 +142,11 @@ def _problems(route: Route) -> dict[str, Any]:
     else:
         kinds.append(problems.BODY_NOT_TAKEN)
     if route.role:
-        kinds += WITH_ROLE
+        kinds += [*WITH_ROLE, problems.BAD_HEADER]
+    if route.receipt:
+        kinds.append(problems.KEY_IN_USE)
+    if "If-Match" in route.headers:
+        kinds.append(problems.PRECONDITION_FAILED)
     ordered = sorted(set(kinds), key=lambda kind: (kind.status, kind.code))
     by_status = groupby(ordered, key=lambda kind: kind.status)
     return {str(status): _problem(list(group)) for status, group in by_status}

@@ -20,6 +20,7 @@ class RouteOptions(TypedDict, total=False):
     query: type[BaseModel]
     body: Body | None
     headers: Mapping[str, str]
+    receipt: bool
     named: str
     about: str
     tag: str

@@ -86,6 +86,8 @@ SECRET_REFUSED = _kind("SECRET_REFUSED", 409, "Secrets need a key file and TLS, 
 PROJECT_REFUSED = _kind("PROJECT_REFUSED", 409, "The project exists, would break something, or is not empty")
 OPEN_API = _kind("OPEN_API", 409, "This API requires no tokens, so it creates none")
 APPLY_CONFLICT = _kind("APPLY_CONFLICT", 409, "Somebody else is changing the same objects")
+KEY_IN_USE = _kind("KEY_IN_USE", 409, "The Idempotency-Key belongs to another or an unfinished request")
+PRECONDITION_FAILED = _kind("PRECONDITION_FAILED", 412, "The condition in If-Match or If-None-Match is false")
 TOO_LARGE = _kind("TOO_LARGE", 413, "The body is too large")
 URI_TOO_LONG = _kind("URI_TOO_LONG", 414, "The address is too long")
 UNSUPPORTED_MEDIA_TYPE = _kind("UNSUPPORTED_MEDIA_TYPE", 415, "The body's type is not taken")
@@ -153,7 +155,8 @@ class StoreProblem:
 
 REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
     ("submit", Answer.CONFLICT): StoreProblem(
-        ID_TAKEN, "a task with that taskId or requestId was submitted with other fields; nothing was submitted"
+        ID_TAKEN,
+        "a task with that Idempotency-Key, taskId or requestId was submitted with other fields; nothing was submitted",
     ),
     ("submit", Answer.FULL): StoreProblem(QUEUE_FULL, "the task queue is full; nothing was submitted. Try again later"),
     ("submit", Answer.NOT_FOUND): StoreProblem(UNKNOWN_NEED, "it needs a task that does not exist; `taskId` names it"),

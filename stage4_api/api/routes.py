@@ -291,6 +291,8 @@ class Route:
     """Like IN_PATH, for a path with other parameters."""
     server: bool = False
     """Whether it needs its role on the whole server, and not only in a project. Plug-ins of other packages do."""
+    receipt: bool = False
+    """Internal. Whether its Reply is stored, and returned to a request that repeats the Idempotency-Key."""
 
     def __call__(self, context: Context, request: Request) -> Reply | Response:
         """Handle a request."""
@@ -305,6 +307,12 @@ class Route:
     def text(self) -> str:
         """The description for users."""
         return self.about or " ".join((self.handler.__doc__ or "").split())
+
+    @property
+    def has_etag(self) -> bool:
+        """Whether it reads a JSON document, which has an ETag. Internal."""
+        is_json = any(answer.content_type == "application/json" for answer in self.answers.values())
+        return self.method == "GET" and is_json
 
     @property
     def parameters(self) -> Sequence[str]:
@@ -355,11 +363,22 @@ def make_response(reply: Reply) -> Response:
     response = Response(text, reply.status, content_type="application/json")
     response.headers.update(reply.headers)
     if request.method in ("GET", "HEAD") and reply.status == 200:
-        response.set_etag(etag_of(text))
-        if is_not_modified(request.headers, text):
+        etag = _revision_prefix(reply) + etag_of(text)
+        response.set_etag(etag)
+        if request.if_match and not request.if_match.contains_weak(etag):
+            raise Problem(problems.PRECONDITION_FAILED, "If-Match: the document has another ETag now")
+        if request.if_none_match.contains_weak(etag):
             response.status_code = 304
             response.set_data(b"")
+    elif request.method == "PUT" and (prefix := _revision_prefix(reply)):
+        response.set_etag(prefix + etag_of(text))
     return response
+
+
+def _revision_prefix(reply: Reply) -> str:
+    """Return how the ETag of a definition begins; '' for other documents. See preconditions.py."""
+    revision = str(reply.document.get("revision")) if isinstance(reply.document, dict) else ""
+    return f"{revision}-" if revision.isdecimal() else ""
 
 
 def problem_response(problem: Problem) -> Response:

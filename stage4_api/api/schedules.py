@@ -14,6 +14,7 @@ from common.process.tokens import Role
 from common.service.store_service import StoreService
 from stage4_api.api import schedule_models as models
 from stage4_api.api.operation_routes import page_of, plain_route, route_for
+from stage4_api.api.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
 from stage4_api.api.problems import INVALID_BODY, INVALID_SCHEDULE, NOT_FOUND, RUN_UNDER_WAY, SCHEDULE_CHANGED, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
@@ -35,10 +36,12 @@ def put_schedule(context: Context, request: Request) -> Reply:
     `paused`, a paused schedule stays paused.
     """
     schedule_id = request.path["scheduleId"]
-    changed = retry_once(
-        lambda: context.service.put_schedule(schedule_id, request.body, request.by, request.query.revision)
-    )
-    document = _document_after_change(changed, schedule_id)
+    seen = expected_revision(request, lambda: context.service.schedule(schedule_id), request.query.revision)
+    changed = retry_once(lambda: context.service.put_schedule(schedule_id, request.body, request.by, seen))
+    try:
+        document = _document_after_change(changed, schedule_id)
+    except Problem as problem:
+        raise conflict(request, problem) from None
     document = with_warnings(document, context.receiver_warnings(request.body.document()))
     document |= preferred_fields(request, changed)
     status = 201 if changed.created else 200
@@ -55,6 +58,20 @@ def put_schedules(context: Context, request: Request) -> Reply:
     except Rejected as error:
         # Task-managers before 0.5.0 lack the operation.
         return Reply({"schedules": [], "problem": f"{error}. Send each schedule with its own PUT"})
+
+
+def _delete_schedule(context: Context, request: Request) -> Reply:
+    """Delete a schedule. The tasks that it created stay, and running ones continue."""
+    schedule_id = request.path["scheduleId"]
+    if seen := expected_revision(request, lambda: context.service.schedule(schedule_id)):
+        answer = retry_once(lambda: context.service.delete_unchanged_schedule(schedule_id, request.by, seen))
+    else:
+        answer = retry_once(lambda: context.service.delete_schedule(schedule_id, request.by))
+    if answer is Answer.NOT_FOUND:
+        raise _schedule_not_found(schedule_id)
+    if answer is Answer.CONFLICT:
+        raise conflict(request, Problem(SCHEDULE_CHANGED, "it has changed; read it again before you delete it"))
+    return Reply({"scheduleId": schedule_id})
 
 
 def delete_schedules(context: Context, request: Request) -> Reply:
@@ -138,10 +155,12 @@ list_schedules = plain_route(
     named="listSchedules",
     query=models.ScheduleListing,
 )
-delete_schedule = plain_route(
+delete_schedule = route_for(
     StoreService.delete_schedule,
-    ResponseSpec("The schedule is deleted.", models.ScheduleDeleted),
-    lambda _, schedule_id: {"scheduleId": schedule_id},
+    _delete_schedule,
+    {200: ResponseSpec("The schedule is deleted.", models.ScheduleDeleted)},
+    named="deleteSchedule",
+    headers=IF_MATCH,
     problems=(NOT_FOUND, INVALID_SCHEDULE),
 )
 pause_schedule = plain_route(
@@ -157,7 +176,7 @@ ROUTES = [
         StoreService.put_schedule,
         put_schedule,
         query=models.ScheduleRevision,
-        headers=PREFER_EFFECTIVE,
+        headers=PREFER_EFFECTIVE | PRECONDITIONS,
         body=Body(Schedule, Schedule.parse, LARGEST),
         answers={
             201: ResponseSpec("The schedule is created.", models.ScheduleShown, headers=LOCATION),
@@ -198,6 +217,7 @@ ROUTES = [
     route_for(
         StoreService.run_schedule,
         run_schedule,
+        receipt=True,
         answers={
             201: ResponseSpec("The run's task is created.", models.RunStarted, headers=LOCATION),
             202: ResponseSpec("The run waits for the previous one.", models.RunStarted, headers=LOCATION),
@@ -207,6 +227,7 @@ ROUTES = [
     route_for(
         StoreService.backfill_schedule,
         backfill_schedule,
+        receipt=True,
         answers={200: ResponseSpec("The runs that were created.", models.Filled)},
         body=json_body(models.Backfill),
         problems=(*_REFUSALS, INVALID_BODY),

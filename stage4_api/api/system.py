@@ -14,11 +14,16 @@ def healthz(_context: Context, _request: Request) -> Reply:
 
 def readyz(context: Context, _request: Request) -> Reply:
     """Check whether this process can serve requests now. If not, use another one."""
+    check_ready(context)
+    return Reply({"status": "ok"})
+
+
+def check_ready(context: Context) -> None:
+    """Raise Problem unless this process can serve requests now. Internal."""
     if context.leaving.is_set() or context.stopping.is_set():
         raise Problem(NOT_READY, "it is stopping")
     if why := context.ready():
         raise Problem(NOT_READY, why)
-    return Reply({"status": "ok"})
 
 
 counts = plain_route(

@@ -17,6 +17,7 @@ from common.features.queries.documents import task_document
 from common.process.logs import log_by_outcome
 from common.service.store_service import StoreService
 from stage4_api.api import models, requests
+from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
 from stage4_api.api.long_polling import awaited_task, preferred_wait
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import (
@@ -45,12 +46,12 @@ def submit_task(context: Context, request: Request) -> Reply:
     """Submit a task. When this is answered, the task is stored and will run. To repeat the request safely after a lost
     answer, send a requestId or taskId of your own: then the same task is returned, with 200.
     """
-    submission = with_task_id(request.body, context)
+    submission = with_task_id(with_key(request.body, idempotency_key(request)), context)
     task_id = str(submission.task_id)
     try:
         (submitted,) = retry_once(lambda: context.service.submit_all([submission], request.by))
     except Unanswered as error:
-        raise _unanswered(error, submission) from error
+        raise _unanswered(error, submission, request) from error
     log_outcomes("submitted", request, [(submitted.answer, submitted.task_id)])
     if submitted.answer not in (Answer.OK, Answer.SAME):
         raise REFUSED["submit", submitted.answer].problem(submitted.reason, taskId=submitted.task_id)
@@ -109,6 +110,14 @@ def list_tasks(context: Context, request: Request) -> Reply:
     return Reply({"tasks": [task_document(task) for task in page.tasks], "nextCursor": page.next_cursor or None})
 
 
+def with_key(submission: Submission, key: str) -> Submission:
+    """Return the submission with an Idempotency-Key as its requestId, unless it has an id of its own. Internal."""
+    # Some clients send a new key with each try. The id in the body still finds the task then.
+    if not key or submission.request_id or submission.task_id:
+        return submission
+    return submission.model_copy(update={"request_id": key})
+
+
 def with_task_id(submission: Submission, context: Context) -> Submission:
     """Return the submission with an id, so that it can be repeated if its answer is lost."""
     if submission.task_id:
@@ -116,12 +125,13 @@ def with_task_id(submission: Submission, context: Context) -> Submission:
     return submission.model_copy(update={"task_id": context.ids.new()})
 
 
-def _unanswered(error: Unanswered, submission: Submission) -> Problem:
+def _unanswered(error: Unanswered, submission: Submission, request: Request) -> Problem:
     """Return the problem for a submission whose answer was lost. It says how to repeat the request safely."""
     task_id = str(submission.task_id)
     if submission.request_id:
+        field = "requestId" if request.body.request_id else "Idempotency-Key"
         # An earlier request with this requestId may have created the task, under another id.
-        advice = f", as {task_id} or under an earlier id: submit it again with the same requestId"
+        advice = f", as {task_id} or under an earlier id: submit it again with the same {field}"
     else:
         advice = f": submit it again with the taskId {task_id}"
     return Problem(UNANSWERED, f"{error}. The task may exist{advice}", taskId=task_id)
@@ -186,6 +196,7 @@ ROUTES = [
     route_for(
         StoreService.submit_all,
         submit_task,
+        headers=IDEMPOTENCY_KEY,
         body=Body(Submission, Submission.parse, 2 * MAX_CONTENT),
         answers={
             201: ResponseSpec("The task is stored and will run.", models.Submitted, headers=LOCATION),
@@ -220,6 +231,7 @@ ROUTES = [
     route_for(
         StoreService.retry,
         retry_task,
+        receipt=True,
         answers={200: ResponseSpec("The task waits to run again.", models.Submitted)},
         problems=(NOT_FOUND, NOT_FINAL, SUCCEEDED),
     ),

@@ -13,6 +13,7 @@ from common.service.store_service import StoreService
 from common.text.phrases import phrase
 from dts_client.workflows import last_to_end
 from stage4_api.api import workflow_models as models
+from stage4_api.api.idempotency import IDEMPOTENCY_KEY, workflow_id_for_key
 from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.operation_routes import page_of, plain_route, route_for
 from stage4_api.api.problems import (
@@ -36,18 +37,20 @@ def submit_workflow(context: Context, request: Request) -> Reply:
     a workflowId: the same workflow is then answered with 200.
     """
     workflow: Workflow = request.body
-    workflow_id = workflow.workflow_id or context.ids.new()
+    chosen_id = workflow.workflow_id or workflow_id_for_key(context, request)
+    workflow_id = chosen_id or context.ids.new()
     try:
         submitted = retry_once(lambda: context.service.submit_workflow(workflow_id, workflow, request.by))
     except Unanswered as error:
         raise _unanswered(error, workflow_id) from error
     if submitted.answer is Answer.CONFLICT:
         kind = "workflow" if submitted.task_id == workflow_id else "task"
-        raise Problem(ID_TAKEN, f"there is a {kind} {submitted.task_id!r} with another definition")
+        advice = "" if workflow.workflow_id else "; use a new Idempotency-Key"
+        raise Problem(ID_TAKEN, f"there is a {kind} {submitted.task_id!r} with another definition{advice}")
     if not submitted.answer.done:
         raise REFUSED["submit", submitted.answer].problem(submitted.reason)
     # If the id was created in this request, the workflow is new to the client, even if the store answers SAME.
-    new = submitted.answer is Answer.OK or workflow.workflow_id is None
+    new = submitted.answer is Answer.OK or not chosen_id
     document: Document = {"workflowId": workflow_id, "status": Status.PENDING}
     # Read the workflow only if its status may not be PENDING, or if the answer needs the field `each` of `onEach`.
     if not new or any(task.on_each for task in workflow.tasks.values()):
@@ -228,6 +231,7 @@ ROUTES = [
     route_for(
         StoreService.submit_workflow,
         submit_workflow,
+        headers=IDEMPOTENCY_KEY,
         body=Body(Workflow, Workflow.parse, LARGEST),
         answers={
             201: ResponseSpec("All its tasks are stored.", models.WorkflowSubmitted, headers=LOCATION),
@@ -253,6 +257,7 @@ ROUTES = [
     route_for(
         StoreService.cancel_workflow,
         cancel_workflow,
+        receipt=True,
         query=models.WorkflowCancel,
         answers={
             200: ResponseSpec("It is cancelled, or had ended.", models.WorkflowShown),
@@ -263,6 +268,7 @@ ROUTES = [
     route_for(
         StoreService.retry_workflow,
         retry_workflow,
+        receipt=True,
         body=json_body(models.WorkflowRetry, optional=True),
         answers={
             200: ResponseSpec("Its tasks wait to run again.", models.WorkflowSubmitted),

@@ -9,6 +9,7 @@ from common.features.schedules.schedule import ID
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
+from stage4_api.api.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.routes import ApiModel, Body, Context, Reply, Request, ResponseSpec, retry_once
 from stage5_ops.automation.calendars.documents import CalendarListed, CalendarShown
@@ -44,29 +45,38 @@ class CalendarDeleted(ApiModel):
 
 def put_calendar(context: Context, request: Request) -> Reply:
     """Create or replace a calendar. The schedules that use it follow it at once."""
-    name, put = request.path["calendarId"], StoreCalendars.on(context.service).put_calendar
+    name = request.path["calendarId"]
+    calendars = StoreCalendars.on(context.service)
+    seen = expected_revision(request, lambda: calendars.calendar(name), request.query.revision)
     fields = request.body.document() | {"calendarId": request.body.calendar_id}
-    changed = retry_once(lambda: put(name, fields, request.by, request.query.revision))
+    changed = retry_once(lambda: calendars.put_calendar(name, fields, request.by, seen))
     if changed.document is None:
-        raise unknown(name)
+        raise conflict(request, unknown(name))
     if not changed.answer.done:
         now = changed.document["revision"]
         detail = f"the calendar {name!r} has revision {now} now; read it again before you change it"
-        raise Problem(problems.CALENDAR_CHANGED, detail, revision=now)
+        raise conflict(request, Problem(problems.CALENDAR_CHANGED, detail, revision=now))
     return Reply(changed.document, 201 if changed.created else 200, {"Location": f"{PATH}/{name}"})
 
 
 def delete_calendar(context: Context, request: Request) -> Reply:
     """Delete a calendar. It is refused while schedules use it; `schedules` lists them."""
     name = request.path["calendarId"]
-    changed = retry_once(lambda: StoreCalendars.on(context.service).delete_calendar(name, request.by))
+    calendars = StoreCalendars.on(context.service)
+    if seen := expected_revision(request, lambda: calendars.calendar(name)):
+        changed = retry_once(lambda: calendars.delete_unchanged_calendar(name, request.by, seen))
+    else:
+        changed = retry_once(lambda: calendars.delete_calendar(name, request.by))
+    if changed.answer is Answer.CONFLICT:
+        detail = f"the calendar {name!r} has changed; read it again before you delete it"
+        raise conflict(request, Problem(problems.CALENDAR_CHANGED, detail))
     if changed.document:
         users = changed.document["schedules"]
         detail = f"the calendar {name!r} was not deleted; {still_used(users)}"
         raise Problem(problems.CALENDAR_IN_USE, detail, schedules=users)
     if changed.answer is Answer.NOT_FOUND:
         # Every project can read the calendars of `default`, so "there is none" would be wrong.
-        if StoreCalendars.on(context.service).calendar(name):
+        if calendars.calendar(name):
             raise lacks_role(Role.OPERATOR, DEFAULT_PROJECT)
         raise unknown(name)
     return Reply({"calendarId": name})
@@ -93,6 +103,7 @@ ROUTES = [
             200: ResponseSpec("The calendar is replaced, or was the same already.", CalendarShown, headers=LOCATION),
         },
         query=CalendarRevision,
+        headers=PRECONDITIONS,
         body=Body(Calendar, Calendar.parse, LARGEST),
         problems=(problems.INVALID_CALENDAR, problems.CALENDAR_CHANGED, NOT_FOUND),
         ids=IDS,
@@ -110,6 +121,7 @@ ROUTES = [
         StoreCalendars.delete_calendar,
         delete_calendar,
         {200: ResponseSpec("The calendar is deleted.", CalendarDeleted)},
+        headers=IF_MATCH,
         problems=(NOT_FOUND, problems.CALENDAR_IN_USE),
         ids=IDS,
         tag="calendars",

@@ -6,6 +6,7 @@ from common.features.queries.documents import with_warnings
 from common.features.schedules.schedule import LARGEST
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
+from stage4_api.api.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
 from stage4_api.api.schedules import PREFER_EFFECTIVE, preferred_fields
@@ -50,11 +51,12 @@ def put_job(context: Context, request: Request) -> Reply:
     if request.body.job_id not in (None, job_id):
         detail = f"jobId: it is {request.body.job_id!r} in the body, but {job_id!r} in the path; use one id"
         raise Problem(problems.INVALID_JOB, detail)
-    changed = retry_once(lambda: jobs.put_job(job_id, request.body, request.by, _seen(request), admin=request.admin))
+    seen = _seen(context, request)
+    changed = retry_once(lambda: jobs.put_job(job_id, request.body, request.by, seen, admin=request.admin))
     if changed.document is None:
-        raise no_job(job_id)
+        raise conflict(request, no_job(job_id))
     if not changed.answer.done:
-        raise _changed(job_id, changed.document["revision"])
+        raise conflict(request, _changed(job_id, changed.document["revision"]))
     document = with_warnings(changed.document, context.receiver_warnings(request.body.document()))
     document |= preferred_fields(request, changed)
     return Reply(document, 201 if changed.created else 200, {"Location": PATH.format(jobId=job_id)})
@@ -65,11 +67,12 @@ def delete_job(context: Context, request: Request) -> Reply:
     approval or a hook.
     """
     job_id, jobs = request.path["jobId"], StoreJobs.on(context.service)
-    answer = retry_once(lambda: jobs.delete_job(job_id, request.by, _seen(request), admin=request.admin))
+    seen = _seen(context, request)
+    answer = retry_once(lambda: jobs.delete_job(job_id, request.by, seen, admin=request.admin))
     if answer is Answer.OK:
         return Reply({"jobId": job_id})
     now = jobs.job(job_id) if answer is Answer.CONFLICT else None
-    raise _changed(job_id, now["revision"]) if now else no_job(job_id)
+    raise conflict(request, _changed(job_id, now["revision"])) if now else no_job(job_id)
 
 
 def _job(context: Context, request: Request) -> JobDocument:
@@ -84,8 +87,9 @@ def _job(context: Context, request: Request) -> JobDocument:
     raise no_job(job_id)
 
 
-def _seen(request: Request) -> str:
-    return "" if request.query.revision is None else str(request.query.revision)
+def _seen(context: Context, request: Request) -> str:
+    asked = "" if request.query.revision is None else str(request.query.revision)
+    return expected_revision(request, lambda: StoreJobs.on(context.service).job(request.path["jobId"]), asked)
 
 
 def _changed(job_id: str, revision: int) -> Problem:
@@ -109,7 +113,7 @@ ROUTES = [
             200: ResponseSpec("The job is replaced, or was the same already.", models.JobShown, headers=LOCATION),
         },
         query=models.JobRevisionSeen,
-        headers=PREFER_EFFECTIVE,
+        headers=PREFER_EFFECTIVE | PRECONDITIONS,
         body=Body(Job, Job.parse_document, LARGEST),
         problems=(problems.INVALID_JOB, problems.JOB_CHANGED, NOT_FOUND),
         ids=IDS,
@@ -128,6 +132,7 @@ ROUTES = [
         StoreJobs.delete_job,
         delete_job,
         {200: ResponseSpec("The job is deleted.", models.JobDeleted)},
+        headers=IF_MATCH,
         query=models.JobRevisionSeen,
         problems=(NOT_FOUND, problems.JOB_CHANGED, problems.INVALID_JOB),
         ids=IDS,

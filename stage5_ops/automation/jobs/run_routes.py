@@ -9,6 +9,7 @@ from common.features.schedules.schedule import LARGEST
 from common.text.phrases import phrase
 from dts_client.run_names import NUMBER
 from stage4_api.api import problems
+from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
 from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -32,7 +33,9 @@ def run_job(context: Context, request: Request) -> Reply:
     a lost answer, send a requestId: the same run is then returned, with 200. With `Prefer: wait=N` the answer waits up
     to N seconds until the run has ended.
     """
-    job_id, request_id, run_id = request.path["jobId"], request.body.request_id or "", context.ids.new()
+    job_id = request.path["jobId"]
+    request_id = request.body.request_id or idempotency_key(request)
+    run_id = context.ids.new()
     start = StoreJobs.on(context.service).run_job
     try:
         started = retry_once(lambda: start(job_id, request.body.params, request.by, request_id, run_id))
@@ -41,7 +44,9 @@ def run_job(context: Context, request: Request) -> Reply:
         new = started["answer"] == Answer.OK or not request_id
         status = Status.PENDING if new else _status_now(context, run)
     except Unanswered as error:
-        advice = ": start it again with the same requestId" if request_id else f", with the id {run_id}"
+        advice = (
+            ": start it again with the same requestId or Idempotency-Key" if request_id else f", with the id {run_id}"
+        )
         raise Problem(problems.UNANSWERED, f"{error}. The run may exist{advice}") from error
     log_outcomes(f"started as a run of {job_id}", request, [(Answer(started["answer"]), run.id)])
     headers = {"Location": run.api_path}
@@ -88,7 +93,7 @@ def _run_of(started: Started, job_id: str) -> RunRef:
     if started["answer"] == Answer.NOT_FOUND:
         raise no_job(job_id)
     if started["answer"] == Answer.CONFLICT:
-        detail = "this requestId has started a run with other parameters; use a new requestId for a new run"
+        detail = "this requestId has started a run with other parameters; use a new requestId or Idempotency-Key"
         raise Problem(problems.ID_TAKEN, detail)
     if started["answer"] == Answer.FULL:
         raise problems.REFUSED["submit", Answer.FULL].problem(started.get("quota", ""))
@@ -124,7 +129,7 @@ RUN_ROUTES = [
             200: ResponseSpec("This requestId has started it before.", models.JobRunStarted, headers=LOCATION),
         },
         body=json_body(models.JobRunRequest, LARGEST, optional=True),
-        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for the run's end"},
+        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for the run's end"} | IDEMPOTENCY_KEY,
         problems=(
             *(problems.INVALID_PARAMS, problems.INVALID_BODY, problems.INVALID_TASK, problems.INVALID_WORKFLOW),
             *(problems.INVALID_JOB, problems.ID_TAKEN, problems.QUEUE_FULL, NOT_FOUND),

@@ -26,6 +26,7 @@ KINDS = {
     "task:<taskId>:tail": KeyKind.LOG,
     "task:<taskId>:needed": KeyKind.LOG,
     "request:<requestId>": KeyKind.REQUEST,
+    "receipt:<digest>": KeyKind.RECEIPT,
     "workflow:<id>": KeyKind.WORKFLOW,
     "limit:<key>": KeyKind.LIMIT,
     "limit:<key>:waiting": KeyKind.LIMIT,

@@ -1,0 +1,104 @@
+"""The header Idempotency-Key. Internal.
+
+A submission turns the key into the id that makes it repeatable, so the script that stores the work also finds a repeat.
+Requests without such an id, like a retry, store a receipt before they act, and their answer in it afterwards.
+"""
+
+import hashlib
+import json
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import asdict
+
+from common.domain.errors import DtsError, UnknownMethod
+from common.domain.rights import Role
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from stage4_api.api import problems
+from stage4_api.api.problems import Problem, problem_from_error
+from stage4_api.api.routes import Context, Reply, Request, Route, encode_json, retry_once
+
+IDEMPOTENCY_KEY = {"Idempotency-Key": "a unique text, like a UUID; a request that repeats it is not carried out again"}
+_PLAIN_KEY = re.compile(r"[A-Za-z0-9._:-]{1,190}")
+"""A key that can be a requestId, also with the position of a task in a batch."""
+
+
+def idempotency_key(request: Request) -> str:
+    """Return the request's key as a valid requestId; '' if it has none."""
+    # The standard writes the key in quotes, and most clients don't.
+    key = request.headers.get("Idempotency-Key", "").strip('" ')
+    if not key or _PLAIN_KEY.fullmatch(key):
+        return key
+    return _digest(key)
+
+
+def workflow_id_for_key(context: Context, request: Request) -> str:
+    """Return the id that the request's key gives to its workflow; '' without a key."""
+    key = idempotency_key(request)
+    if not key:
+        return ""
+    # All projects share the ids of workflows, but only a project itself can use those with its prefix.
+    project = request.body.project or context.project or _only_project(request)
+    if project == DEFAULT_PROJECT:
+        return _digest(key)
+    return f"{project}-{_digest(key)}"
+
+
+def handle_once(context: Context, route: Route, request: Request, handle: Callable[[], Reply], project: str) -> Reply:
+    """Call `handle`, or return the reply that this caller got for the request's key. Raises Problem.
+
+    `context` is the server's own, because callers have no access to receipts. `project` is the chosen one.
+    """
+    grants = sorted(request.rights.grants) if request.rights else []
+    name = _digest([request.token, grants, project, route.name, dict(request.path), idempotency_key(request)])
+    fingerprint = _digest([part.model_dump(mode="json") for part in (request.query, request.body) if part])
+    claim = json.dumps({"request": fingerprint, "owner": context.ids.new()})
+
+    def swap(expected: str, new: str) -> str:
+        return retry_once(lambda: context.service.swap_receipt(name, expected, new))
+
+    try:
+        stored = swap("", claim)
+    except UnknownMethod as error:
+        detail = "Idempotency-Key: a task-manager is too old to obey it here. Upgrade that, or leave out the header"
+        raise Problem(problems.UNAVAILABLE, detail) from error
+    if stored != claim:
+        return _earlier_reply(stored, fingerprint)
+    try:
+        reply = handle()
+    except (Problem, DtsError) as error:
+        problem = error if isinstance(error, Problem) else problem_from_error(error)
+        if problem.kind not in (problems.UNANSWERED, problems.INTERNAL):
+            # The request was refused, so it may be sent again with its key.
+            with suppress(DtsError):
+                swap(claim, "")
+        raise
+    # The change is stored, so a failure here must not fail the request.
+    with suppress(DtsError):
+        swap(claim, encode_json({"request": fingerprint, "reply": asdict(reply)}).decode())
+    return reply
+
+
+def _earlier_reply(stored: str, fingerprint: str) -> Reply:
+    receipt = json.loads(stored)
+    if receipt["request"] != fingerprint:
+        raise Problem(problems.KEY_IN_USE, "this Idempotency-Key was sent with another body or query; use a new key")
+    if "reply" not in receipt:
+        detail = (
+            "the first request with this Idempotency-Key has no answer yet; try again in a moment. If this lasts, "
+            "that request was interrupted: check whether it took effect, and if not, use a new key"
+        )
+        raise Problem(problems.KEY_IN_USE, detail, retry_after=1)
+    return Reply(**receipt["reply"])
+
+
+def _only_project(request: Request) -> str:
+    """Return the only project in which the caller can submit, as a task with its token does; otherwise the default."""
+    projects = request.rights.projects(Role.OPERATOR) if request.rights else None
+    if projects and len(projects) == 1:
+        return next(iter(projects))
+    return DEFAULT_PROJECT
+
+
+def _digest(value: object) -> str:
+    return hashlib.blake2b(json.dumps(value, sort_keys=True, default=repr).encode(), digest_size=13).hexdigest()

@@ -1,0 +1,80 @@
+"""The headers If-Match and If-None-Match: a route obeys them, or the request is refused. Internal.
+
+The ETag of a definition begins with its revision. A change passes that to the store, whose script compares it. So a run
+that has started since the definition was read does not fail the change, although it has changed the rest of the ETag.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from werkzeug.http import parse_etags
+
+from stage4_api.api.problems import BAD_HEADER, PRECONDITION_FAILED, Problem
+from stage4_api.api.routes import Request, Route
+
+IF_MATCH = {"If-Match": "an ETag; if the definition has changed since, the answer is 412"}
+PRECONDITIONS = IF_MATCH | {"If-None-Match": "*: only create it; if it exists, the answer is 412"}
+_MISSING = "0"
+"""The revision by which the store's scripts expect that a definition does not exist."""
+_STALE = "-1"
+"""A revision that no definition has."""
+
+
+def refuse_unsupported(route: Route, request: Request) -> None:
+    """Raise Problem if the route would ignore a condition that may be false."""
+    # Senders of webhooks and health checks choose their own headers.
+    if "If-Match" in route.headers or not route.role:
+        return
+    if_match = request.headers.get("If-Match")
+    # `*` asks that the target exists. Except for PUT, a missing one is answered with 404 anyway.
+    is_implied = if_match == "*" and route.method != "PUT"
+    if if_match and not is_implied and not route.has_etag:
+        raise _unsupported("If-Match")
+    # A POST replaces nothing, and a GET may always send the whole answer.
+    if request.headers.get("If-None-Match") and route.method not in ("GET", "POST"):
+        raise _unsupported("If-None-Match")
+
+
+def expected_revision(request: Request, read: Callable[[], Mapping[str, Any] | None], asked: str = "") -> str:
+    """Return the revision that the store must find when it makes a change; '' for any. Raises Problem.
+
+    `read` returns the current definition. `asked` is the revision in the query.
+    """
+    if_match = request.headers.get("If-Match")
+    if_none_match = request.headers.get("If-None-Match")
+    if not if_match and not if_none_match:
+        return asked
+    definition = read()
+    revision = str(definition["revision"]) if definition else _MISSING
+    if if_none_match and _matches(if_none_match, revision):
+        raise Problem(PRECONDITION_FAILED, f"If-None-Match: it exists, with revision {revision}; nothing was changed")
+    if (if_match and not _matches(if_match, revision)) or asked not in ("", revision):
+        # The store refuses it, unless it recognizes the repeat of a change that it has made already.
+        return _STALE
+    return revision
+
+
+def conflict(request: Request, problem: Problem) -> Problem:
+    """Return the problem for a change that has found another revision: 412 if only a header has asked for one."""
+    if getattr(request.query, "revision", None) not in (None, ""):
+        return problem
+    for name in PRECONDITIONS:
+        if request.headers.get(name):
+            return Problem(PRECONDITION_FAILED, f"{name}: {problem.detail}", **problem.more)
+    return problem
+
+
+def _matches(header: str, revision: str) -> bool:
+    if revision == _MISSING:
+        return False
+    tags = parse_etags(header)
+    # Weak tags count, because nginx marks the ETag as weak when it compresses an answer.
+    return tags.star_tag or any(tag and tag.partition("-")[0] == revision for tag in tags.as_set(include_weak=True))
+
+
+def _unsupported(name: str) -> Problem:
+    detail = (
+        f"{name}: this route can't check it, so nothing was done. Leave out the header; "
+        "it guards only PUT and DELETE of jobs, schedules and calendars"
+    )
+    return Problem(BAD_HEADER, detail)
