@@ -23,7 +23,9 @@ def http_mistakes(path: Path, task: TaskSpec, around: Collection[When], of_job: 
     own = {*map(variable_of, parameters), *task.env, *task.secrets, *task.secret_files}
     known = own | VARIABLES.keys()
     for place, text in texts_in(task.http, path):
-        for written in unfilled_in(text, known):
+        # Any name may be a secret that a child inherits. If it is not, the run gets the warning.
+        inherited = variables_in(text) if When.CHILD in around else []
+        for written in unfilled_in(text, known.union(inherited) if inherited else known):
             yield Mistake(place, "", _why_unfilled(written[:80], known))
         for name in variables_in(text):
             if name in task.secret_files:

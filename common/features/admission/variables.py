@@ -24,6 +24,7 @@ class When(Enum):
     SCHEDULE = "if a schedule has started the run"
     AFTER = "if `after` has started the run"
     ROLLOUT = "in a job that a step with `onEach` runs"
+    CHILD = "for each secret of the task that has submitted this one"
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,7 +35,7 @@ from common.features.upgrades.agents import (
     lacks_only_uv,
     version_of,
 )
-from common.features.upgrades.versions import SANDBOX
+from common.features.upgrades.versions import HTTP, SANDBOX
 from common.text.formatting import json_object
 from common.text.phrases import id_of, phrase, values_of, with_phrases
 from common.text.timestamps import to_seconds_or_none
@@ -333,6 +333,9 @@ def _lacking_warning(task: TaskSpec, labelled: Agents) -> str:
         if lacks_only_uv(lacking[0]):
             english = "can't be placed: no agent has uv; install 'dts-scheduler[uv]>=0.5' on one, and restart it"
             return phrase("warning.uv", english)
+        if fields == HTTP:
+            english = "can't be placed: the agents are too old for http, or have a custom executor for SHELL"
+            return phrase("warning.http", english)
         if fields == SANDBOX:
             english = "can't be placed: no agent has a sandbox; install bubblewrap and the newest dts on one"
             return phrase("warning.sandbox", english)

@@ -165,7 +165,7 @@ def _warn_of_mistakes(wanted: "Workflow") -> None:
     from common.features.workflows.mistakes import mistakes_of_workflow
     from dts_client.environment import in_task
 
-    inherited = [When.FILES] if in_task() else []
+    inherited = [When.FILES, When.CHILD] if in_task() else []
     for warning in as_warnings(mistakes_of_workflow(wanted, inherited)):
         print_note(f"warning: {warning}")
 

@@ -57,7 +57,7 @@ class Rules(RunnerRules):
             if project not in ("", token.grants[0].project):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
             of_attempt = AttemptService(context.service, Proof(token.task_id, token.digest))
-            return replace(context, service=of_attempt, longest_rest=RENEW_EVERY, inherited=(When.FILES,))
+            return replace(context, service=of_attempt, longest_rest=RENEW_EVERY, inherited=(When.FILES, When.CHILD))
         name = token.name if token else ""
         service = ConfinedService(context.service, rights, project, name)
         return replace(context, service=service, project=project or _only_project_of_operator(rights))

@@ -3,13 +3,19 @@
 from typing import Any
 
 import pytest
+from redis import Redis
 
 from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.task import Submission
+from common.features.admission.admit import admit
+from common.features.admission.checks import mistakes_of_task
+from common.features.admission.variables import When
 from common.features.notifications.urls import hide_urls
 from common.features.schedules.summary import command_of
+from common.features.upgrades.versions import FEATURES
 from common.features.workflows.workflow import Workflow
 from common.service.diff import changed_fields
+from common.store.tasks import TaskStore
 from tests.stage5.automation.advice.following import messages_for, read
 
 URL = "url: 'https://billing/settle'"
@@ -96,6 +102,18 @@ def test_only_jobs_and_steps_have_parameters() -> None:
         Submission.of(http=call)
     with pytest.raises(InvalidWorkflow, match=r"tasks\.a\.http\.json: there is no parameter"):
         Workflow.of({"tasks": {"a": {"http": call}}})
+
+
+def test_a_child_may_use_the_secrets_that_it_inherits() -> None:
+    task = Submission.of(http={"url": "$BILLING_URL"})
+    assert [len(list(mistakes_of_task(task, around=around))) for around in ([], [When.CHILD])] == [1, 0]
+
+
+def test_earlier_stages_refuse_a_call(redis: Redis) -> None:
+    store = TaskStore(redis)
+    store.announce("scheduler of stage 4", FEATURES, [], 600)
+    with pytest.raises(InvalidTask, match="`http` needs stage 5"):
+        admit(store, Submission.of(http={"url": "http://a"}))
 
 
 def test_the_empty_parts_of_a_generated_client_do_not_change_a_request() -> None:
