@@ -57,6 +57,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
         "flows",
         "budgets",
         "families",
+        "calls",
         "messages",
         "output",
     )

@@ -63,6 +63,11 @@ class Journal:
     def open_gate(self) -> None:
         self._path.with_suffix(".open").touch()
 
+    def note(self, what: str, task_id: str, attempt: int) -> None:
+        """Write a line for a task that has no command."""
+        with self._path.open("a") as file:
+            file.write(f"{what} {task_id} {attempt} 0 {uptime():.2f}\n")
+
     def lines(self) -> list[JournalLine]:
         return list(read_lines(self._path))
 

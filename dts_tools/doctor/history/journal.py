@@ -6,6 +6,7 @@
 
 Each line is written at once to a file opened for appending (`>>` in a shell), so that lines of several tasks never mix.
 Tasks get their id and attempt from TASK_ID and TASK_ATTEMPT, and the time from the first word of /proc/uptime.
+For a task with `http`, the application writes `called` for each request, and `answered` before a whole, good answer.
 """
 
 import time

@@ -184,7 +184,7 @@ class StoredTask:
 
 @dataclass(frozen=True, slots=True)
 class JournalLine:
-    """A line of a journal: "start", "end", "overlap", "daemon", "checkpoint" or "afresh"."""
+    """A line of a journal: "start", "end", "overlap", "daemon", "checkpoint", "afresh", "called" or "answered"."""
 
     what: str
     task_id: str

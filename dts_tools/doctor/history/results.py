@@ -50,7 +50,8 @@ def _results(life: TaskRecords, journaled_until: float) -> Iterator[Violation]:
         seen = f"its current attempt is {stored.attempt}, but attempt {successes[-1].attempt} succeeded"
         yield Violation(I9, life.task_id, seen, (successes[-1].raw,))
     journaled = successes and successes[-1].at < journaled_until and not stored.on_server
-    if journaled and not any((line.what, line.attempt) == ("end", stored.attempt) for line in life.lines):
+    ended = {line.attempt for line in life.lines if line.what in ("end", "answered")}
+    if journaled and stored.attempt not in ended:
         seen = f"attempt {stored.attempt} is stored as a success, but did not end"
         yield Violation(I9, life.task_id, seen, tuple(str(line) for line in life.lines))
 

@@ -14,7 +14,9 @@ PRECISION = 0.05
 def check_runs(life: TaskRecords, *, gate: bool) -> Iterator[Violation]:
     """Yield each violation. Without a `gate` (stage 3), agents start assigned tasks without permission."""
     begun: dict[int, list[JournalLine]] = defaultdict(list)
-    for line in life.starts:
+    # A request can reach its application late, so the other rules don't apply to it.
+    requests = [line for line in life.lines if line.what == "called"]
+    for line in (*life.starts, *requests):
         begun[line.attempt].append(line)
     for attempt, lines in begun.items():
         if len(lines) > 1:

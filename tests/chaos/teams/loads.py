@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 from common.store.tasks import TaskStore
 from dts_client import Client
 from tests.chaos.flows.budgets import BUDGET, BudgetLoad
+from tests.chaos.flows.calls import CallLoad
 from tests.chaos.flows.families import FamilyLoad
 from tests.chaos.flows.runs import FlowLoad
 from tests.chaos.load import Load, answered
@@ -20,6 +21,7 @@ from tests.chaos.teams.late_runs import LateLoad
 from tests.chaos.teams.projects import ProjectLoad
 from tests.chaos.teams.trust import TrustLoad
 from tests.chaos.verdict import FeatureVerdict
+from tests.stage5.agents.http.application import serving
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.support.journal import Journal
 
@@ -54,6 +56,7 @@ class TeamLoad:
             FlowLoad(admin, store, journal, folder, cleanup.enter_context(receiving()).url),
             BudgetLoad(admin, store, journal, cleanup.enter_context(receiving()).url),
             FamilyLoad(admin, store, journal),
+            CallLoad(load, journal, cleanup.enter_context(serving())),
             FailingChildLoad(admin, journal),
         )
 

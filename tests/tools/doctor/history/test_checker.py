@@ -107,6 +107,8 @@ BAD: dict[str, tuple[TaskRecords, ...]] = {
         task(SUBMIT, *RUN, DONE, journal=TWICE, attempt=2),
     ),
     "I9 t: attempt 1 is stored as a success, but did not end": (task(SUBMIT, *RUN, DONE, journal=ONCE[:1]),),
+    "I9 t: attempt 1 is stored as a success": (task(SUBMIT, *RUN, DONE, journal=("3 called 1",)),),
+    "I6 t: attempt 1 was started 3 times": (task(SUBMIT, *RUN, DONE, journal=(*["3 called 1"] * 3, "4 answered 1")),),
     "I10 t: 1 failures were retried, but it has only 0 retries": (
         task(SUBMIT, *RUN, FAILED, *AGAIN, DONE_AGAIN, journal=TWICE),
     ),
