@@ -100,7 +100,9 @@ def failure_cause(task: AnyTask) -> str:
     """Return the `error_line` of a failed task's output, unless the task's `error` has it. Internal."""
     if task.status != "FAILED" or not task.result or task.result.exception:
         return ""
-    return error_line(task.result.output)
+    line = error_line(task.result.output)
+    # A call of a URL prints its error as its last line.
+    return "" if task.result.error.startswith(line) else line
 
 
 def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

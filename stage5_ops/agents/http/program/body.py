@@ -42,6 +42,9 @@ def print_body(response: Response, output: TextIO) -> Body:
     first = next(pieces, b"")
     named = parse_content_type(headers.get("content-type", ""), first[:200].decode("latin-1")).charset
     charset = _codec(named) or _codec(output.encoding)
+    if charset in ("utf-16", "utf-32") and not first.startswith((b"\xff", b"\xfe", codecs.BOM_UTF32_BE)):
+        # Without a byte order mark, Python's decoder raises an error.
+        charset += "-be"
     decoder = codecs.getincrementaldecoder(_SUPERSETS.get(charset, charset))("replace")
     kept = bytearray()
     for piece in chain([first], pieces):

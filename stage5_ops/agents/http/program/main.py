@@ -42,6 +42,8 @@ def main() -> None:
     """The only argument is the directory of the call's files."""
     directory = Path(sys.argv[1])
     call = Call(**json.loads((directory / CALL_FILE).read_bytes()))
+    # The agent reads the output in the task's `outputEncoding`.
+    sys.stdout.reconfigure(encoding=call.output_encoding or "utf-8", errors="replace")  # type: ignore[union-attr]
     variables = Variables(os.environ, call.params)
     report = Report()
     try:
@@ -56,7 +58,10 @@ def main() -> None:
         )
     # An answer's JSON can have half of a surrogate pair, which can't be stored.
     (directory / REPORT_FILE).write_text(json.dumps(asdict(report), ensure_ascii=False), "utf-8", "replace")
-    sys.exit(1 if report.error else 0)
+    if report.error:
+        # Lists and messages quote the last line of the output, which would otherwise be like "</html>".
+        sys.stdout.write(f"\n{report.error}\n")
+        sys.exit(1)
 
 
 def _send(call: Call, variables: Variables, report: Report) -> None:
@@ -76,8 +81,6 @@ def _send(call: Call, variables: Variables, report: Report) -> None:
 def _receive(call: Call, response: Response, expect: Mapping[str, Any], report: Report) -> None:
     headers = response.headers
     report.retry_after = seconds_to_wait(headers.get("retry-after", ""), date=headers.get("date", ""))
-    # The agent reads the output in the task's `outputEncoding`.
-    sys.stdout.reconfigure(encoding=call.output_encoding or "utf-8", errors="replace")  # type: ignore[union-attr]
     if error := status_error(response.status, expect.get("status")):
         with suppress(CallFailed, Unanswered):
             print_body(response, sys.stdout)

@@ -67,6 +67,8 @@ def _begins_as_json(response: Response, body: Body) -> bool:
     content_type = parse_content_type(response.headers.get("content-type", ""))
     if not (text := body.text.lstrip()):
         return content_type.is_json and not body.problem
+    if not content_type.name:
+        return text.startswith(('{"', '[{"'))
     return content_type.is_json and text.startswith(("{", "[", '"'))
 
 

@@ -54,8 +54,9 @@ def test_a_large_answer_is_printed_as_it_arrives_in_little_memory(call: Caller, 
 def test_secrets_are_in_no_output_or_error(call: Caller, app: Application) -> None:
     app.respond = lambda request: [whole(json.dumps({"line": request.line}).encode())]
     attempt = call({"url": app.url + "?key=$SECRET", "expect": {"json": {"line": ""}}}, "correct/horse 马")
-    assert '"GET /?key=***"' in attempt.result().error
-    assert attempt.log == '{"line": "GET /?key=***"}'
+    error = attempt.result().error
+    assert '"GET /?key=***"' in error
+    assert attempt.log.splitlines() == ['{"line": "GET /?key=***"}', error]
     app.answers()
     assert call({"url": "$SECRET"}, f"{app.url}/hook").result().error.startswith("no whole answer from the URL's host:")
 
@@ -105,5 +106,5 @@ def test_a_job_calls_in_shards_on_a_joined_agent(site: Site, app: Application) -
     assert "is a list" in site.request("GET", f"/api/v1/tasks/{run_id}.list").json()["error"]
     assert [request.body for request in app.received] == [b'["a","$HOME"]'] * 4
     assert [request.headers["Dts-Task-Id"] for request in app.received[:2]] == [f"{run_id}.first"] * 2
-    shards = {"{Dts-Shard-Index}/{Dts-Shard-Total}".format_map(request.headers) for request in app.received[2:]}
-    assert shards == {"0/2", "1/2"}
+    shards = {(request.headers["Dts-Shard-Index"], request.headers["Dts-Shard-Total"]) for request in app.received[2:]}
+    assert shards == {("0", "2"), ("1", "2")}
