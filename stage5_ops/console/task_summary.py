@@ -1,5 +1,6 @@
 """Sentences about a task: its state, why an attempt failed, and what happened to it."""
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -53,6 +54,10 @@ def _which(task: TaskDocument, words: Catalogue) -> str:
 def reason(said: Mapping[str, Any], words: Catalogue) -> str:
     """Return why a task or an attempt failed, in a few words."""
     name = said.get("reason") or ""
+    if name == "EXIT_CODE" and said.get("http"):
+        # The exit code of dts' own program means nothing to the reader. Its error begins with the answer's status.
+        status = re.match(r"HTTP [345]\d\d", said.get("error") or "")
+        return status[0] if status else words("reason.call")
     if name == "EXIT_CODE" and said.get("exitCode") is not None:
         return words("reason.EXIT_CODE", code=said["exitCode"])
     if name == "EXECUTOR_ERROR" and (said.get("workflowId") or ("agent" in said and not said["agent"])):
@@ -74,6 +79,8 @@ def detail(task: TaskDocument, quoted: str = "") -> str:
         f"exit code {task['exitCode']}",
         *(f"warning: {warning['message']}" for warning in task.get("warnings", ())),
     ]
+    if task.get("http") and task["status"] == "FAILED":
+        repeated.append(quoted if task.get("workflowId") else task_error_line(task))
     return "" if error in repeated else error
 
 

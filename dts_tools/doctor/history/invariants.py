@@ -36,7 +36,11 @@ I5 = Invariant("I5", "the attempt number rises by one with each assignment, and 
 I6 = Invariant("I6", "an attempt starts at most once", RecordKind.JOURNAL)
 I7 = Invariant("I7", "runs of one task never overlap", RecordKind.JOURNAL)
 I8 = Invariant("I8", "every start had permission, and none comes after the task has ended", RecordKind.JOURNAL)
-I9 = Invariant("I9", "the stored result is that of the current attempt, and a call succeeds only with a whole answer", more=RecordKind.JOURNAL)
+I9 = Invariant(
+    "I9",
+    "the stored result is that of the current attempt, and a call succeeds only with a whole answer",
+    more=RecordKind.JOURNAL,
+)
 I10 = Invariant(
     "I10", "a task is retried no sooner or more often than allowed, and loses at most maxLost or DTS_MAX_LOST agents"
 )

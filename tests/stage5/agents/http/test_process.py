@@ -12,6 +12,8 @@ import pytest
 from common.domain.result import Reason
 from common.domain.status import Status
 from dts_tools.lab.until import until
+from stage5_ops.console.catalogue import load_catalogue
+from stage5_ops.console.task_summary import reason, task_error_line
 from tests.stage5.agents.http.application import Application, Received, head, whole
 from tests.stage5.agents.http.conftest import Caller
 from tests.stage5.agents.joined.servers import Site
@@ -103,7 +105,9 @@ def test_a_job_calls_in_shards_on_a_joined_agent(site: Site, app: Application) -
     ended = site.request("GET", f"/api/v1/tasks/{run_id}.first").json()
     assert (ended["status"], ended["attempt"]) == ("SUCCESS", 2)
     assert "${day}" in ended["warnings"][0]["message"]
-    assert "is a list" in site.request("GET", f"/api/v1/tasks/{run_id}.list").json()["error"]
+    refused = site.request("GET", f"/api/v1/tasks/{run_id}.list").json()
+    assert task_error_line(refused).startswith("http.url: $PARAM_SHOPS is a list")
+    assert reason(refused, load_catalogue("en")) == "no expected answer"
     assert [request.body for request in app.received] == [b'["a","$HOME"]'] * 4
     assert [request.headers["Dts-Task-Id"] for request in app.received[:2]] == [f"{run_id}.first"] * 2
     shards = {(request.headers["Dts-Shard-Index"], request.headers["Dts-Shard-Total"]) for request in app.received[2:]}
