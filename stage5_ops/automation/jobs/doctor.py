@@ -24,6 +24,7 @@ from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.protection import current_job, raised_roles
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
+from stage5_ops.automation.jobs.url_scripts import url_scripts
 
 SECTION = "jobs"
 
@@ -74,8 +75,9 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
             for rule in rules:
                 for finding in rule(store, definition):
                     yield warn(name, finding, "if that is not what you mean, correct it and store it again")
-            if isinstance(stored, StoredJob) and not stored.is_typed:
-                yield from _converted_parameters(name, stored.job)
+            if isinstance(stored, StoredJob):
+                yield from _converted_parameters(name, stored)
+                yield from _generated_scripts(name, stored)
     leases = store.leases(store.agents()) if by_name else {}
     if old := [name for name, lease in leases.items() if re.match(r"0\.\d\.", lease.get("version", ""))]:
         seen = f"these agents let masked values pass to later steps, and ignore pylock.toml: {listed(old)}"
@@ -85,8 +87,23 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
         yield ok("trust", f"not stored by an admin: {listed(untrusted)}" if untrusted else "all were stored by admins")
 
 
-def _converted_parameters(name: str, job: Job) -> Iterator[CheckResult]:
+def _generated_scripts(name: str, stored: StoredJob) -> Iterator[CheckResult]:
+    """The YAML is only on the job's page, because a header may contain a password."""
+    if paths := list(url_scripts(stored.job.document())):
+        seen = (
+            f'{", ".join(paths)}: the script from "Call a URL" keeps running, '
+            "but can count a cut answer or a failed login as a success"
+        )
+        offer = "has the YAML to paste into its file" if stored.source else "shows the result before you save it"
+        advice = f"once its agents have 0.21.0 or newer, convert it to `http`: /jobs/{stored.job_id} in the console"
+        yield warn(name, seen, f"{advice} {offer}")
+
+
+def _converted_parameters(name: str, stored: StoredJob) -> Iterator[CheckResult]:
     """Only agents see annotations. So this is for jobs from before the upgrade, and is not one of CHANGED_RULES."""
+    if stored.is_typed:
+        return
+    job = stored.job
     names = [
         key
         for key, to in job.params.items()

@@ -165,6 +165,7 @@ GROUPS = ("main", "retries", "start", "place", "limits", "environment", "output"
 """The parts of the form. All but the first are folded."""
 _LISTED = (
     Field("content", "main", _command, _as_command, exact=True, kind="text"),
+    Field("http", "main", _json, _as_json, hint='{"url": "https://example.com/jobs"}', kind="text"),
     Field("name", "main", hint="task"),
     Field("type", "main", hint="SHELL"),
     Field("tags", "main", _pairs, _as_pairs, hint="team:blue night:yes"),
@@ -227,7 +228,9 @@ def settings_of(task: Mapping[str, Any], words: Catalogue) -> list[tuple[str, st
     """Return labels and values of the settings that differ from their defaults, except for command and files."""
     # For all roles, because they share rendered pages.
     known = hide_urls(_changed(readable(task)))
-    shown = [field for field in FIELDS if field.name in known and field.name not in ("content", "name", "files")]
+    shown = [
+        field for field in FIELDS if field.name in known and field.name not in ("content", "http", "name", "files")
+    ]
     if "needs" in known and task.get("workflow"):
         known["needs"] = [need.removeprefix(f"{task['workflow']}.") for need in known["needs"]]
     if "kwargs" in known:
@@ -251,7 +254,7 @@ def submission_of(given: Mapping[str, str], request_id: str) -> tuple[Submission
             values[_MODEL[field.name][0]] = field.read(text if field.exact else trimmed(text))
         except InvalidTask as error:
             wrong[field.name] = str(error)
-    if not trimmed(given.get("content", "")):
+    if not trimmed(given.get("content", "") + given.get("http", "")):
         wrong["content"] = phrase("form.content", "enter a command or script")
     if not wrong:
         try:
@@ -259,7 +262,7 @@ def submission_of(given: Mapping[str, str], request_id: str) -> tuple[Submission
         except InvalidTask as error:
             wrong[""] = str(error)
     # Check each field by itself, so that its error can be shown beside it.
-    valid = {"content": "a:b", "type": CALL} if values.get("type") == CALL else {"content": "true"}
+    valid = _valid_task_like(values)
     alone = {_alias(name): _error({**valid, name: value}) for name, value in values.items() if name != "when"}
     if "dependencies" in values:
         # It is valid only together with these.
@@ -268,6 +271,12 @@ def submission_of(given: Mapping[str, str], request_id: str) -> tuple[Submission
         alone["dependencies"] = "" if other_error else _error(script)
     single = {name: error for name, error in alone.items() if error}
     return None, ({name: error for name, error in wrong.items() if name} | single) or wrong
+
+
+def _valid_task_like(values: Mapping[str, Any]) -> dict[str, Any]:
+    if "http" in values:
+        return {"http": {"url": "https://example.com"}, "kwargs": values.get("kwargs", {})}
+    return {"content": "a:b", "type": CALL} if values.get("type") == CALL else {"content": "true"}
 
 
 def _alias(name: str) -> str:

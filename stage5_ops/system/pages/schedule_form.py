@@ -109,8 +109,10 @@ def _form(
 ) -> Response:
     task = (stored or {}).get("task") or {}
     # The form can't edit these; they are kept.
-    listed = "listed" if isinstance(task.get("content"), list) else ""
-    kept = next((name for name in ("workflow", "job") if (stored or {}).get(name)), listed)
+    of_task = "listed" if isinstance(task.get("content"), list) else ""
+    if task.get("http"):
+        of_task = "calls-url"
+    kept = next((name for name in ("workflow", "job") if (stored or {}).get(name)), of_task)
     # The preview shows the conversions, and the error is above the form.
     values = choices_of_times(visit, given) | {"conversions": (), "findings": {}, "previewed": _PREVIEWED}
     return visit.page("schedule-form.html", status, live=False, sent=given, wrong=wrong, kept=kept, **values)

@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Sequence
-from typing import Any
+from contextlib import suppress
+from typing import Any, cast
 
 from flask import Response, request
 
@@ -22,8 +23,9 @@ from stage5_ops.automation.jobs.console.lookup import find_job, id_of, jobs_of, 
 from stage5_ops.automation.jobs.console.new_job import JobForm, choices_of
 from stage5_ops.automation.jobs.console.preview import preview_job, warnings_of
 from stage5_ops.automation.jobs.documents import JobDocument
-from stage5_ops.automation.jobs.errors import NeedsAdmin
+from stage5_ops.automation.jobs.errors import InvalidJob, NeedsAdmin
 from stage5_ops.automation.jobs.unfinished import job_stop_warnings
+from stage5_ops.automation.jobs.url_scripts import url_scripts, with_http
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.sources import refuse_if_applied
@@ -64,18 +66,27 @@ def _copied(visit: PageRequest, copy: JobDocument) -> Response:
     schedule = copy.get("schedule")
     note = visit.words("editor.copy-runs") if schedule and not schedule.get("paused") else ""
     if isinstance(form, JobForm):
-        return _previewed(visit, JobForm(form.sent, visit.words), copy_note=note)
-    return _previewed(visit, Draft(as_yaml(visit, copy)), why_yaml=form, copy_note=note)
+        return _previewed(visit, JobForm(form.sent, visit.words), draft_note=note)
+    return _previewed(visit, Draft(as_yaml(visit, copy)), why_yaml=form, draft_note=note)
 
 
 def edit(visit: PageRequest) -> Response:
-    """Show a job in the form or, if that would lose something, in YAML."""
+    """Show a job in the form or, if that would lose something, in YAML. `convert` proposes `http` for scripts."""
     job = find_job(visit)
     refuse_if_applied(visit, job)
+    note = ""
+    if url_scripts(job):
+        note = visit.words("conversion.offered")
+        if "convert" in request.args:
+            # The job's page says why it can't be converted.
+            with suppress(InvalidJob):
+                job = cast(JobDocument, with_http(job))
+                note = visit.words("conversion.unsaved")
     form = filled_form(job, visit.words)
     if isinstance(form, JobForm):
-        return _previewed(visit, form)
-    return _previewed(visit, Draft(as_yaml(visit, job), job["jobId"], str(job["revision"])), why_yaml=form)
+        return _previewed(visit, form, draft_note=note)
+    draft = Draft(as_yaml(visit, job), job["jobId"], str(job["revision"]))
+    return _previewed(visit, draft, why_yaml=form, draft_note=note)
 
 
 def preview(visit: PageRequest) -> Response:

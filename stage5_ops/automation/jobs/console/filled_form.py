@@ -16,7 +16,7 @@ from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.catalogue import Catalogue
 
-_TEXT_AREAS = ("command", "secrets", "cron", "header_lines", "body", "notify")
+_TEXT_AREAS = ("command", "secrets", "cron", "header_lines", "body", "expect_json", "notify")
 _CONVERTED = (".timeout", ".startWithin", ".notify", ".lateAfter", ".from", ".until", ".jitter", ".workday")
 """The form writes these fields differently than they are stored."""
 
@@ -93,9 +93,9 @@ def _placement(task: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _work(task: Mapping[str, Any]) -> dict[str, str]:
+    if "http" in task:
+        return texts_of_call(task["http"]) | {"start": "url"}
     content = as_text(task.get("content"))
     if task.get("type") != "PYTHON":
         return {"command": content}
-    if call := texts_of_call(content):
-        return call | {"start": "url"}
     return {"command": content, "start": "python"}

@@ -7,14 +7,18 @@ from typing import Any, get_args
 from common.domain.errors import InvalidSchedule
 from common.features.notifications.receivers import Event
 from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.http_call import Method
 from common.features.stage5.jobs.parameter_values import typed_value
 from common.text.decoding import with_unix_lines
 from common.text.phrases import id_of, values_of
+from common.text.syntax.call_variables import variables_in
 from common.text.yaml_files import yaml_text
 from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding
 from stage5_ops.automation.jobs.console.editing.machines import known_machines
 from stage5_ops.automation.jobs.console.editing.times import RULES, TimesForm, choices_of_times
-from stage5_ops.automation.jobs.console.editing.url_call import METHODS, error_of_call, script_of_call
+from stage5_ops.automation.jobs.console.editing.url_call import call_of_texts
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.values import variable_of
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
 
@@ -46,7 +50,8 @@ class JobForm:
             if id_of(message) == "in-field" and section not in ("", "params"):
                 path, why = values_of(message)
                 # These fields share one section, so their errors keep the name.
-                if path.removeprefix("schedule.").partition(".")[0] not in ("offset", *RULES):
+                is_rule = path.removeprefix("schedule.").partition(".")[0] in ("offset", *RULES)
+                if not (is_rule or ".http." in path):
                     message = why
             found.setdefault(section, []).append(Finding(message, is_warning=finding.is_warning))
         return found
@@ -87,13 +92,22 @@ class JobForm:
 
     def _work(self) -> dict[str, Any]:
         if self._text("start") == "url":
-            if error := error_of_call(self.sent, self._parameters(), self._words):
-                self.errors["command"] = error
-            return {"type": "PYTHON", "content": script_of_call(self.sent)}
+            return {"http": self._call()}
         content = with_unix_lines(self.sent.get("command", ""))
         if self._text("start") == "python":
             return {"type": "PYTHON", "content": content}
         return {"content": content}
+
+    def _call(self) -> dict[str, Any]:
+        try:
+            call = call_of_texts(self.sent, self._words)
+        except InvalidJob as error:
+            self.errors["command"] = error.args[0]
+            return {}
+        used = {name for name in variables_in(str(call)) if name.startswith("PARAM_")}
+        if unset := used - set(map(variable_of, self._parameters())):
+            self.errors["command"] = self._words("editor.no-parameter", variable=min(unset))
+        return call
 
     def _secrets(self) -> dict[str, str]:
         secrets: dict[str, str] = {}
@@ -151,7 +165,7 @@ def choices_of(visit: PageRequest, form: JobForm) -> dict[str, object]:
     labels = {form.sent.get("where", "").partition(":")[2]}
     for of_machine in machines.values():
         labels.update(f"{name}={value}" for name, value in of_machine.items() if name != AGENT_LABEL)
-    fixed = {"methods": METHODS, "types": TYPES, "rows": range(PARAMETER_ROWS)}
+    fixed = {"methods": get_args(Method), "types": TYPES, "rows": range(PARAMETER_ROWS)}
     # A browser sends the ticked machines in the order of the page, which is the order of a rollout.
     return {
         "machines": [*form.machines, *sorted(machines.keys() - set(form.machines))],

@@ -5,8 +5,8 @@ from common.features.schedules.operations import StoreSchedules
 from common.features.schedules.summary import steps_by_timeout, timeouts_of
 from common.features.stage5.jobs.revisions import commit_text
 from stage5_ops.automation.jobs.console import editor
+from stage5_ops.automation.jobs.console.calls import as_request, conversion_of
 from stage5_ops.automation.jobs.console.definition import show_definition
-from stage5_ops.automation.jobs.console.editing.url_call import as_request
 from stage5_ops.automation.jobs.console.job import run_job, show_job
 from stage5_ops.automation.jobs.console.job_list import list_jobs
 from stage5_ops.automation.jobs.console.lookup import child_job, job_title, open_run
@@ -24,6 +24,7 @@ TEMPLATE_GLOBALS = {
     "child_job": child_job,
     "is_paused": is_paused,
     "as_request": as_request,
+    "conversion_of": conversion_of,
     "job_title": job_title,
     "placements_of": placements_of,
     "slowness": slowness,

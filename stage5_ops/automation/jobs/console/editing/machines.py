@@ -5,14 +5,17 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from common.domain.errors import DtsError
-from common.domain.task import CALL
+from common.domain.task import CALL, TaskSpec
 from common.features.admission.mistake import Mistake
 from common.features.queries.documents import BUILT_IN
 from common.features.queries.overview import AGENT_LABEL
+from common.features.upgrades.versions import HTTP
 from common.features.workflows.function_names import tasks_by_path
 from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import Placeholder
+from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
 
 
@@ -22,6 +25,8 @@ class Machines:
 
     labels: dict[str, dict[str, str]] = field(default_factory=dict)
     types: set[str] = field(default_factory=lambda: {*BUILT_IN, CALL})
+    knows_http: dict[str, bool] = field(default_factory=dict)
+    """Only for the machines that are connected."""
 
 
 def known_machines(visit: PageRequest) -> Machines:
@@ -31,6 +36,8 @@ def known_machines(visit: PageRequest) -> Machines:
         for agent in visit.overview()["agents"]:
             machines.labels[agent["agent"]] = dict(agent["labels"] or {})
             machines.types.update(agent["types"] or ())
+            if agent["state"] != "gone":
+                machines.knows_http[agent["agent"]] = HTTP not in agent["lacks"]
         # The overview has no labels for a machine that is off.
         for joined in Enrollment.on(visit.context.service).list_joined_agents():
             machines.labels.setdefault(joined["agent"], {}).update(joined["labels"] or {})
@@ -45,7 +52,26 @@ def unplaceable_steps(visit: PageRequest, job: Job) -> Iterator[Mistake]:
         if task.type not in machines.types:
             why = visit.words("editor.unknown-type", type=task.type, types=", ".join(sorted(machines.types)))
             yield Mistake((*path, "type"), "", why)
-        wanted = {name: value for name, value in task.labels.items() if not isinstance(value, Placeholder)}
+        if why := old_agents_warning(machines, task, visit.words):
+            yield Mistake((*path, "http"), "", why)
+        wanted = _fixed_labels(task)
         if offered and not any(wanted.items() <= labels.items() for labels in offered):
             why = visit.words("editor.unknown-labels", labels=", ".join(map("=".join, wanted.items())))
             yield Mistake((*path, "labels"), "", why)
+
+
+def old_agents_warning(machines: Machines, task: TaskSpec, words: Catalogue) -> str:
+    """Return a warning if a task with `http` would wait for the upgrade of an agent, or ''."""
+    each = getattr(task, "on_each", False)
+    wanted = _fixed_labels(task).items()
+    fitting = [name for name in machines.knows_http if wanted <= (machines.labels[name] | {AGENT_LABEL: name}).items()]
+    if isinstance(each, list):
+        fitting = [name for name in fitting if name in each]
+    old = [name for name in fitting if not machines.knows_http[name]]
+    if task.http and old and (each or old == fitting):
+        return words("editor.old-agents", machines=listed(old))
+    return ""
+
+
+def _fixed_labels(task: TaskSpec) -> dict[str, str]:
+    return {name: value for name, value in task.labels.items() if not isinstance(value, Placeholder)}

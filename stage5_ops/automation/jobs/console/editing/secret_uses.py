@@ -9,7 +9,6 @@ from common.features.admission.mistake import Mistake
 from common.features.workflows.function_names import tasks_by_path
 from common.text.name_patterns import matches
 from stage5_ops.access.secrets.operations import StoreSecrets
-from stage5_ops.automation.jobs.console.editing.url_call import variables_of_call
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.page_request import PageRequest
 
@@ -21,9 +20,6 @@ def missing_secrets(visit: PageRequest, job_id: str, job: Job) -> Iterator[Mista
         for variable, name in task.secrets.items():
             if name in refused:
                 yield Mistake((*path, "secrets"), "", visit.words("editor.secret-refused", variable=variable))
-        for variable in sorted(variables_of_call(str(task.content)) - {*task.secrets, *task.env}):
-            if not variable.startswith(("PARAM_", "DTS_")):
-                yield Mistake((*path, "content"), "", visit.words("editor.unset", variable=variable))
 
 
 def _refused(visit: PageRequest, job_id: str, names: set[str]) -> set[str]:

@@ -77,6 +77,8 @@ class TimesForm:
 
     def _in_dialect(self, line: str) -> dict[str, str]:
         """Convert an expression with seconds. Raises InvalidSchedule if the person must say where it is from."""
+        if self._texts["dialect"] == "quartz" and re.fullmatch(r"(\S+\s+){4}\S*[0-9]\S*", line):
+            raise InvalidSchedule(self._words("editor.no-seconds", pasted=line))
         quartz = from_quartz(line)
         spring = from_spring(line)
         if self._texts["dialect"] == "spring":

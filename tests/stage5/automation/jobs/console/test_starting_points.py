@@ -1,19 +1,13 @@
 """A new job begins at a starting point, or as a copy."""
 
 import subprocess
-import sys
-import threading
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from werkzeug import Request, Response
-from werkzeug.serving import make_server
 
 from common.features.schedules.schedule import Schedule
 from common.text.error_line import error_line
 from stage5_ops.automation.jobs.console.editing.starting_points import first_texts
-from stage5_ops.automation.jobs.console.editing.url_call import script_of_call, texts_of_call
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
 from tests.stage5.automation.jobs.console.test_editor import HOOK, findings, stored, text_of
@@ -28,33 +22,11 @@ def _stage_5(backend: ConsoleBackend) -> None:
     allow_jobs(backend)
 
 
-@pytest.fixture
-def shop() -> Iterator[str]:
-    """The URL of a server that repeats each request, with the status that its path names."""
-
-    @Request.application
-    def answer(request: Request) -> Response:
-        seen = [request.method, request.args.get("q"), request.headers.get("X-Key"), request.get_json(silent=True)]
-        return Response(repr(seen), int(request.path[1:]), {"Location": "/200"})
-
-    server = make_server("127.0.0.1", 0, answer)
-    thread = threading.Thread(target=server.serve_forever, args=[0.01])
-    thread.start()
-    yield f"http://127.0.0.1:{server.port}"
-    server.shutdown()
-    thread.join()
-
-
 def save(browser: Browser, path: str, action: str = "/new-job", **typed: str) -> None:
     page = browser.get(path).text
     fields = {"text": text_of(page)} if '<textarea name="text"' in page else sent_by(page)
     answer = browser.post(action, **fields | typed)
     assert answer.status == 303, findings(answer.text)
-
-
-def run_python(script: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-"]
-    return subprocess.run(command, input=script, env=variables, capture_output=True, encoding="utf-8", check=False)
 
 
 @pytest.mark.parametrize("start", ["bash", "python", "url", "steps"])
@@ -74,37 +46,22 @@ def test_the_bash_script_names_its_error_or_else_its_line(line: str, error: str)
     assert error in error_line(done.stdout + done.stderr)
 
 
-def test_a_call_sends_parameters_and_secrets_as_values(browser: Browser, backend: ConsoleBackend, shop: str) -> None:
-    call = {"url": f"{shop}/200?q=账$PARAM_Q", "header_lines": "X-Key: ${KEY}", "body": '{"$ref":\r\n"$PARAM_Q\'"}'}
-    call |= {"method": "PUT", "name-0": "q"}
-    save(browser, "/new-job?start=url", name="call", **call)
-    page = browser.get("/jobs/call/edit").text
-    assert sent_by(page).items() >= call.items()
-    (warning,) = findings(page)
-    assert "No secret sets KEY" in warning
-    assert f"PUT {shop}/200" in browser.get("/jobs/call").text
-    done = run_python(stored(backend, "call")["task"]["content"], PARAM_Q='a&b="$KEY"', KEY="k\n")
-    expected = ["PUT", '账a&b="$KEY"', "k", {"$ref": 'a&b="$KEY"\''}]
-    assert (done.returncode, done.stdout.splitlines()[0]) == (0, repr(expected))
-
-
-@pytest.mark.parametrize("status", [302, 500])
-def test_a_call_fails_with_its_status_and_shows_the_answer(shop: str, status: int) -> None:
-    done = run_python(script_of_call({"url": f"{shop}/{status}"}))
-    assert (done.returncode, done.stderr[:8], "GET" in done.stdout) == (1, f"HTTP {status}", True)
-
-
-def test_a_call_that_was_changed_by_hand_is_a_plain_script() -> None:
-    assert texts_of_call(script_of_call({"url": "https://example.org"}) + "print(1)\n") == {}
-
-
 @pytest.mark.parametrize(
     "wrong",
     [
         {"url": ""},
         {"url": "http://a:b@example.org"},
         {"header_lines": "a b"},
+        {"header_lines": "A: b\nA: c"},
         {"body": "a"},
+        {"body": '{"a": 1, "a": 2}'},
+        {"body": "{}", "method": "GET"},
+        {"body": '{"a": {"from": "a"}}'},
+        {"body": "[" * 400 + "]" * 400},
+        {"body": "[1e999]"},
+        {"body": r'["\ud800"]'},
+        {"expect_json": "code: 200"},
+        {"expect_status": "2xx"},
         {"header_lines": "A: $PARAM_A"},
     ],
 )
@@ -128,6 +85,7 @@ def test_a_copy_is_whole_and_belongs_to_no_file(browser: Browser, backend: Conso
     [
         ({"cron": "0 0 25 * * ?"}, "it goes from 0 to 23"),
         ({"cron": "0 0 2，4 * * ？"}, "0 2,4 * * *"),
+        ({"cron": "0 9 * * 2", "dialect": "quartz"}, "Paste the whole Quartz expression"),
         ({"name-0": "day", "type-0": "date"}, "or a date like"),
         ({"name": "taken", "repeat": ""}, "A schedule already has the id taken"),
     ],
