@@ -30,7 +30,7 @@ from stage4_api.api.access import AccessControl, bearer_token, create_access_con
 from stage4_api.api.denial_log import DenialLog
 from stage4_api.api.idempotency import handle_once, idempotency_key
 from stage4_api.api.openapi import openapi
-from stage4_api.api.preconditions import refuse_unsupported
+from stage4_api.api.preconditions import check_preconditions
 from stage4_api.api.problems import BAD_PATH, FORBIDDEN, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_body, parse_path, parse_query, read_body
 from stage4_api.api.routes import (
@@ -185,7 +185,7 @@ def create_app(
     app.url_map.strict_slashes = True
     app.url_map.merge_slashes = False
     for route in [*routes, *UNLISTED_ROUTES, *unlisted]:
-        _add_route(app, route, access, settings)
+        _add_route(app, route, routes, access, settings)
     add_middleware(app, access, ids, frozenset(settings.api_origins))
     register_error_handlers(app)
     return app
@@ -210,7 +210,7 @@ def _most_waiting(settings: Settings) -> int:
     return soft // 4
 
 
-def _add_route(app: Api, route: Route, access: AccessControl, settings: Settings) -> None:
+def _add_route(app: Api, route: Route, routes: Sequence[Route], access: AccessControl, settings: Settings) -> None:
     largest = _largest_body(route, settings)
     endpoint = f"{route.method} {route.path}"
 
@@ -228,10 +228,10 @@ def _add_route(app: Api, route: Route, access: AccessControl, settings: Settings
         # Raises if the body doesn't match the route's model, for example because of an unknown field.
         body = parse_body(route.body, raw)
         request = _build_request(ids, query, body, token, settings.api, admin=admin)
-        refuse_unsupported(route, request)
         context = access.context_for(token, app.context, project)
         # Health checks need no role, and are answered even if the API is busy.
         with context.worker() if route.role else nullcontext():
+            check_preconditions(context, route, request, routes)
             answer = _handle(app, route, request, context, token)
         if not isinstance(answer, Response):
             return make_response(answer)

@@ -4,13 +4,16 @@ The ETag of a definition begins with its revision. A change passes that to the s
 that has started since the definition was read does not fail the change, although it has changed the rest of the ETag.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
+from werkzeug.datastructures import Headers, MultiDict
 from werkzeug.http import parse_etags
 
 from stage4_api.api.problems import BAD_HEADER, PRECONDITION_FAILED, Problem
-from stage4_api.api.routes import Request, Route
+from stage4_api.api.requests import parse_query
+from stage4_api.api.routes import Context, Reply, Request, Route, etag_of_reply
 
 IF_MATCH = {"If-Match": "an ETag; if the definition has changed since, the answer is 412"}
 PRECONDITIONS = IF_MATCH | {"If-None-Match": "*: only create it; if it exists, the answer is 412"}
@@ -20,8 +23,8 @@ _STALE = "-1"
 """A revision that no definition has."""
 
 
-def refuse_unsupported(route: Route, request: Request) -> None:
-    """Raise Problem if the route would ignore a condition that may be false."""
+def check_preconditions(context: Context, route: Route, request: Request, routes: Sequence[Route]) -> None:
+    """Raise Problem if the route's handler would ignore a condition that may be false."""
     # Senders of webhooks and health checks choose their own headers.
     if "If-Match" in route.headers or not route.role:
         return
@@ -29,7 +32,9 @@ def refuse_unsupported(route: Route, request: Request) -> None:
     # `*` asks that the target exists. Except for PUT, a missing one is answered with 404 anyway.
     is_implied = if_match == "*" and route.method != "PUT"
     if if_match and not is_implied and not route.has_etag:
-        raise _unsupported("If-Match")
+        etag = _etag_of_target(context, route, request, routes)
+        if not parse_etags(if_match).contains_weak(etag):
+            raise Problem(PRECONDITION_FAILED, "If-Match: the target has another ETag now; nothing was changed")
     # A POST replaces nothing, and a GET may always send the whole answer.
     if request.headers.get("If-None-Match") and route.method not in ("GET", "POST"):
         raise _unsupported("If-None-Match")
@@ -64,6 +69,19 @@ def conflict(request: Request, problem: Problem) -> Problem:
     return problem
 
 
+def _etag_of_target(context: Context, route: Route, request: Request, routes: Sequence[Route]) -> str:
+    """Read what a route changes, like /tasks/{taskId} for /tasks/{taskId}/retry. Raises Problem."""
+    paths = (route.path, route.path.rpartition("/")[0])
+    for reader in routes:
+        is_target = reader.has_etag and reader.path in paths and reader.parameters == route.parameters
+        if is_target and route.role and reader.role and route.role.covers(reader.role):
+            query = parse_query(reader.query, MultiDict())
+            reply = reader.handler(context, replace(request, query=query, body=None, headers=Headers()))
+            if isinstance(reply, Reply):
+                return etag_of_reply(reply)
+    raise _unsupported("If-Match")
+
+
 def _matches(header: str, revision: str) -> bool:
     if revision == _MISSING:
         return False
@@ -73,8 +91,4 @@ def _matches(header: str, revision: str) -> bool:
 
 
 def _unsupported(name: str) -> Problem:
-    detail = (
-        f"{name}: this route can't check it, so nothing was done. Leave out the header; "
-        "it guards only PUT and DELETE of jobs, schedules and calendars"
-    )
-    return Problem(BAD_HEADER, detail)
+    return Problem(BAD_HEADER, f"{name}: this route can't check it, so nothing was done. Leave out the header")

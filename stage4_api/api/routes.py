@@ -375,6 +375,11 @@ def make_response(reply: Reply) -> Response:
     return response
 
 
+def etag_of_reply(reply: Reply) -> str:
+    """Return the ETag that a GET sends with this reply. Internal."""
+    return _revision_prefix(reply) + etag_of(encode_json(reply.document))
+
+
 def _revision_prefix(reply: Reply) -> str:
     """Return how the ETag of a definition begins; '' for other documents. See preconditions.py."""
     revision = str(reply.document.get("revision")) if isinstance(reply.document, dict) else ""

@@ -138,12 +138,23 @@ def test_a_run_changes_the_document_of_a_job_but_fails_no_change(api: ApiClient)
     assert api("PUT", f"{V1}/jobs/j", {"task": OTHER}, {"If-Match": etag}).status == 200
 
 
-@pytest.mark.parametrize("header", ["If-Match", "If-None-Match"])
-def test_a_route_that_cannot_check_a_condition_names_it(api: ApiClient, header: str) -> None:
+def test_a_cancel_and_a_retry_need_the_current_etag(api: ApiClient) -> None:
     path = f"{V1}/tasks/{api.submit()}"
-    refused = api("DELETE", path, headers={header: '"a"'})
+    pending = {"If-Match": api("GET", path).headers["ETag"]}
+    assert api("DELETE", path, headers=pending).status == 200
+    assert api("POST", f"{path}/retry", headers=pending).status == 412
+    assert statuses(api) == ["CANCELLED"]
+    cancelled = {"If-Match": api("GET", path).headers["ETag"]}
+    assert api("POST", f"{path}/retry", headers=cancelled).status == 200
+
+
+def test_a_route_that_cannot_check_a_condition_names_it(api: ApiClient) -> None:
+    path = f"{V1}/tasks/{api.submit()}"
+    many = api("POST", f"{V1}/tasks:cancel", {"taskIds": ["a"]}, {"If-Match": '"a"'})
+    assert many.json["detail"].startswith("If-Match: this route can't check it")
+    refused = api("DELETE", path, headers={"If-None-Match": '"a"'})
     assert refused.code == "BAD_HEADER"
-    assert refused.json["detail"].startswith(header)
+    assert refused.json["detail"].startswith("If-None-Match")
     assert statuses(api) == ["PENDING"]
     assert api("DELETE", path, headers={"If-Match": "*"}).status == 200
 
