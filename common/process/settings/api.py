@@ -63,8 +63,9 @@ class ApiSettings:
     )
     api_threads: int = Field(32, ge=1, le=1000, description="how many requests an API process serves at once")
     api_body: ByteSize = Field(ByteSize(8_388_608), ge=1024, description="the largest request body, like 8MiB")
+    # HAProxy removes a server after three failed checks, which are 2 s apart.
     api_drain: float = Field(
-        5.0,
+        7.0,
         ge=0,
         le=600,
         description="how long a stopping API still serves requests; /readyz returns 503, so load balancers remove it",
