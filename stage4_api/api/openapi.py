@@ -7,11 +7,12 @@ from typing import Any
 from pydantic import BaseModel, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode
 
-from common.domain.parsing.coercion import widen_schema
 from common.domain.task import Submission
+from common.features.stage5.teams.projects import PROJECT_ID
 from common.moved.schemas import RENAMED_SCHEMAS
 from common.process.release import release
 from stage4_api.api import models, problems
+from stage4_api.api.client_schemas import simplify_document
 from stage4_api.api.idempotency import IDEMPOTENCY_KEY
 from stage4_api.api.problems import CONTENT_TYPE, ProblemType
 from stage4_api.api.routes import NoQuery, ResponseSpec, Route
@@ -29,11 +30,23 @@ WITH_ROLE = (
 )
 ABOUT = """The REST API of dts, a distributed task scheduler. After the answer 201 (or 200, for a repeated requestId) a
 task is stored, and will end as SUCCESS, FAILED or CANCELLED. Errors are problem documents (RFC 9457); programs compare
-their `code`."""
+their `code`. Later versions may add fields and values to answers. Durations are in seconds and sizes in bytes;
+requests may also write them like 5m and 4GiB."""
+_LICENSE = {"name": "Apache-2.0", "identifier": "Apache-2.0"}
 
 
 def openapi(routes: Sequence[Route], *, tokens: bool) -> dict[str, Any]:
     """Return the OpenAPI document for these routes. `tokens` says whether requests need a token."""
+    document = strict_openapi(routes, tokens=tokens)
+    simplify_document(document)
+    schemas = document["components"]["schemas"]
+    # Keep each renamed schema under its old name too.
+    schemas |= {old: schemas[new] | {"title": old} for old, new in RENAMED_SCHEMAS.items() if new in schemas}
+    return document
+
+
+def strict_openapi(routes: Sequence[Route], *, tokens: bool) -> dict[str, Any]:
+    """Return the document with the exact schemas of this version's models, which generators can't use. Internal."""
     definitions = _schemas(routes)
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
@@ -44,7 +57,7 @@ def openapi(routes: Sequence[Route], *, tokens: bool) -> dict[str, Any]:
         security.append({"token": []})
     return {
         "openapi": "3.1.0",
-        "info": {"title": "dts", "version": release(), "description": ABOUT, "license": {"name": "Apache-2.0"}},
+        "info": {"title": "dts", "version": release(), "description": ABOUT, "license": _LICENSE},
         "servers": [{"url": "/"}],
         "paths": paths,
         "components": {
@@ -68,7 +81,9 @@ def _operation(route: Route) -> dict[str, Any]:
         "tags": [route.tag or _tag(route.path)],
         "summary": first_sentence.partition(":")[0],
         "description": description,
-        "parameters": [*_parameters_in_path(route), *_parameters_in_query(route.query), *_parameters_in_headers(route)],
+        "parameters": _parameters(route),
+        # Java clients then take optional parameters by name, so a new one changes no method's signature.
+        "x-group-parameters": True,
         "responses": {**_answers(route), **_problems(route)},
     }
     if route.body:
@@ -88,6 +103,15 @@ def _tag(path: str) -> str:
         if f"/{tag}" in path:
             return tag
     return "service"
+
+
+def _parameters(route: Route) -> list[dict[str, Any]]:
+    parameters = [*_parameters_in_path(route), *_parameters_in_query(route.query), *_parameters_in_headers(route)]
+    has_project = any(parameter["name"] == "project" for parameter in parameters)
+    if route.role and not has_project:
+        schema = {"type": "string", "pattern": f"^(?:{PROJECT_ID.pattern})?$"}
+        parameters.append({"name": "project", "in": "query", "description": "the project to work in", "schema": schema})
+    return parameters
 
 
 def _parameters_in_path(route: Route) -> Iterable[dict[str, Any]]:
@@ -126,6 +150,8 @@ def _answer(returns: ResponseSpec) -> dict[str, Any]:
     named = {name: _header(about) for name, about in returns.headers.items()}
     if returns.model:
         schema = {"$ref": REF.format(model=returns.model.__name__)}
+    elif returns.content_type == "application/octet-stream":
+        schema = {"type": "string", "format": "binary"}
     else:
         schema = {"type": "string"}
     return {
@@ -184,10 +210,8 @@ def _schemas(routes: Sequence[Route]) -> dict[str, Any]:
             request_models.add(route.body.model)
         response_models |= {answer.model for answer in route.answers.values() if answer.model}
     query_models = {route.query for route in routes if route.query is not NoQuery}
-    bodies = {name: widen_schema(schema) for name, schema in _generate_schemas(request_models, "validation").items()}
+    bodies = _generate_schemas(request_models, "validation")
     found = _generate_schemas(query_models, "validation") | _generate_schemas(response_models, "serialization") | bodies
-    # Keep each renamed schema under its old name too.
-    found |= {old: found[new] | {"title": old} for old, new in RENAMED_SCHEMAS.items() if new in found}
     # Queries are lists of parameters, so only the schemas that they refer to are needed.
     query_names = {model.__name__ for model in query_models}
     return {name: found[name] for name in sorted(found) if name not in query_names}

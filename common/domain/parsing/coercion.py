@@ -1,7 +1,7 @@
 """Accepts the other ways to write a value that have only one meaning: 5m for 300, "2" for 2, `a` for `[a]`.
 
 The models are strict and have one form for each value, which is the one that is stored. `coerce` converts to that
-form, guided by a model's JSON schema. `widen_schema` adds the other forms to a schema, for the OpenAPI document.
+form, guided by a model's JSON schema. `widen_schema` adds the other forms to a schema, for editors of job files.
 
 An UnquotedScalar is a YAML value like 1.10 or true that keeps both its text and its value, because only its field
 decides which one is meant. `to_plain` replaces it by its value. A step is a task in a workflow.

@@ -13,10 +13,12 @@ const resolved = (schema, api) =>
 
 const kindOf = (schema) => {
   if (schema.$ref) return schema.$ref.split("/").pop();
-  if (schema.enum) return schema.enum.join(" | ");
-  if (schema.anyOf) return schema.anyOf.map(kindOf).join(" or ");
+  const values = schema.enum || schema["x-extensible-enum"];
+  if (values) return values.join(" | ");
+  const forms = schema.anyOf || schema["x-anyOf"];
+  if (forms) return forms.map(kindOf).join(" or ");
   if (schema.type === "array") return `list of ${kindOf(schema.items || {})}`;
-  return schema.const || schema.type || "any";
+  return schema.type || "any";
 };
 
 const table = (names, rows) =>
@@ -29,8 +31,7 @@ const fieldsOf = (schema, api) => {
   const needed = new Set(found.required || []);
   return Object.entries(found.properties || {}).map(([name, field]) => [
     element("code", {}, name), kindOf(field),
-    (needed.has(name) ? "needed. " : "") + (field.description || "") +
-      ("default" in field && field.default !== null ? ` Default: ${JSON.stringify(field.default)}` : ""),
+    (needed.has(name) ? "needed. " : "") + (field.description || ""),
   ]);
 };
 

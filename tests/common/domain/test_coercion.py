@@ -1,4 +1,4 @@
-"""Values with one meaning are accepted in all their forms, stored in one, and allowed by the OpenAPI document."""
+"""Values with one meaning are accepted in all their forms, stored in one, and allowed by the widened schemas."""
 
 import json
 from datetime import UTC, datetime, timedelta
@@ -8,16 +8,18 @@ import pytest
 from jsonschema_rs import is_valid
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.parsing.coercion import widen_schema
 from common.domain.task import Submission
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from stage4_api.api.app import ROUTES
-from stage4_api.api.openapi import openapi
+from stage4_api.api.openapi import strict_openapi
 
 
 @pytest.fixture(scope="module")
 def components() -> Any:
-    return openapi(ROUTES, tokens=False)["components"]
+    schemas = strict_openapi(ROUTES, tokens=False)["components"]["schemas"]
+    return {"schemas": {name: widen_schema(schema) for name, schema in schemas.items()}}
 
 
 def documented(components: Any, model: str, body: Any) -> bool:

@@ -1,5 +1,6 @@
 """Random valid and invalid requests get the answers that the OpenAPI document describes."""
 
+import json
 import os
 import re
 import subprocess
@@ -9,7 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from common.domain.parsing.coercion import widen_schema
 from stage4_api.api.app import ROUTES
+from stage4_api.api.client_schemas import schemas_in
+from stage4_api.api.openapi import strict_openapi
 from stage4_api.api.problems import KINDS
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 from tests.support.servers import USUAL, RedisServer
@@ -31,9 +35,14 @@ def test_many_requests_are_answered_as_documented(
     # Its own list lacks 414, with which the server refuses a very long parameter.
     refusals = [400, 401, 403, 404, 405, 406, 409, 414, 415, 422, 428, 429, "5xx"]
     (tmp_path / "schemathesis.toml").write_text(f"checks.negative_data_rejection.expected-statuses = {refusals}")
+    # The served document would hide undeclared fields in answers, and lacks the other spellings that requests may use.
+    document = strict_openapi(ROUTES, tokens=True)
+    schemas = document["components"]["schemas"]
+    schemas |= {name: widen_schema(schemas[name]) for name in schemas_in(document, "requestBody")}
+    (tmp_path / "openapi.json").write_text(json.dumps(document))
     found = subprocess.run(
         [
-            *(Path(sys.executable).with_name("st"), "run", f"{api.server.url}/api/v1/openapi.json"),
+            *(Path(sys.executable).with_name("st"), "run", "openapi.json", "--url", api.server.url),
             *("--header", "Authorization: Bearer s3cret", "--request-timeout", "20", "--no-color"),
             *("--phases", "fuzzing", "--max-examples", "4", "--generation-deterministic"),
             # Some rules can't be expressed in a schema, for example that a command must not be blank.
