@@ -386,6 +386,10 @@ def _keep_caller(response: Response) -> None:
 def _check_path(path: str) -> None:
     if path.startswith("//"):
         raise Problem(NOT_FOUND, "the path begins with two slashes; does the address of the API end with one?")
+    file = (request.view_args or {}).get("path", "")
+    if file and ".." not in file.split("/") and path.startswith(request.path.removesuffix(file)):
+        # Generated clients escape the slashes in a file's path. A proxy that decodes these finds the same file.
+        path = re.sub("%2[fF]", "/", path)
     if AMBIGUOUS.search(path):
         raise Problem(BAD_PATH, "it has an escaped slash or control character")
 

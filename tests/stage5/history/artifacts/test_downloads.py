@@ -66,6 +66,21 @@ def test_earlier_attempts_keep_their_files_and_unknown_things_are_not_found(syst
         assert system.app.test_client().get(f"/api/v1/tasks/a/artifacts/{path}").status_code == status
 
 
+def test_slashes_may_be_escaped_in_the_path_of_a_file_but_not_before_it(system: System) -> None:
+    def nested(folder: Path) -> None:
+        (folder / "eu").mkdir()
+        (folder / "eu/out").write_bytes(b"1")
+
+    machine = system.machine()
+    system.serve()
+    machine.ran("a", nested)
+    machine.upload()
+    get = system.app.test_client().get
+    assert get("/api/v1/tasks/a/artifacts/eu%2Fout").data == b"1"
+    for path in ("a%2Fartifacts/eu/out", "a/artifacts%2Feu/out", "a/artifacts/eu%2f%2e%2e%2fx", "a/artifacts/eu%5Cout"):
+        assert get(f"/api/v1/tasks/{path}").status_code == 400
+
+
 def test_a_damaged_or_missing_file_is_never_saved(system: System, tmp_path: Path) -> None:
     machine, client = system.machine(), system.serve()
     machine.ran("a", files(large=LARGE))
