@@ -19,6 +19,7 @@ from stage4_api.api.operation_routes import page_of, plain_route, route_for
 from stage4_api.api.problems import (
     ID_TAKEN,
     INVALID_BODY,
+    INVALID_TASK,
     INVALID_WORKFLOW,
     NOT_FINAL,
     NOT_FOUND,
@@ -226,6 +227,7 @@ list_workflows = plain_route(
     page_of("workflows"),
     named="listWorkflows",
     query=models.WorkflowListing,
+    problems=(INVALID_TASK,),  # for an invalid cursor
 )
 ROUTES = [
     route_for(
