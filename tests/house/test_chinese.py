@@ -29,7 +29,7 @@ ENGLISH = re.compile(r"[A-Za-z]+(?:,? [A-Za-z]+){3,}|\b(?:the|an?|is|are|of|to|f
 """Four words in a row, or two of which the first is one that names don't have."""
 ENGLISH_LINK = re.compile(r"(?<!\[English)\]\((?!https?:)([^)#]+)(?<!\.zh-CN)\.md(?:#[^)]*)?\)(（英文）)?")
 """A link to an English page of dts: its path without `.md`, and its mark. The switch of languages needs no mark."""
-IN_STEP = ["common/README", "docs/own-parts", "docs/reference/requirements", "docs/replay"]
+IN_STEP = ["common/README", "docs/java", "docs/own-parts", "docs/reference/requirements", "docs/replay"]
 """Pages whose translations have every row and name of the English text."""
 
 
