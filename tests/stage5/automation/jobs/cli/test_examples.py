@@ -25,7 +25,12 @@ postgres = databases.postgres
 README = (ROOT / "examples" / "README.md").read_text()
 BLOCKS = re.findall(r"^```sh\n(.*?)^```", README, flags=re.MULTILINE | re.DOTALL)
 SET_UP, RUNS, TOKEN = map(str.splitlines, BLOCKS)
-PASSWORDS = {"backup-password": "correct horse's $taple", "reports-password": "battery-7f3a9c", "build-hook": "b9c1"}
+PASSWORDS = {
+    "backup-password": "correct horse's $taple",
+    "reports-password": "battery-7f3a9c",
+    "build-hook": "b9c1",
+    "settle-token": "5e77c0de",
+}
 SHOP = """
 CREATE TABLE orders (day date, region text, product text, amount int);
 INSERT INTO orders VALUES ('2027-01-03', 'us', 'tea', 5), ('2027-01-03', 'us', 'tea', 7),
