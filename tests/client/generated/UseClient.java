@@ -1,3 +1,4 @@
+import com.google.gson.ToNumberPolicy;
 import java.nio.file.Files;
 import java.util.*;
 import okhttp3.ResponseBody;
@@ -10,6 +11,7 @@ class UseClient {
     public static void main(String[] args) throws Exception {
         var client = new ApiClient().setBasePath(System.getenv("DTS_API_URL")).setReadTimeout(120_000);
         client.setBearerToken(System.getenv("DTS_API_TOKEN"));
+        JSON.setGson(JSON.getGson().newBuilder().setObjectToNumberStrategy(ToNumberPolicy.BIG_DECIMAL).create());
         var tasks = new TasksApi(client);
         var seen = new TreeMap<String, Object>();
 
@@ -25,11 +27,12 @@ class UseClient {
         Files.delete(file);
 
         var condition = new Condition().from("region").putAdditionalProperty("equals", "eu");
-        var call = new HttpCall().url(client.getBasePath() + "/healthz").json(Map.of("shops", List.of(1, 2)));
+        var call = new HttpCall().url(client.getBasePath() + "/healthz").json(Map.of("shops", List.of(1, Long.MAX_VALUE)));
         var step = new JobWorkflowTask().http(call).onlyIf(condition);
         var job = new Job().putParamsItem("region", new Parameter()).workflow(new JobWorkflow().putTasksItem("a", step));
         var jobs = new JobsApi(client);
         jobs.putJob("from-java", job).execute();
+        seen.put("exact numbers", jobs.getJob("from-java").execute().toJson().contains("[1," + Long.MAX_VALUE + "]"));
         jobs.runJob("from-java").jobRunRequest(new JobRunRequest().putParamsItem("region", "us")).execute();
 
         // The client throws if an answer differs from the document.

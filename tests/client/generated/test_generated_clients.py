@@ -126,11 +126,12 @@ def test_the_java_client_sends_and_reads_the_right_values(built: Billing, tmp_pa
         "memory": 4 * 2**30,
         "tasks in the project": 1,
         "artifact": bytes(range(256)).hex(),
+        "exact numbers": True,
         "new field": "x",
         "new value": "FROZEN",
     }
     assert built.ask_dts("GET", "/jobs/from-java")["workflow"]["tasks"]["a"] == {
-        "http": {"url": f"{built.site.url}/healthz", "json": {"shops": [1, 2]}},
+        "http": {"url": f"{built.site.url}/healthz", "json": {"shops": [1, 2**63 - 1]}},
         "onlyIf": {"from": "region", "equals": "eu"},
     }
 
