@@ -12,7 +12,7 @@ from common.features.stage5.http_call import HttpCall, texts_in, values_in
 from common.features.stage5.jobs.parameter_names import variable_of
 from common.text.passwords import is_password_header
 from common.text.phrases import phrase
-from common.text.syntax.call_variables import meant_variable, parameter_in, unfilled_in, variables_in
+from common.text.syntax.call_variables import VARIABLE, meant_variable, parameter_in, unfilled_in, variables_in
 
 
 def http_mistakes(path: Path, task: TaskSpec, around: Collection[When], of_job: Collection[str]) -> Iterator[Mistake]:
@@ -38,6 +38,15 @@ def http_mistakes(path: Path, task: TaskSpec, around: Collection[When], of_job: 
     yield from _passwords(path, task.http)
 
 
+def lists_in_texts(path: Path, call: HttpCall, lists: Collection[str]) -> Iterator[Mistake]:
+    """Yield the places where a call has one of these list parameters in a text. A `body` may be JSON, and take one."""
+    english = "${} is a list, so each run would fail; send it in `json` as `{{from: {}}}`"
+    for place, text in texts_in(call):
+        for name in lists:
+            if place != ("body",) and variable_of(name) in variables_in(text):
+                yield Mistake((*path, *place), "", phrase("http.list", english, variable_of(name), name))
+
+
 def _passwords(path: Path, call: HttpCall) -> Iterator[Mistake]:
     for name, value in call.get("headers", {}).items():
         if is_password_header(name, value):
@@ -50,6 +59,9 @@ def _why_unfilled(written: str, known: Collection[str]) -> str:
         similar = get_close_matches(word.upper(), known, n=1, cutoff=0.85)
         if meant := meant_variable(word, known) or "".join(similar):
             return phrase("http.unfilled-near", "{} is sent as plain text; write `{}`", written, f"${{{meant}}}")
+    if VARIABLE.fullmatch(written):
+        english = "{} is not filled in, because the task has no such variable; add it to `secrets` or `env`"
+        return phrase("http.no-variable", english, written)
     english = "{} is sent as plain text; only $NAME is filled in, from the task's parameters, `env` and `secrets`"
     return phrase("http.unfilled", english, written)
 

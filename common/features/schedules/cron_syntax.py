@@ -146,6 +146,9 @@ def _advice(words: list[str]) -> str:
 
 
 def _without_seconds(five: list[str], *, has_year: bool) -> str:
+    if _names_both_days(five):
+        english = "Spring needs both the day and the weekday to match, but cron either; {} is each first Monday"
+        return phrase("cron.both-days", english, "0 9 * * MON#1")
     of_spring = five_fields(five, sunday=0)
     # Quartz and AWS demand a question mark. Spring allows one, but has no year.
     of_quartz = five_fields(five, sunday=1) if "?" in five else ""
@@ -154,3 +157,13 @@ def _without_seconds(five: list[str], *, has_year: bool) -> str:
         return phrase("cron.write-either", english, of_quartz, of_spring)
     expression = of_quartz or of_spring
     return expression and phrase("cron.write", "write `{}`", expression)
+
+
+def _names_both_days(five: list[str]) -> bool:
+    if {five[2], five[4]} & {"*", "?"}:
+        return False
+    try:
+        normalize_fields(five)
+    except ValueError:
+        return False
+    return True

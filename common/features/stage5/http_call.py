@@ -14,6 +14,7 @@ from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, with_co
 from typing_extensions import TypedDict
 
 from common.domain.parsing.validation import BadField, checking
+from common.features.stage5.jobs.parameter_names import variable_of
 from common.text.decoding import UNSAFE
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import VARIABLE, parameter_in
@@ -91,14 +92,40 @@ def check_parameters(call: HttpCall | None, parameters: Collection[str]) -> None
 
 def _with_known_keys(given: object) -> object:
     """The usual message for an unknown key would suggest the fields of a task."""
-    _check_keys(given, HttpCall.__annotations__)
-    if isinstance(given, dict) and given.get("expect") is not None:
+    _check_keys(given)
+    call = cast(dict[str, Any], given)
+    if call.get("expect") is not None:
         with checking("expect"):
-            _check_keys(given["expect"], HttpExpect.__annotations__)
+            _check_expect(call["expect"])
+    for name in ("url", "headers", "body"):
+        _check_no_parameters(name, call.get(name))
     return given
 
 
-def _check_keys(given: object, known: Collection[str]) -> None:
+def _check_expect(given: object) -> None:
+    if not isinstance(given, dict) or given.keys() - HttpExpect.__annotations__.keys():
+        english = "must be an object with `status` or `json`, like `expect: {{json: {{code: 200}}}}`"
+        raise BadField((), phrase("http.expect", english))
+    if isinstance(given.get("status"), str | list):
+        english = "must be one number, like 200; leave it out to accept all from 200 to 299"
+        raise BadField(("status",), phrase("http.status", english))
+
+
+def _check_no_parameters(name: str, given: object) -> None:
+    """The usual advice for an object in place of a text is to quote it, which would send it unfilled."""
+    if name == "body" and isinstance(given, dict | list) and not parameter_in(given):
+        raise BadField((name,), phrase("http.body-text", "must be a text; for an object or a list, use `json`"))
+    for path, value in values_in(given, (name,)):
+        if parameter := parameter_in(value):
+            # In `headers` itself, `from` is the name of a header.
+            if path == ("headers",):
+                continue
+            english = "{{from: NAME}} works only in `json`; here, write `${}`"
+            raise BadField(path, phrase("http.from-in-text", english, variable_of(parameter[:70])))
+
+
+def _check_keys(given: object) -> None:
+    known = HttpCall.__annotations__
     if not isinstance(given, dict):
         raise BadField((), phrase("http.object", "must be an object; its keys are {}", ", ".join(known)))
     for key in given:

@@ -8,6 +8,7 @@ from itertools import islice
 from common.domain.task import TaskSpec
 from common.features.admission.checks import MOST
 from common.features.admission.field_mistakes import label_mistakes
+from common.features.admission.http_mistakes import lists_in_texts
 from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.features.admission.variables import BASH_VARIABLES, VARIABLES, When
 from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes
@@ -60,6 +61,9 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
         own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
         yield from _of_task(path, task, [variable_of(name) for name in (*parameters, *own)])
         yield from parameter_as_code(path, task, parameters)
+        if task.http:
+            lists = [name for name, parameter in parameters.items() if parameter.type == "list" and name not in own]
+            yield from lists_in_texts((*path, "http"), task.http, lists)
         for mistake in script_mistakes(path, task, parameters):
             yield from unless_ignored(task, Kind.VARIABLE, mistake)
     yield from job_field_mistakes(definition)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import socket
 import ssl
 import sys
@@ -12,7 +13,7 @@ from http.client import IncompleteRead
 from pathlib import Path
 from typing import Any
 
-from common.text.syntax.call_variables import VARIABLE
+from common.text.syntax.call_variables import variables_in
 from dts_client.errors import BadSetting, NotConnected, Unanswered, Untrusted
 from dts_client.pool import Pool, Response
 from dts_client.proxy import proxy_advice
@@ -82,6 +83,7 @@ def _receive(call: Call, response: Response, expect: Mapping[str, Any], report: 
     headers = response.headers
     report.retry_after = seconds_to_wait(headers.get("retry-after", ""), date=headers.get("date", ""))
     if error := status_error(response.status, expect.get("status")):
+        _print_location(call, headers.get("location", ""))
         with suppress(CallFailed, Unanswered):
             print_body(response, sys.stdout)
         raise CallFailed(error)
@@ -113,11 +115,21 @@ def _write_value(body: Body, returns: str) -> None:
     Path(os.environ["TASK_RETURN"]).write_bytes(body.text.encode())
 
 
+def _print_location(call: Call, location: str) -> None:
+    """Print where a redirect leads, without the parts that can hold a session or a password."""
+    target = re.split("[?;#]", location)[0]
+    if target and "@" not in target and not _has_secret_url(call):
+        sys.stdout.write(f"Location: {target}\n")
+
+
+def _has_secret_url(call: Call) -> bool:
+    """The agent masks a secret URL, but not its host or path alone."""
+    return any(name in call.secret_variables for name in variables_in(call.http["url"]))
+
+
 def _name_of_server(call: Call, origin: str) -> str:
-    """The agent masks a secret URL, but not its host alone."""
-    for found in VARIABLE.finditer(call.http["url"]):
-        if (found[1] or found[2]) in call.secret_variables and origin not in call.http["url"]:
-            return "the URL's host"
+    if _has_secret_url(call) and origin not in call.http["url"]:
+        return "the URL's host"
     return origin
 
 

@@ -47,7 +47,7 @@ def check_body(response: Response, body: Body, expect: Mapping[str, Any]) -> str
     if "json" in expect:
         _check_json(expect["json"], document, body)
         return ""
-    if not expect and (sign := next(_signs_of_failure(document), "")):
+    if response.status < 300 and (sign := next(_signs_of_failure(document), "")):
         return f"the answer has {sign}, which looks like a failure. Say in `expect.json` what a good answer contains"
     if not expect and response.status == 202:
         return "HTTP 202 means that the work is not done yet. If that is enough, set `expect: {status: 202}`"
@@ -60,7 +60,7 @@ def _check_json(expected: Any, document: Any, body: Body) -> None:
     if document is _NOT_JSON:
         raise CallFailed(f"`expect.json` can't be checked: the answer {body.problem or 'is not JSON'}")
     if difference := next(_differences(expected, document, ""), ""):
-        raise CallFailed(difference)
+        raise CallFailed(f"{difference}. The answer {body.problem}" if body.problem else difference)
 
 
 def _begins_as_json(response: Response, body: Body) -> bool:

@@ -41,6 +41,7 @@ SUCCESSES: dict[str, tuple[bytes, dict[str, Any], str, str]] = {
     "more keys": (head(JSON) + b'{"code":200,"n":1}', CODE, '{"code":200,"n":1}', ""),
     "redirect": (whole(status=302), {"status": 302}, "", ""),
     "login": (whole(b'{"code":401}'), {}, '{"code":401}', '"code": 401, which looks like a failure'),
+    "only a status": (whole(b'{"code":401}'), {"status": 200}, '{"code":401}', "looks like a failure"),
     "no end mark": (head() + b"do", {}, "do", "it may be cut"),
 }
 
@@ -64,6 +65,13 @@ def test_a_good_answer_is_the_output_and_the_value(case: str, call: Caller, app:
     assert result.status is Status.SUCCESS, (result.error, attempt.log)
     assert result.returned == attempt.log == text
     assert [warning in found.message for found in result.warnings] == ([True] if warning else [])
+
+
+def test_a_redirect_shows_its_target_without_the_session(call: Caller, app: Application) -> None:
+    app.answers(whole(b"", "Location: /login;jsessionid=1?key=2", status=302))
+    attempt = call({"url": app.url})
+    assert attempt.result().status is Status.FAILED
+    assert attempt.log.startswith("Location: /login\n")
 
 
 def test_an_answer_that_is_no_value_does_not_repeat_the_work(call: Caller, app: Application) -> None:
