@@ -9,7 +9,7 @@ import pytest
 from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.jobs.console.editor import EXAMPLE
 from stage5_ops.automation.jobs.operations import StoreJobs
-from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put, start
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
 HOOK = {"url": "https://example.org/hook/s3cret-path", "headers": {"Authorization": "s3cret-header"}}
@@ -234,3 +234,11 @@ def test_deleting_a_job_names_the_run_that_goes_on(browser: Browser, backend: Co
     put(backend, "tidy", {**PLAIN, "schedule": {"cron": "@yearly"}})
     browser.post("/schedules/tidy/run")
     assert "dts cancel tidy#1" in browser.followed(browser.post("/jobs/tidy/delete", revision="1")).text
+
+
+def test_a_removed_job_keeps_the_page_with_its_runs(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "tidy", PLAIN)
+    run_id = start(backend, "tidy")
+    browser.post("/jobs/tidy/delete", revision="1")
+    assert not stored(backend, "tidy")
+    assert run_id in browser.get("/jobs/tidy").text
