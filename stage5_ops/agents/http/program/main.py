@@ -34,7 +34,7 @@ from stage5_ops.agents.http.program.messages import (
 )
 from stage5_ops.agents.http.program.request import build_request
 from stage5_ops.agents.http.program.variables import Variables
-from stage5_ops.agents.http.program.verdict import check_body, status_error, status_text
+from stage5_ops.agents.http.program.verdict import check_body, message_in, status_error, status_text
 
 CONNECT_WITHIN = 30.0
 
@@ -85,7 +85,7 @@ def _receive(call: Call, response: Response, expect: Mapping[str, Any], report: 
     if error := status_error(response.status, expect.get("status")):
         _print_location(call, headers.get("location", ""))
         with suppress(CallFailed, Unanswered):
-            print_body(response, sys.stdout)
+            error += message_in(print_body(response, sys.stdout))
         raise CallFailed(error)
     try:
         body = print_body(response, sys.stdout)

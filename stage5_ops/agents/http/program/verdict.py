@@ -13,6 +13,7 @@ from stage5_ops.agents.http.program.messages import MAY_GO_ON, CallFailed
 _CODES = ("code", "errcode", "errorCode", "errno", "statusCode")
 _GOOD_CODES = ("", "ok", "success")
 _FLAGS = ("success", "ok")
+_MESSAGES = ("msg", "message", "errmsg", "detail")
 _NOT_JSON = object()
 
 
@@ -56,11 +57,24 @@ def check_body(response: Response, body: Body, expect: Mapping[str, Any]) -> str
     return ""
 
 
+def message_in(body: Body) -> str:
+    """Return the application's own explanation as the end of an error, or ''."""
+    try:
+        document = parse_json(body.text)
+    except ValueError:
+        return ""
+    for key in _MESSAGES:
+        if isinstance(document, dict) and document.get(key):
+            return f". Its `{key}` is {_shown(document[key])}"
+    return ""
+
+
 def _check_json(expected: Any, document: Any, body: Body) -> None:
     if document is _NOT_JSON:
         raise CallFailed(f"`expect.json` can't be checked: the answer {body.problem or 'is not JSON'}")
     if difference := next(_differences(expected, document, ""), ""):
-        raise CallFailed(f"{difference}. The answer {body.problem}" if body.problem else difference)
+        cause = f". The answer {body.problem}" if body.problem else message_in(body)
+        raise CallFailed(difference + cause)
 
 
 def _begins_as_json(response: Response, body: Body) -> bool:

@@ -29,6 +29,8 @@ FAILURES: dict[str, tuple[bytes, dict[str, Any], str]] = {
     "upgrade": (head(status=101), {}, "another protocol"),
     "redirect": (whole(b"", "Location: /login", status=302), {}, "Redirects are not followed"),
     "login": (whole(b'{"code":401}'), CODE, "HTTP 200 OK, but the answer's `code` is 401; expected 200"),
+    "message": (whole(b'{"code":500,"msg":"locked"}'), CODE, 'expected 200. Its `msg` is "locked"'),
+    "status and message": (whole(b'{"message":"locked"}', status=409), {}, 'Conflict. Its `message` is "locked"'),
     "page": (whole(b"<html>"), CODE, "the answer is not JSON"),
     "1 for true": (whole(b'{"a":[{"b":1}]}'), {"json": {"a": [{"b": True}]}}, "`a[0].b` is 1; expected true"),
 }
