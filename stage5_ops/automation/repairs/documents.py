@@ -1,0 +1,90 @@
+"""The JSON of repairs. Internal.
+
+The operations of `StoreRepairs` (operations.py) return it:
+
+    plan_repair(jobs: Sequence[str] = (), runs: Sequence[RunId] = ()) -> RepairPlan    with neither: all open work
+    start_repair(keys: Sequence[str], one_at_a_time: bool, by: str) -> Repair
+    repair(repair_id: str) -> Repair | None
+    repairs() -> list[RepairSummary]                                                   the newest first
+    stop_repair(repair_id: str, by: str) -> Repair | None
+"""
+
+from typing import Any, Literal, TypedDict
+
+from dts_client.run_names import RunId
+
+ItemState = Literal["waiting", "running", "succeeded", "failed", "skipped"]
+RepairState = Literal["running", "ended", "stopped"]
+
+
+class RepairReason(TypedDict):
+    """Why work waits or is left out. `text` is a phrase, so the console can translate it."""
+
+    code: str
+    text: str
+
+
+class RepairWork(TypedDict):
+    """A piece of open work, with its failed run."""
+
+    jobId: str
+    params: dict[str, Any]
+    plannedAt: str | None
+    run: RunId | None
+    number: int | None
+    """The number of that run."""
+
+
+class PlannedWork(RepairWork):
+    """Work that a repair will run."""
+
+    key: str
+    """Names this failure of this work, for `start_repair`. It has no blanks."""
+    followers: list[str]
+    """The jobs that its success will start, directly or through each other."""
+    notes: list[str]
+    """What the person should know first, as phrases. For example, that the job was changed since."""
+
+
+class LeftOutWork(RepairWork):
+    """Work that a repair will not run."""
+
+    reason: RepairReason
+
+
+class RepairPlan(TypedDict):
+    """What a repair would do now."""
+
+    runs: list[PlannedWork]
+    """In the order in which they start."""
+    leftOut: list[LeftOutWork]
+    more: int
+    """How much further open work does not fit into one repair."""
+
+
+class RepairItem(RepairWork):
+    """Work in a repair that was started."""
+
+    state: ItemState
+    reason: RepairReason | None
+    """Why it waits, or was skipped."""
+
+
+class RepairSummary(TypedDict):
+    """A repair and its progress."""
+
+    repairId: str
+    state: RepairState
+    oneAtATime: bool
+    createdAt: str
+    createdBy: str
+    finishedAt: str | None
+    stoppedBy: str | None
+    counts: dict[ItemState, int]
+    """How many of its items have each state; also 0."""
+
+
+class Repair(RepairSummary):
+    """A repair with its work, in order."""
+
+    items: list[RepairItem]
