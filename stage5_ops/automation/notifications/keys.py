@@ -14,7 +14,10 @@ KEYS = {
     "notifications:sending": ("set", "the projects that have queues"),
     "notifications:all": ("zset", "ids of all notifications, by when they were created (ms)"),
     "notifications:of:<id>": ("zset", "the same for those of a project; expires"),
-    "notifications:chat:<id>": ("hash", "when a chat got its last messages, by the digest of its URL; expires"),
+    "notifications:chat:<id>": (
+        "hash",
+        "when a chat or mailbox got its last messages, by the digest of its URL; expires",
+    ),
     "notifications:reminded": ("hash", "for each project, when its receivers were last reminded of failing jobs"),
     "notification:<id>": ("hash", "a notification: where it goes, what it says, its tries; expires"),
 }

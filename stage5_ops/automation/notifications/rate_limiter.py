@@ -1,25 +1,26 @@
 """ChatRateLimiter: keeps all task-managers together below the rate of each chat, and combines bursts. Internal."""
 
-import re
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from hashlib import sha256
 from math import ceil
 from typing import Any
 from urllib.parse import urlsplit
 
+from common.features.notifications.receivers import MAIL
+from stage5_ops.automation.notifications.delivery.summaries import summarize
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
-from stage5_ops.automation.notifications.store import ChatRate, NotificationStore, StoredNotification, project_in
-from stage5_ops.automation.notifications.streaks import RUN, TEST
+from stage5_ops.automation.notifications.store import ChatRate, NotificationStore, project_in
+from stage5_ops.automation.notifications.streaks import TEST
 
 USUAL_RATE = ChatRate(limit=18, period=60.0, burst=5, refill=15.0)
 """DingTalk, WeCom and Telegram take 20 a minute. Two are left for `store-down`, which is sent without the store."""
 TEAMS_RATE = ChatRate(limit=23, period=300.0, burst=5, refill=45.0)
 """All workflows that use one connection to Teams post 25 cards in five minutes."""
-NAMED = 10
-"""How many further messages a combined one names."""
-STATES = ("failed", "recovered", "succeeded", "problem", "resolved")
-"""Each of these events outdates the earlier ones about its subject."""
+MAIL_RATE = USUAL_RATE._replace(limit=0)
+PAUSES = (300.0, 900.0)
+"""The failures of an outage come minutes apart, which is far below any rate. See ChatRate.pauses."""
+OF_OUTAGE = ("failed", "recovered", "warning", "late", "missed")
+"""The events that get these pauses. A job that reports each success would make a burst last for ever."""
 
 
 class Postponed(NotSent):
@@ -27,14 +28,16 @@ class Postponed(NotSent):
 
 
 class ChatRateLimiter:
-    """Thread-safe. Problems have their own lane, so a burst of failures neither delays nor hides them."""
+    """Thread-safe. Problems and approvals have their own lanes, so failures neither delay nor hide them."""
 
     def __init__(self, store: NotificationStore, by: str) -> None:
         self._store, self._by = store, by
 
     def admit(self, notification_id: str, form: str, url: str, body: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the message to send to this chat now. Raises Postponed, NotSent for a test, and Unavailable."""
-        lane = "" if body["type"] == TEST else "problems" if body["type"].startswith("system.") else "runs"
+        """Return the message for this chat or mailbox. Raises Postponed, NotSent for a test, and Unavailable."""
+        lane = _lane_of(body["type"])
+        if form == MAIL and lane != "runs":
+            return body
         if lane and (project := project_in(body)):
             # Projects that share a chat get no combined message together.
             lane = f"{lane}:{project}"
@@ -45,33 +48,24 @@ class ChatRateLimiter:
                 sha256(urlsplit(url).netloc.lower().removesuffix(":443").encode()).hexdigest()[:32],
                 lane and f"{lane}:{chat}",
             )
-        rate = TEAMS_RATE if form == "teams" else USUAL_RATE
+        rate = {"teams": TEAMS_RATE, MAIL: MAIL_RATE}.get(form, USUAL_RATE)
+        if body["type"].partition(".")[2] in OF_OUTAGE:
+            rate = rate._replace(pauses=PAUSES)
         if wait := self._store.take_turn(notification_id, chat, lane, rate, self._by):
             why = f"the chat's rate limit is reached; try again in {ceil(wait)} s"
             raise Postponed(why, again_after=wait) if lane else NotSent(why)
-        if not (others := self._store.combined_with(notification_id)):
-            return body
-        return {**body, "combined": {"count": len(others), "named": _named(body, others)}}
+        others = self._store.combined_with(notification_id)
+        summary = summarize([body, *(other.body for other in others)], form)
+        count = summary["combined"]["count"] if "combined" in summary else 0
+        if count < len(others):
+            ids = [other.notification_id for other in others]
+            self._store.shorten_summary(notification_id, ids[:count], ids[count:], self._by)
+        return summary
 
 
-def _named(first: Mapping[str, Any], others: Sequence[StoredNotification]) -> list[Mapping[str, Any]]:
-    """Choose the messages that a combined one names. None of them is outdated by another."""
-    latest = {_subject(other.body) or other.notification_id: other for other in others}
-    counts, own = Counter(other.event for other in others), latest.get(_subject(first))
-    # Rare events come early, like a request for approval among a hundred failures.
-    chosen = sorted(latest.values(), key=lambda other: (other is not own, counts[other.event]))[:NAMED]
-    return [other.body for other in others if other in chosen]
-
-
-def _subject(body: Mapping[str, Any]) -> str:
-    """Return whose state a message reports; '' if it reports none. The runs of a schedule or job are one subject."""
-    kind, _, event = body["type"].partition(".")
-    data = body["data"]
-    if event not in STATES:
+def _lane_of(event: str) -> str:
+    if event == TEST:
         return ""
-    about: str = data.get("problemId") or data.get(f"{kind}Id", "")
-    if data.get("newestStatus"):
-        return about
-    if data.get("run") and not RUN.fullmatch(about):
-        return re.sub(r"#\d+", "", data["run"])
-    return RUN.sub(r"\1\3", about)
+    if event.startswith("system."):
+        return "problems"
+    return "approvals" if event.endswith(".approval") else "runs"

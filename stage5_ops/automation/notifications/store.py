@@ -29,7 +29,7 @@ TRIED_FOR = 86_400.0
 
 
 class ChatRate(NamedTuple):
-    """A chat gets at most `limit` messages in `period` seconds. Internal.
+    """A chat gets at most `limit` messages in `period` seconds; 0 is no limit. Internal.
 
     Each lane sends `burst` single messages, and after those one combined message every `refill` seconds.
     """
@@ -38,6 +38,8 @@ class ChatRate(NamedTuple):
     period: float
     burst: int
     refill: float
+    pauses: tuple[float, ...] = ()
+    """The seconds between the further summaries of a burst. The last one repeats, and so much silence ends a burst."""
 
 
 class FailureCounter(NamedTuple):
@@ -214,7 +216,13 @@ class NotificationStore:
         """Return 0 if a notification may be sent to its chat now, and otherwise the seconds to wait. Internal."""
         keys = [self._keys.chat_prefix + chat, self._keys.notification_prefix]
         args: list[Any] = [notification_id, lane, rate.burst, milliseconds(rate.refill)]
-        return float(self._scripts.call("take_turn", by, keys, [*args, rate.limit, milliseconds(rate.period)])) / 1000
+        args += [rate.limit, milliseconds(rate.period), *map(milliseconds, rate.pauses)]
+        return float(self._scripts.call("take_turn", by, keys, args)) / 1000
+
+    def shorten_summary(self, notification_id: str, kept: Sequence[str], left_out: Sequence[str], by: str) -> None:
+        """Let a notification report only some of those that `combined_with` has returned. Internal."""
+        args = [notification_id, " ".join([notification_id, *kept]), " ".join(left_out)]
+        self._scripts.call("shorten_summary", by, [], args)
 
     def combined_with(self, notification_id: str) -> list[StoredNotification]:
         """Return the waiting notifications that this one reports, too, in the order of their queues. Internal."""

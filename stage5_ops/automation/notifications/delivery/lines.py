@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -17,11 +17,15 @@ LONGEST = 300
 LONGEST_OWN = 1500
 """The same for the sentences and lists of a problem."""
 LONGEST_NAMED = 120
-"""The same for each further message that a combined one names."""
+"""The same for parameters and titles in a summary."""
 MOST_WARNINGS = 10
 ZERO_WIDTH_SPACE = "\u200b"
 """An invisible character. After @ and < it keeps a chat from reading a name as a mention."""
 _ENDS = ("failed", "recovered", "missed", "succeeded", "warning")
+_GROUPED = (*_ENDS, "late")
+"""A summary lists the runs with these events by their cause."""
+_TIME = re.compile(r"\d{4}[-/]\d\d[-/]\d\d|(?<![\d.])\d\d:\d\d(:\d\d([.,]\d+)?)?(?!\d)")
+"""Causes that differ only in these parts of a log line are the same."""
 _DETAILS = {
     "late": ("job", "name", "dueAt", "lateAt", "finishedAt", "status", "agent", "unfinished", "reason"),
     "approval": ("job", "name", "params", "startedBy", "role", "expiresAt"),
@@ -84,15 +88,74 @@ def translated_body(value: Any, language: str) -> Any:
 def message_lines(body: Mapping[str, Any], language: str = "en") -> list[str]:
     """Return the message as lines of plain text for people. The first one says what has happened."""
     title, *rows = _own_lines(body, language)
-    if combined := body.get("combined"):
-        words = _words(language)
-        # The count is in the title, because chats cut long messages.
-        title = words.texts["title.combined"].format(title=title, n=combined["count"])
-        rows.append(words.command(f"dts notify list --limit {combined['count'] + 50}", "all"))
-        for other in combined["named"]:
-            parts = (_own_lines(other, language)[0].removeprefix("dts: "), other["data"].get("lastLine"))
-            rows.append(TaskText(words.row("also", ": ".join(filter(None, parts)), LONGEST_NAMED)))
-    return [title, *rows]
+    combined = body.get("combined")
+    if not combined:
+        return [title, *rows]
+    words = _words(language)
+    named = combined["named"]
+    if _event(body) in _ENDS:
+        rows = []
+        named = [body, *named] if combined.get("current") else named
+    return [
+        words.texts["title.combined"].format(title=title, n=combined["count"]),
+        *rows,
+        *map(TaskText, _summary_lines(named, language)),
+        words.command(f"dts notify list --limit {combined['count'] + 50}", "all"),
+    ]
+
+
+def handler_warnings(body: Mapping[str, Any]) -> str:
+    """Return the sentences that follow the failed steps in a workflow's error, like that about a skipped rollback."""
+    return str(body["data"].get("error", "")).partition(". ")[2] if body["type"] == "workflow.failed" else ""
+
+
+def _event(body: Mapping[str, Any]) -> str:
+    return str(body["type"]).partition(".")[2]
+
+
+def _summary_lines(bodies: Sequence[Mapping[str, Any]], language: str) -> Iterator[str]:
+    """Yield a row of names for each event and cause, with that cause below it."""
+    words = _words(language)
+    groups: dict[tuple[str, ...], list[Mapping[str, Any]]] = {}
+    for body in translated_body(list(bodies), language):
+        if _event(body) in _GROUPED:
+            cause = _TIME.sub("", _short_cause(body))
+            groups.setdefault((_event(body), cause, *_remarks(words, body)), []).append(body)
+        else:
+            yield words.row("also", _own_lines(body, language)[0].removeprefix("dts: "), LONGEST_NAMED)
+    for (event, _, *remarks), group in groups.items():
+        names = ", ".join(dict.fromkeys(map(_short_name, group)))
+        yield words.texts["row"].format(label=words.texts[f"summary.{event}"], value=names)
+        if cause := _short_cause(group[0]):
+            yield "  " + words.row("error" if event == "failed" else "reason", cause)
+        yield from (f"  {remark}" for remark in remarks)
+
+
+def _short_name(body: Mapping[str, Any]) -> str:
+    data = body["data"]
+    kind = body["type"].partition(".")[0]
+    name = _titled(_run_title(data) or data.get("schedule") or data.get(f"{kind}Id", ""), data)
+    return f"{name} / {_plain(data['failedStep'], LONGEST_NAMED)}" if data.get("failedStep") else name
+
+
+def _short_cause(body: Mapping[str, Any]) -> str:
+    data = body["data"]
+    if _event(body) == "failed":
+        return ": ".join(filter(None, (data.get("stepError") or data.get("error"), data.get("lastLine"))))
+    return str(data.get("reason", "")) if _event(body) in ("late", "missed") else ""
+
+
+def _remarks(words: _Words, body: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the rows without which a name in a summary would mislead."""
+    data = body["data"]
+    if params := data.get("differingParams"):
+        yield words.row("params", params, LONGEST_NAMED)
+    if newest := data.get("newestStatus"):
+        yield words.row("newestStatus", words.texts[f"newest.{newest}"])
+    if handlers := handler_warnings(body):
+        yield words.row("warning", handlers, LONGEST_OWN)
+    for warning in data.get("warnings", ())[:MOST_WARNINGS]:
+        yield words.row("warning", warning["message"])
 
 
 def _own_lines(body: Mapping[str, Any], language: str) -> list[str]:

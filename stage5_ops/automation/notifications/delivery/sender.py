@@ -63,7 +63,7 @@ class NotificationSender:
     ) -> None:
         """`environ` has the proxies; by default it is that of this process. `reveal` is for `secret:NAME`.
 
-        Without `admit`, messages are sent to chats at any rate.
+        Without `admit`, messages are sent at any rate, and without summaries.
         """
         self._admit = admit
         self._reveal, self._console, self._language = reveal, settings.console_url, settings.notify_language
@@ -210,6 +210,8 @@ class NotificationSender:
         if urlsplit(url).scheme == MAIL:
             if self._mail is None:
                 raise NotSent(NO_MAIL_SERVER)
+            if self._admit:
+                body = self._admit(webhook_id, MAIL, url, body)
             lines = message_lines(body, self._language) + ([body["url"]] if "url" in body else [])
             lines = [unlinked(line) if isinstance(line, TaskText) else line for line in lines]
             return self._mail.send(url.partition(":")[2], webhook_id, lines, now, self._within)

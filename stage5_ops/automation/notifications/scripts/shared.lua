@@ -14,9 +14,9 @@ end
 
 -- Returns what the notifications of one queue have in common. The right to use a secret depends on the job.
 -- Runs must not delay problems, a hold must not keep back its own message, and a test waits for nothing.
-local function receiver_of(id, project)
+local function receiver_of(id, project, lane)
   local event, about, url, default, headers, job = hmget(prefix .. id, 'event', 'about', 'url', 'default', 'headers', 'job')
-  local lane = event == 'test' and id or 'runs'
+  lane = event == 'test' and id or lane
   if string.find(event or '', '^system%.') then
     lane = about == 'on-hold' and about or 'problems'
   end
@@ -30,8 +30,22 @@ local function turn_of(id, at)
   return is_urgent and tonumber(at) <= Time.now and 0 or at
 end
 
+local function is_approval(id)
+  return string.find(hmget(prefix .. id, 'event') or '', '%.approval$')
+end
+
+local function waits_for_summary(receiver)
+  local queue = hmget(names, receiver)
+  local first = queue and redis.call('LINDEX', queue_key(queue), 0)
+  return first and hmget(prefix .. first, 'awaitsSummary')
+end
+
 local function append(id, project, due_at)
-  local receiver = receiver_of(id, project)
+  local receiver = receiver_of(id, project, 'runs')
+  -- Webhooks get no summaries, so they get approvals in order with the other events.
+  if is_approval(id) and waits_for_summary(receiver) then
+    receiver = receiver_of(id, project, 'approvals')
+  end
   local queue = hmget(names, receiver) or id
   redis.call('HSET', prefix .. id, 'queue', queue)
   if redis.call('RPUSH', queue_key(queue), id) == 1 then
@@ -44,6 +58,21 @@ local function append(id, project, due_at)
   end
   if due_at then
     redis.call('ZADD', timers_key(project), 'LT', due_at, queue)
+  end
+end
+
+-- Marks the first notification of a queue as waiting for a summary. The approvals among the `most` behind it, and all
+-- later ones, get a queue of their own.
+local function let_approvals_pass(id, most)
+  local queue, project = hmget(prefix .. id, 'queue', 'project')
+  if not queue or is_approval(id) or redis.call('HSETNX', prefix .. id, 'awaitsSummary', 1) == 0 then
+    return
+  end
+  for _, other in ipairs(redis.call('LRANGE', queue_key(queue), 1, most)) do
+    if is_approval(other) then
+      redis.call('LREM', queue_key(queue), 1, other)
+      append(other, project or 'default', Time.now_text)
+    end
   end
 end
 
@@ -85,4 +114,11 @@ local function advance(queue, project)
   end
 end
 
-return { prefix = prefix, queue_key = queue_key, timers_key = timers_key, enqueue_new = enqueue_new, advance = advance }
+return {
+  prefix = prefix,
+  queue_key = queue_key,
+  timers_key = timers_key,
+  enqueue_new = enqueue_new,
+  let_approvals_pass = let_approvals_pass,
+  advance = advance,
+}

@@ -1,48 +1,82 @@
--- take_turn: decides whether a notification may be sent to its chat now.
+-- take_turn: decides whether a notification may be sent to its chat or mailbox now.
 -- Each lane has a bucket of turns. The first notification that finds it empty waits for the next turn, and those that come
--- meanwhile are added to its field `combined`. All lanes together also keep to the chat's limit, and to one message
--- a second.
+-- meanwhile are added to its field `combined`. In a burst that lasts, it also waits for the end of a pause. All lanes
+-- together keep to the chat's limit, and to one message a second.
 -- Returns 0 to send it now; otherwise after how many ms to ask again
 local Agents = require 'lib.agents'
 local Shared = require 'shared'
 local Time = require 'lib.time'
 
 -- `lane` is '' for a test, which only keeps to the limit. A bucket holds `burst` turns, and gets another after `refill` ms.
--- The chat takes `limit` messages in `period` ms.
+-- The chat takes `limit` messages in `period` ms; a mailbox has the limit 0. `pauses` are in ms (ChatRate in store.py).
 local chat, prefix = KEYS[8], KEYS[9]
 local id, lane = ARGV[3], ARGV[4]
 local burst, refill, limit, period = tonumber(ARGV[5]), tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
+local pauses = { unpack(ARGV, 9) }
+local longest_pause = tonumber(pauses[#pauses] or 0)
 
 local GAP, OVERDUE, LONGEST_LIST, MOST_COMBINED = 1000, 5000, 27000, 1000
--- If the combined message has not arrived by then, each of its parts is tried again.
+-- If the combined message has not arrived so long after its turn, each of its parts is tried again.
 local COMBINED_FOR = 600000
 local own = prefix .. id
 
-local function wait_for_bucket()
-  local full_at, first = hmget(chat, lane .. ':fullAt', lane .. ':first')
+-- Returns how many messages the lane has sent in the present burst, and until when this one must pause.
+local function read_burst()
+  local count, last_at = hmget(chat, lane .. ':count', lane .. ':lastAt')
+  count = tonumber(count or 0)
+  last_at = tonumber(last_at or 0)
+  local created_at = Time.instant(hmget(own, 'createdAt') or '') or Time.now
+  if #pauses == 0 or last_at > Time.now or created_at - last_at >= longest_pause then
+    return 0, 0
+  end
+  -- No notification pauses twice, for example because the last summary was full or was refused.
+  if count <= burst or created_at <= last_at then
+    return count, 0
+  end
+  return count, last_at + tonumber(pauses[math.min(count - burst, #pauses)])
+end
+
+local function count_in_burst(count)
+  if #pauses > 0 and redis.call('HSETNX', own, 'counted', 1) == 1 then
+    redis.call('HSET', chat, lane .. ':count', count + 1, lane .. ':lastAt', Time.now_text)
+  end
+  if count >= burst then
+    redis.call('HSETNX', own, 'combined', '')
+  end
+end
+
+local function wait_for_turn()
+  local full_at, first, first_at = hmget(chat, lane .. ':fullAt', lane .. ':first', lane .. ':firstAt')
   -- A later time is from a clock that was wrong.
   full_at = tonumber(full_at or 0) <= Time.now + burst * refill and tonumber(full_at or 0) or 0
-  local wait = full_at - (burst - 1) * refill - Time.now
-  if first and first ~= id and wait > -OVERDUE and not Agents.on_hold() then
+  local count, paused_until = read_burst()
+  local turn_at = math.max(full_at - (burst - 1) * refill, paused_until)
+  local wait = turn_at - Time.now
+  local first_is_in_time = wait > -OVERDUE and tonumber(first_at or 0) <= turn_at
+  if first and first ~= id and first_is_in_time and not Agents.on_hold() then
     local state, combined = hmget(prefix .. first, 'state', 'combined')
     combined = (combined or '') .. ' ' .. id .. (hmget(own, 'combined') or '')
     if state == 'waiting' and #combined <= LONGEST_LIST then
       redis.call('HSET', prefix .. first, 'combined', combined)
       redis.call('HDEL', own, 'combined')
-      return COMBINED_FOR
+      return wait + COMBINED_FOR
     end
   end
   if wait > 0 then
-    redis.call('HSET', chat, lane .. ':first', id)
+    redis.call('HSET', chat, lane .. ':first', id, lane .. ':firstAt', string.format('%.0f', turn_at))
     redis.call('HSETNX', own, 'combined', '')
     return wait
   end
-  redis.call('HDEL', chat, lane .. ':first')
+  count_in_burst(count)
+  redis.call('HDEL', chat, lane .. ':first', lane .. ':firstAt')
   redis.call('HSET', chat, lane .. ':fullAt', string.format('%.0f', math.max(full_at, Time.now) + refill))
   redis.call('HSET', own, 'hasTurn', 1)
 end
 
 local function wait_for_limit()
+  if limit == 0 then
+    return
+  end
   local sent = {}
   for at in string.gmatch(hmget(chat, 'sent') or '', '%d+') do
     sent[#sent + 1] = Time.now - period < tonumber(at) and tonumber(at) <= Time.now and at or nil
@@ -54,7 +88,6 @@ local function wait_for_limit()
     return sent[#sent] + GAP - Time.now
   end
   redis.call('HSET', chat, 'sent', table.concat(sent, ' ') .. ' ' .. Time.now_text)
-  redis.call('HDEL', own, 'hasTurn')
 end
 
 -- A message that had to wait also reports those behind it, and behind each of its parts, in the order of their queues.
@@ -72,16 +105,25 @@ local function combine_queues(parts)
   redis.call('HSET', own, 'combined', ' ' .. table.concat(ids, ' '))
 end
 
-local state, has_turn, parts = hmget(own, 'state', 'hasTurn', 'combined')
+local state, has_turn = hmget(own, 'state', 'hasTurn')
 if lane ~= '' and state ~= 'waiting' then
   -- A combined message has reported it meanwhile.
   return GAP
 end
-local wait = lane ~= '' and not has_turn and wait_for_bucket() or wait_for_limit()
+local wait = lane ~= '' and not has_turn and wait_for_turn()
+if wait then
+  Shared.let_approvals_pass(id, MOST_COMBINED)
+end
+wait = wait or wait_for_limit()
 if wait and lane ~= '' then
   redis.call('HINCRBY', own, 'tries', -1)
-elseif parts and not wait then
-  combine_queues(parts)
+elseif not wait then
+  redis.call('HDEL', own, 'hasTurn')
+  local parts = hmget(own, 'combined')
+  if parts then
+    combine_queues(parts)
+  end
 end
-redis.call('PEXPIRE', chat, 2 * period)
+-- Another lane may need the hash for longer.
+redis.call('PEXPIRE', chat, math.max(2 * period, 2 * longest_pause, redis.call('PTTL', chat)))
 return wait or 0

@@ -64,10 +64,10 @@ def test_a_burst_is_combined_and_hides_no_problem_or_approval(
     chat.passes(16)
 
     *single, combined = chat.texts()
-    assert (len(single), chat.reported()) == (6, 20)
+    assert (len(single), chat.reported()) == (7, 20)
     assert "dts: db is lost\\nnext: Start it." in single[0]
-    assert "failed (and 13 more)" in combined
-    assert "also: task t0019 waits for approval" in combined
+    assert "failed (and 12 more)" in combined
+    assert "dts approve t0019" in single[-1]
     assert "@all" not in combined
     assert {(sent["state"], sent["error"]) for sent in harness.sent()} == {("sent", "")}
     assert not chat.store.any_work()
@@ -80,7 +80,7 @@ def test_a_lasting_flood_keeps_to_the_rate(
 ) -> None:
     chat, step = Chat(harness, receiver, form), period // 30
     for _ in range(45):
-        chat.add()
+        chat.add(event="succeeded")
         chat.add_problem()
         chat.passes(step, step)
     chat.passes(period, step)
@@ -134,8 +134,8 @@ def test_a_combined_message_ends_with_the_last_state(harness: NotificationHarnes
         chat.store.notice("", Outcome((), {f"n{number:02}": notification(chat.url, f"r{number}", body)}), "test")
     chat.passes(16)
     assert chat.reported() == 19
-    assert [line for line in chat.texts()[-1].split("also: ")[1:] if "failed" in line] == []
-    assert "also: " in chat.texts()[-1]
+    assert "failed: " not in chat.texts()[-1]
+    assert "works again: flaps" in chat.texts()[-1]
 
 
 def test_the_workflows_of_teams_share_one_rate(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
