@@ -33,6 +33,7 @@ local NewFiles = require 'stage5.new_files'
 local NewerRuns = require 'stage5.newer_runs'
 local Notifications = require 'stage5.notifications'
 local OldRuns = require 'stage5.old_runs'
+local OpenWork = require 'stage5.open_work'
 local Overlaps = require 'stage5.overlaps'
 local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
@@ -64,10 +65,10 @@ Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', '
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
-  'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning', 'when' }
+  'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning', 'when', 'tracked' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost', 'rates' }
 Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry', 'behind',
-  'inLineSince', 'rates' }
+  'inLineSince', 'rates', 'job', 'tracked' }
 Hooks.fields.claim = { 'stage5', 'project' }
 Hooks.fields.promote = { 'unapproved', 'unresolved', 'ancestry' }
 Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached', 'behind', 'undoesSince',
@@ -188,6 +189,9 @@ function Hooks.created.task(task, all)
   if task.job then
     Runs.on_create(task)
   end
+  if task.job or task.fired_for then
+    OpenWork.on_create(task)
+  end
   if task.lateAfter then
     Runs.watch_lateness(task, 'task:' .. task.id)
   end
@@ -215,6 +219,9 @@ end
 -- Its tasks don't exist yet.
 function Hooks.created.workflow(workflow)
   Runs.on_create_workflow(workflow)
+  if workflow.job or workflow.fired_for then
+    OpenWork.on_create_workflow(workflow)
+  end
   if Used.has_project_indexes() then
     ProjectIndexes.index_by_project(workflow.key, workflow.id, workflow.index, Time.now_text)
   end
@@ -224,6 +231,9 @@ end
 function Hooks.created.step(task, workflow)
   if workflow.submittedBy then
     Descendants.open_descendant(task.id, workflow.submittedBy)
+  end
+  if workflow.job and not task.job then
+    OpenWork.watch(task)
   end
   if workflow.follows then
     NewerRuns.warn_ahead(task)
@@ -431,6 +441,7 @@ function Hooks.started.task(task, agent_name)
   if task.job then
     NewerRuns.on_work(task.id, agent_name)
     Overlaps.on_start(task)
+    OpenWork.on_start(task)
   end
   if task.attempt ~= '1' then
     Warnings.on_later_attempt(task)
@@ -631,6 +642,9 @@ function Hooks.ended.task(task, after)
   if Status.final[after] and (task.behind or task.inLineSince) then
     RunOrder.on_end(task)
   end
+  if Status.final[after] and (task.job or task.tracked) then
+    OpenWork.on_end(task, after)
+  end
   if Status.final[after] and (task.notify or task.notifies or task.approval or task.followed) then
     Ends.on_end(task.key, task.id, after, task.notify, task.notifies, task.approval, task.followed)
   end
@@ -744,6 +758,9 @@ function Hooks.retried.task(task, call)
   if task.job then
     Overlaps.on_retry(task)
     Runs.warn_of_missing_time(task)
+  end
+  if task.job or task.tracked then
+    OpenWork.on_retry(task)
   end
   if task.itemOf then
     Items.on_item_retry(task.key, task.itemOf)

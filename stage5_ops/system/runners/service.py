@@ -47,6 +47,7 @@ _UNCHANGED = frozenset({
     "job_titles",
     "artifacts", "artifacts_of", "artifact", "artifact_data",
     "planned_runs",
+    "open_work", "done_by",
 })  # fmt: skip
 """The operations whose answers a runner gets as they are."""
 

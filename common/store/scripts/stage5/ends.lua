@@ -10,11 +10,12 @@ local Status = require 'lib.status'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
 local Warnings = require 'stage5.warnings'
+local WorkIds = require 'stage5.work_ids'
 local Workflows = require 'lib.workflows'
 
 -- Returns the status of a workflow if all its tasks have ended, as `workflow_status` does. The workflow remembers a
--- random task that has not, so that the ends of 1,000 tasks look through them about seven times.
-local function workflow_end(workflow)
+-- random task that has not, so that the ends of 1,000 tasks look through them about seven times, unless `only_read`.
+local function workflow_end(workflow, only_read)
   local key, prefix = space .. 'workflow:' .. workflow, space .. 'task:' .. workflow .. '.'
   local known = hmget(key, 'unended')
   if known and not Status.final[hmget(prefix .. known, 'status') or 'SUCCESS'] then
@@ -30,7 +31,9 @@ local function workflow_end(workflow)
     local status, cause = hmget(prefix .. name, 'status', 'cause')
     local how = status == 'CANCELLED' and string.match(cause or '', '^%l*')
     if status and not Status.final[status] then
-      redis.call('HSET', key, 'unended', name)
+      if not only_read then
+        redis.call('HSET', key, 'unended', name)
+      end
       return
     elseif status == 'FAILED' and cause ~= 'ok' or how == 'failure' then
       worst = 'FAILED'
@@ -135,7 +138,7 @@ local function on_run_end(name, status)
       redis.call('HSET', space .. 'after:ends', cause,
         cjson.encode({ job = job, params = params, startedBy = started_by, at = Time.stamp, lineage = lineage_after(run),
           untrusted = untrusted_params(run), name = number and job .. '#' .. number or nil,
-          first = hmget(run, 'followsFirst') or nil }))
+          first = hmget(run, 'followsFirst') or nil, planned = WorkIds.planned_at(name) }))
       redis.call('ZADD', space .. 'after:due', Time.now_text, cause)
     else
       left[#left + 1] = follower

@@ -34,6 +34,9 @@ local function link_run(run)
     local ended = decoded(hmget(space .. 'after:ends', run.follows))
     redis.call('HSET', run.key, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '',
       'followsFirst', ended.first or ended.name or '')
+    if ended.planned then
+      redis.call('HSET', run.key, 'plannedAt', ended.planned)
+    end
     drop_due_follower(run.follows)
   end
   local followers = redis.call('SMEMBERS', space .. 'job:' .. run.job .. ':followers')

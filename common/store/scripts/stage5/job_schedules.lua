@@ -6,6 +6,7 @@ local History = require 'lib.history'
 local ProjectLists = require 'stage5.project_lists'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local WorkRecords = require 'stage5.work_records'
 local Workflows = require 'lib.workflows'
 
 -- Removes a schedule from those that use a calendar, if it has one.
@@ -62,6 +63,7 @@ local function release_schedule(schedule, id)
   local owned, calendar = hmget(schedule, 'ownedByJob', 'calendar')
   leave_calendar(not owned and calendar, id)
   ProjectLists.index_name(id, hmget(space .. 'job:' .. id, 'revision'))
+  WorkRecords.forget(id, 'job')
   return not owned
 end
 

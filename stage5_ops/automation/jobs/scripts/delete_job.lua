@@ -3,6 +3,7 @@
 local ProjectLists = require 'stage5.project_lists'
 local Schedules = require 'lib.schedules'
 local Shared = require 'shared'
+local WorkRecords = require 'stage5.work_records'
 
 -- `seen` is the revision that the caller saw, or '' for any. `admin` is '1' if the caller is one.
 local job, revisions, jobs, deleted = unpack(KEYS, 8, 11)
@@ -34,5 +35,6 @@ Shared.index_follower(id, summary)
 redis.call('UNLINK', job, revisions)
 redis.call('SREM', jobs, id)
 Shared.drop_own_schedule(schedule, id)
+WorkRecords.forget(id, 'schedule')
 ProjectLists.index_name(id, hmget(schedule.key, 'revision'))
 return 'OK'

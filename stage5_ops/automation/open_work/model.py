@@ -1,0 +1,104 @@
+"""Open work, as operations and the REST API return it. Internal. It loads neither pydantic nor redis."""
+
+from typing import Literal, NotRequired, TypedDict
+
+from common.features.stage5.jobs.parameter_values import Value
+from stage5_ops.base.work import DATE
+
+MOST_OPEN = 1000
+"""How much open work one job keeps (common/store/scripts/stage5/work_records.lua)."""
+LONGEST_NOTE = 500
+
+OwnerKind = Literal["job", "schedule"]
+
+
+class WorkRun(TypedDict):
+    """Names a task or a workflow, which may have been archived or deleted."""
+
+    taskId: NotRequired[str]
+    workflowId: NotRequired[str]
+    number: int | None
+    name: str
+    """What people type in commands: `pay#4`, or else its id."""
+
+
+class WorkCause(TypedDict):
+    """The task of a run that failed first."""
+
+    taskId: str
+    reason: str | None
+    exitCode: int | None
+
+
+class OpenWork(TypedDict):
+    """Work that a schedule has asked for, and no run has done. The details are those of its newest failed run."""
+
+    jobId: str
+    """With the kind `schedule`, the id of a schedule without a job."""
+    kind: OwnerKind
+    workId: str
+    project: str
+    params: dict[str, Value]
+    dated: bool
+    """Whether it has a date: in a parameter, or because its command reads TASK_SCHEDULED_AT."""
+    plannedAt: str
+    schedule: str
+    run: WorkRun | None
+    failures: int
+    since: str
+    failedAt: str
+    cause: WorkCause | None
+    running: WorkRun | None
+    """An unfinished run of the same work."""
+
+
+class JobWork(TypedDict):
+    """The open work of one job. `work` has the oldest of `count`, and at least one."""
+
+    jobId: str
+    kind: OwnerKind
+    count: int
+    dropped: int
+    """How much older work is no longer listed, because the job had too much."""
+    work: list[OpenWork]
+
+
+class OpenWorkList(TypedDict):
+    """The jobs whose work has been open longest. `total` also counts the jobs beyond the limit."""
+
+    jobs: list[JobWork]
+    total: int
+
+
+class Closing(TypedDict):
+    """Who has closed work, and why."""
+
+    by: str
+    at: str
+    note: str
+
+
+class WorkState(TypedDict):
+    """What has become of some work."""
+
+    jobId: str
+    workId: str
+    dated: bool
+    open: bool
+    doneBy: WorkRun | None
+    running: WorkRun | None
+    closed: Closing | None
+
+
+class ClosedWork(TypedDict):
+    """The ids of the work that a call has closed."""
+
+    jobId: str
+    closed: list[str]
+
+
+def days_of(work: OpenWork) -> list[str]:
+    """Return the dates among its parameters, or else the planned time if that is its date."""
+    lists = (value if isinstance(value, list) else [value] for value in work["params"].values())
+    days = [str(item) for items in lists for item in items if DATE.fullmatch(str(item))]
+    return [work["plannedAt"]] if work["dated"] and not days else days

@@ -1,0 +1,48 @@
+"""The operations on open work. Internal."""
+
+from collections.abc import Sequence
+
+from common.domain.errors import InvalidJob
+from common.features.audit.recording import Audited
+from common.features.operations.declarations import From, Operations, changes, reads
+from common.features.stage5.teams.scope import scope
+from common.process.tokens import Role
+from common.text.name_patterns import matches
+from stage5_ops.automation.open_work.model import LONGEST_NOTE, ClosedWork, OpenWorkList, WorkState
+from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.base.runs import RunRef
+
+_CLOSED = Audited("job.close", lambda job_id, result: [job_id] if result["closed"] else [])
+
+
+class StoreOpenWork(Operations):
+    """The operations on open work. `patterns` are those of a runner's jobs."""
+
+    @reads(Role.VIEWER, "GET /api/v1/open-work", project=From.SCOPE)
+    def open_work(
+        self, job: str = "", limit: int = 50, per_job: int = 10, patterns: Sequence[str] | None = None
+    ) -> OpenWorkList:
+        """List the work that schedules have asked for and no run has done, with one row for each job."""
+        store = OpenWorkStore(self._store, scope())
+        job_ids = [job] if job else store.job_ids()
+        job_ids = [job_id for job_id in job_ids if patterns is None or matches(patterns, job_id)]
+        rows = store.of_jobs(job_ids[:limit], per_job)
+        return OpenWorkList(jobs=rows, total=len(rows) + len(job_ids[limit:]))
+
+    @reads(Role.VIEWER, project=From.SCOPE)
+    def done_by(self, runs: Sequence[str], patterns: Sequence[str] | None = None) -> dict[str, WorkState]:
+        """Return what has become of the work of these runs, by their `RunRef.member`; see OpenWorkStore.of_runs."""
+        states = OpenWorkStore(self._store, scope()).of_runs([RunRef.parse(run) for run in runs])
+        return {
+            ref.member: state for ref, state in states.items() if patterns is None or matches(patterns, state["jobId"])
+        }
+
+    @changes(_CLOSED, Role.OPERATOR, "POST /api/v1/open-work/close", project=From.NAME, repeatable=False)
+    def close_work(self, job_id: str, work: Sequence[str] | None, note: str, by: str) -> ClosedWork:
+        """Close the open work with these ids, or with None all of the job. Raises InvalidJob without a note."""
+        if not 0 < len(note.strip()) <= LONGEST_NOTE:
+            raise InvalidJob(f"say in a note of at most {LONGEST_NOTE} characters why this work need not run")
+        return ClosedWork(jobId=job_id, closed=OpenWorkStore(self._store).close(job_id, work, note.strip(), by))
+
+
+OPERATIONS = [StoreOpenWork]

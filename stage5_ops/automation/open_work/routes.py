@@ -1,0 +1,87 @@
+"""Open work in the REST API. Internal."""
+
+from typing import Annotated
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from common.domain.task_limits import TASK_ID_PATTERN
+from stage4_api.api.answer_models import fields_from
+from stage4_api.api.operation_routes import plain_route
+from stage4_api.api.requests import IN_DIGITS, json_body
+from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage5_ops.automation.open_work import model
+from stage5_ops.automation.open_work.operations import StoreOpenWork
+
+
+class OpenWorkListing(BaseModel):
+    """Which open work."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    job: str = Field("", pattern=r"^[A-Za-z0-9_.-]{0,200}$", description="only of this job or schedule")
+    limit: Annotated[int, IN_DIGITS] = Field(50, ge=1, le=1000, description="the most jobs to return")
+    per_job: Annotated[int, IN_DIGITS] = Field(
+        10, ge=1, le=model.MOST_OPEN, alias="perJob", description="the most work to return for each job"
+    )
+
+
+class WorkToClose(BaseModel):
+    """Open work that need not run."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    job_id: str = Field(alias="jobId", pattern=TASK_ID_PATTERN)
+    work: list[str] | None = Field(None, alias="workIds", max_length=model.MOST_OPEN, description="by default, all")
+    note: str = Field(pattern=r"\S", max_length=model.LONGEST_NOTE, description="why it need not run")
+
+
+@fields_from(model.WorkRun)
+class WorkRun(ApiModel):
+    """A task or a workflow, which may have been deleted. Commands take its `name`."""
+
+
+@fields_from(model.WorkCause)
+class WorkCause(ApiModel):
+    """The task of a run that failed first."""
+
+
+@fields_from(model.OpenWork)
+class OpenWork(ApiModel):
+    """Work that no run has done. `run` is its newest failed run, and `running` an unfinished one."""
+
+    run: WorkRun | None
+    cause: WorkCause | None
+    running: WorkRun | None
+
+
+@fields_from(model.JobWork)
+class JobWork(ApiModel):
+    """The open work of a job, the oldest first. `dropped` counts older work that exceeded the limit of 1,000."""
+
+    work: list[OpenWork]
+
+
+@fields_from(model.OpenWorkList)
+class OpenWorkList(ApiModel):
+    """The jobs whose work has been open longest. `total` also counts the jobs beyond the limit."""
+
+    jobs: list[JobWork]
+
+
+@fields_from(model.ClosedWork)
+class ClosedWork(ApiModel):
+    """The ids of the work that was open, and is closed now."""
+
+
+ROUTES = [
+    plain_route(
+        StoreOpenWork.open_work, ResponseSpec("The open work.", OpenWorkList), query=OpenWorkListing, tag="jobs"
+    ),
+    plain_route(
+        StoreOpenWork.close_work,
+        ResponseSpec("What was closed.", ClosedWork),
+        body=json_body(WorkToClose),
+        about="Close open work of a job with a note, so that no repair runs it.",
+        tag="jobs",
+    ),
+]

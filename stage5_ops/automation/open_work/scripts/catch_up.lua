@@ -1,0 +1,19 @@
+-- catch_up: records the ends of runs that processes of an earlier release have stored. Each call checks one batch.
+-- Returns OK
+local OpenWork = require 'stage5.open_work'
+
+local round = tonumber(ARGV[3]) -- It counts the calls, and so chooses the batch.
+
+local function batch_of(key, size)
+  local batches = math.max(1, math.ceil(redis.call('ZCARD', key) / size))
+  local first = round % batches * size
+  return redis.call('ZRANGE', key, first, first + size - 1)
+end
+
+for _, entry in ipairs(batch_of(space .. 'works:unfinished', 200)) do
+  OpenWork.check_entry(entry)
+end
+for _, job in ipairs(batch_of(space .. 'works:open', 10)) do
+  OpenWork.check_job(job)
+end
+return 'OK'

@@ -1,0 +1,62 @@
+"""Jobs whose schedules fire only when a test says so."""
+
+from typing import Any
+
+from common.features.schedules.admission import scheduled_run
+from common.features.schedules.decision import Decision
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.store import ScheduleChange
+from common.text.timestamps import to_seconds
+from stage5_ops.automation.jobs.flows.followers import Followers
+from stage5_ops.automation.open_work.model import OpenWork, WorkState, days_of
+from stage5_ops.automation.open_work.operations import StoreOpenWork
+from tests.stage5.automation.jobs.flows.stepped import Flows
+
+NIGHTLY = {"cron": "0 2 * * *", "timezone": "UTC", "overlap": "allow"}
+DAY = {"day": {"type": "date", "default": "today"}}
+MONDAY = "2026-06-01"
+TUESDAY = "2026-06-02"
+
+
+class Nights(Flows):
+    @property
+    def operations(self) -> StoreOpenWork:
+        return StoreOpenWork.on(self.service)
+
+    def nightly(self, job_id: str, **fields: Any) -> None:
+        task = {} if "workflow" in fields else {"task": {"content": "./work"}}
+        self.put_job({"jobId": job_id, "schedule": NIGHTLY, **task, **fields})
+
+    def fire(self, name: str, day: str, how: str = "") -> str:
+        """Start the run of a schedule for 02:00 of this day."""
+        turn = PendingRun(int(to_seconds(f"{day}T02:00:00.000Z")), how)
+        (stored,) = self.store.schedules([name])
+        assert stored
+        run = turn, scheduled_run(self.store, stored.schedule, stored.due, turn)
+        decision = Decision(turn.time, turn.time + 60, turn.time + 60, due=[turn])
+        change = ScheduleChange(name, stored.due.revisions, stored.schedule.overlap, stored.due.next, decision, run=run)
+        self.store.act_on_schedules([change], "leader")
+        return turn.run_of(name)
+
+    def fail(self, name: str, day: str) -> str:
+        run_id = self.fire(name, day)
+        self.finish(run_id, ok=False)
+        return run_id
+
+    def follow(self) -> str:
+        Followers(self.store, "manager-1").step()
+        (run_id,) = self.ready()
+        return run_id
+
+    def open(self) -> list[OpenWork]:
+        return [work for row in self.operations.open_work()["jobs"] for work in row["work"]]
+
+    def owed(self) -> list[str]:
+        return [" ".join([work["jobId"], *days_of(work)]) for work in self.open()]
+
+    def state(self, task_id: str) -> WorkState:
+        return self.operations.done_by([f"task:{task_id}"])[f"task:{task_id}"]
+
+    def done_by(self, task_id: str) -> str:
+        run = self.state(task_id)["doneBy"]
+        return run["name"] if run else ""

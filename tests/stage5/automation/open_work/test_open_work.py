@@ -1,0 +1,175 @@
+"""Which runs open work, and which make it done."""
+
+from typing import Any
+
+import pytest
+
+from common.features.schedules.runs import BACKFILL
+from common.features.schedules.schedule import Schedule
+from stage5_ops.automation.open_work.store import OpenWorkStore
+from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
+
+
+def test_only_a_success_for_the_same_day_does_its_work(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY)
+    failed = nights.fail("pay", MONDAY)
+    nights.finish(nights.fire("pay", TUESDAY))
+    by_hand = nights.run("pay", day=MONDAY)
+    (work,) = nights.open()
+    assert work["params"] == {"day": MONDAY}
+    assert work["cause"] == {"taskId": failed, "reason": "EXIT_CODE", "exitCode": 1}
+    assert work["running"] == {"taskId": by_hand, "number": 3, "name": "pay#3"}
+
+    nights.finish(by_hand, settle=False)
+
+    assert not nights.redis.exists("works:open", "works:unfinished")
+    assert nights.done_by(failed) == "pay#3"
+    (planned,) = OpenWorkStore(nights.store).of_planned("pay", [({"day": MONDAY}, 0)])
+    assert planned["doneBy"] == work["running"]
+
+
+def test_a_day_that_was_done_before_its_failure_is_not_open(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY)
+    nights.finish(nights.run("pay", day=MONDAY))
+    assert nights.done_by(nights.fail("pay", MONDAY)) == "pay#1"
+    assert nights.owed() == []
+
+
+def test_work_without_a_date_needs_a_success_that_began_later(nights: Nights) -> None:
+    nights.nightly("sync")
+    older = nights.backend.run(nights.run("sync"), "agent-1")
+    first = nights.fail("sync", MONDAY)
+    second = nights.fail("sync", TUESDAY)
+    nights.backend.ends(older)
+    assert [work["failures"] for work in nights.open()] == [2]
+    assert nights.done_by(second) == ""
+
+    nights.service.retry([first], ANN)
+    nights.finish(first)
+
+    assert nights.owed() == []
+    assert nights.done_by(second) == "sync#2"
+
+
+def test_a_backfill_opens_work_but_no_run_by_hand_and_no_cancelled_one(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY)
+    nights.finish(nights.run("pay"), ok=False)
+    nights.service.cancel([nights.fire("pay", TUESDAY)], ANN)
+    nights.finish(nights.fire("pay", MONDAY, BACKFILL), ok=False)
+    assert nights.owed() == [f"pay {MONDAY}"]
+
+
+def test_work_stays_open_when_its_retry_is_cancelled(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY)
+    failed = nights.fail("pay", MONDAY)
+    nights.service.retry([failed], ANN)
+    assert nights.state(failed)["running"]
+    nights.service.cancel([failed], ANN)
+    assert [work["running"] for work in nights.open()] == [None]
+
+
+def test_an_expired_run_opens_work(nights: Nights) -> None:
+    nights.service.put_schedule("pay", Schedule.of(NIGHTLY | {"startWithin": 60, "task": {"content": "x"}}), ANN)
+    run = nights.fire("pay", MONDAY)
+    nights.store.expire("leader")
+    assert [work["cause"] for work in nights.open()] == [{"taskId": run, "reason": "EXPIRED", "exitCode": None}]
+
+
+def test_a_workflow_is_done_with_its_last_step(nights: Nights) -> None:
+    nights.nightly("etl", params=DAY, workflow=workflow({"a": {}, "b": {"needs": ["a"]}}))
+    run = nights.fire("etl", MONDAY)
+    nights.finish(f"{run}.a", ok=False)
+    nights.service.retry_workflow(run, ANN)
+    nights.finish(f"{run}.a")
+    (work,) = nights.open()
+    assert work["running"] == work["run"] == {"workflowId": run, "number": 1, "name": "etl#1"}
+    nights.finish(f"{run}.b", settle=False)
+    assert not nights.redis.exists("works:open", "works:unfinished")
+
+
+@pytest.mark.parametrize("kind", [{}, {"workflow": workflow({"a": {}})}], ids=["step", "child"])
+@pytest.mark.parametrize("day", [MONDAY, {"task": "find"}], ids=["fixed", "late"])
+def test_a_success_inside_another_run_does_the_work(nights: Nights, kind: dict[str, Any], day: object) -> None:
+    nights.nightly("pay", params=DAY, **kind)
+    nights.fire("pay", MONDAY)
+    nights.finish(nights.ready()[0], ok=False)
+    nights.put_flow("all", {"find": {"returns": "json"}, "go": {"job": "pay", "params": {"day": day}}})
+    nights.run("all")
+    assert nights.owed() == [f"pay {MONDAY}"]
+    nights.finish_all(MONDAY)
+    assert not nights.redis.exists("works:open", "works:unfinished")
+
+
+@pytest.mark.parametrize("kind", [{}, {"workflow": workflow({"a": {}})}], ids=["step", "child"])
+def test_a_failure_inside_another_run_opens_only_the_outer_work(nights: Nights, kind: dict[str, Any]) -> None:
+    nights.nightly("pay", **kind)
+    nights.nightly("all", workflow=workflow({"go": {"job": "pay"}}))
+    nights.fire("all", MONDAY)
+    nights.finish(nights.ready()[0], ok=False)
+    assert nights.owed() == ["all"]
+
+
+def test_a_follower_of_a_follower_has_the_planned_time_of_the_first_run(nights: Nights) -> None:
+    nights.nightly("a")
+    nights.put_job({"jobId": "b", "task": {"content": "b"}, "after": {"job": "a"}})
+    nights.put_job({"jobId": "c", "task": {"content": "c"}, "after": {"job": "b"}})
+    nights.finish(nights.fire("a", MONDAY))
+    nights.finish(nights.follow())
+    nights.finish(nights.follow(), ok=False)
+    (work,) = nights.open()
+    assert (work["jobId"], work["schedule"], work["plannedAt"]) == ("c", "a", f"{MONDAY}T02:00:00.000Z")
+
+
+@pytest.mark.parametrize("kind", [{"task": {"content": "x"}}, {"workflow": workflow({"a": {}})}], ids=["task", "flow"])
+def test_a_schedule_without_a_job_has_open_work_until_it_is_removed(nights: Nights, kind: dict[str, Any]) -> None:
+    nights.service.put_schedule("plain", Schedule.of(NIGHTLY | kind), ANN)
+    for day, ok, owed in ((MONDAY, False, ["plain"]), (TUESDAY, True, []), ("2026-06-03", False, ["plain"])):
+        nights.fire("plain", day)
+        nights.finish(nights.ready()[0], ok=ok)
+        assert nights.owed() == owed
+    nights.service.delete_schedule("plain", ANN)
+    assert nights.redis.keys("work[s:]*open") == []
+
+
+def test_the_scheduled_time_is_the_date_of_a_command_that_reads_it(nights: Nights) -> None:
+    nights.nightly("pay", task={"content": './pay "${TASK_SCHEDULED_AT:?}"'})
+    nights.fail("pay", MONDAY)
+    nights.finish(nights.fire("pay", TUESDAY))
+    nights.finish(nights.run("pay"))
+    assert nights.owed() == [f"pay {MONDAY}T02:00:00.000Z"]
+
+
+def test_adding_or_removing_a_parameter_with_a_default_keeps_the_work(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY | {"old": {"default": "x"}})
+    nights.fail("pay", MONDAY)
+    nights.nightly("pay", params=DAY | {"mode": {"default": "real"}})
+    nights.finish(nights.run("pay", day=MONDAY, mode="dry"))
+    assert nights.owed() == [f"pay {MONDAY}"]
+    nights.finish(nights.run("pay", day=MONDAY))
+    assert nights.owed() == []
+
+
+def test_a_removed_job_leaves_no_work(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY)
+    nights.fail("pay", MONDAY)
+    unfinished = nights.fire("pay", TUESDAY)
+    nights.jobs.delete_job("pay", ANN, admin=True)
+    nights.finish(unfinished, ok=False)
+    OpenWorkStore(nights.store).catch_up(0)
+    assert nights.redis.keys("work*") == []
+
+
+def test_closed_work_keeps_its_note_until_it_fails_again(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY)
+    failed = nights.fail("pay", MONDAY)
+    nights.fail("pay", TUESDAY)
+    nights.operations.close_work("pay", [nights.state(failed)["workId"]], "paid at the bank", ANN)
+    assert nights.owed() == [f"pay {TUESDAY}"]
+    closed = nights.state(failed)["closed"]
+    assert closed
+    assert (closed["by"], closed["note"]) == (ANN, "paid at the bank")
+
+    nights.service.retry([failed], ANN)
+    nights.finish(failed, ok=False)
+    assert nights.state(failed)["open"]
