@@ -111,12 +111,10 @@ class Api(Generic[T]):
         """Run FAILED or CANCELLED tasks again. This request is never repeated.
 
         Returns OK, STALE_STATE if it has not ended, TERMINAL if it succeeded, or NOT_FOUND for each. Of several tasks,
-        those for which the queue has no room get FULL; retry them later.
+        those for which the queue has no room get FULL; retry them later. Warns if another run has done the same work.
         """
-        return [
-            Answer.OK if result["status"] == 200 else _REFUSED[result["problem"]["code"]]
-            for result in self._each("retry", task_ids, again=False)
-        ]
+        results = [warn_of_mistakes(dict(result)) for result in self._each("retry", task_ids, again=False)]
+        return [Answer.OK if result["status"] == 200 else _REFUSED[result["problem"]["code"]] for result in results]
 
     def grep(self, text: str, query: Query | None = None, *, quick: bool = False) -> Iterator[Match[T]]:
         """Yield the tasks that match `query` and have this text in their output, newest first, each with the line.

@@ -7,7 +7,7 @@ from typing import Any
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Http
 from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
-from dts_client.mistakes import warn
+from dts_client.mistakes import warn, warn_of_mistakes
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.times import Time, time_text
@@ -79,4 +79,4 @@ class Schedules:
 
     def _backfill_schedule(self, schedule_id: str, first: Time, last: Time) -> Document:
         times = {"from": time_text(first, "first"), "until": time_text(last, "last")}
-        return self._http.ask("POST", f"{item_path(PATH, schedule_id)}/backfill", times)
+        return warn_of_mistakes(self._http.ask("POST", f"{item_path(PATH, schedule_id)}/backfill", times))

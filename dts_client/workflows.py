@@ -89,7 +89,7 @@ class Workflows:
 
     def retry_workflow(self, workflow_id: str) -> None:
         """Run again what failed or was cancelled, and what was skipped because of that. Never sent twice."""
-        self._http.ask("POST", f"{item_path(PATH, workflow_id)}/retry", again=False)
+        warn_of_mistakes(self._http.ask("POST", f"{item_path(PATH, workflow_id)}/retry", again=False))
 
     def retry_on_machine(self, workflow_id: str, machine: str) -> Document:
         """Run the `onEach` steps of a successful run on a machine that it left out (stage 5). Safe to repeat.

@@ -9,9 +9,11 @@ from typing import Any, Protocol, cast
 
 from redis import Redis
 
+from common.domain.status import Answer
 from common.domain.task import Task
 from common.features.audit.entry import AuditQuery
 from common.features.queries.overview import ExpiringCalendar, Overview, UnreachableAgent
+from common.features.stage5.jobs.answers import RetryCheck
 from common.process.plugins import Hook
 from common.process.settings import Settings
 from common.store.keys import Keys
@@ -30,6 +32,12 @@ class Stage5Operations(Protocol):
     def receiver_warnings(self, urls: list[str]) -> list[str]:
         """Return a warning for each of these receivers that the task-managers will refuse."""
 
+    def check_tasks(self, task_ids: Sequence[str]) -> list[RetryCheck]:
+        """Return for each task which other run has done its work, and why it can't start."""
+
+    def check_workflows(self, workflow_ids: Sequence[str]) -> list[RetryCheck]:
+        """Like `check_tasks`. The workflows come in the order in which to retry them."""
+
 
 EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]](
     "stage5_ops.automation.calendars.working_days:expiring_calendars"
@@ -41,6 +49,10 @@ PROJECT_OVERVIEW = Hook[Callable[..., Overview]]("stage5_ops.system.problems.pro
 HAS_AGENT = Hook[Callable[[TaskStore, Task], bool]]("stage5_ops.system.problems.finding.holders:has_fitting_agent")
 SLOT_HOLDERS = Hook[Callable[[TaskStore, str], str]]("stage5_ops.system.problems.finding.holders:slot_holders")
 """Returns which runs fill the agents that a task waits for, or ''."""
+RETRY_IN_ORDER = Hook[Callable[[TaskStore, Sequence[str], str], list[Answer]]](
+    "stage5_ops.automation.retry_checks.order:retry_in_order"
+)
+"""Like `TaskStore.retry`, but the runs of one job go oldest first."""
 AUDIT_PAGE = Hook[Callable[[TaskStore, Collection[str], AuditQuery, int, str], tuple[list[Any], str]]](
     "stage5_ops.system.confinement.audit:page_of_projects"
 )

@@ -218,7 +218,10 @@ class StoreTaskOperations(Operations):
     )
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Run FAILED or CANCELLED tasks again: OK, STALE_STATE, TERMINAL, FULL or NOT_FOUND for each."""
-        answers = self._store.retry(task_ids, by)
+        if len(task_ids) == 1:
+            answers = self._store.retry(task_ids, by)
+        else:
+            answers = stage5.RETRY_IN_ORDER.target(self._store, task_ids, by)
         _log_answers(f"retried by {by}", task_ids, answers)
         return answers
 

@@ -26,6 +26,8 @@ _WORDS = {
     "approval": ShownStatus((Status.PENDING, Status.RUNNING), (waits_for_approval,)),
     "warnings": ShownStatus((Status.SUCCESS,), (lambda run: run.get("warnings"),)),
     "late": _LATE,
+    # A retry replaces a run's status, so this finds the failures that were repaired.
+    "retried": ShownStatus(tuple(Status), (lambda run: (run.get("job") or run).get("retried"),)),
 }
 _SPELLINGS = {
     "succeeded": "success",
@@ -46,7 +48,9 @@ def has_status(run: Mapping[str, Any], wanted: Sequence[ShownStatus]) -> bool:
 
 def stored_statuses(wanted: Sequence[ShownStatus]) -> tuple[Status, ...]:
     """Return the statuses to ask a server for; none means all."""
-    return () if _LATE in wanted else tuple(dict.fromkeys(stored for status in wanted for stored in status.stored))
+    if any(status.stored == tuple(Status) for status in wanted):
+        return ()
+    return tuple(dict.fromkeys(stored for status in wanted for stored in status.stored))
 
 
 def _parse(text: str) -> ShownStatus:

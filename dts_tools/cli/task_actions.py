@@ -53,6 +53,7 @@ def change_runs(
     names: Sequence[str],
     change_tasks: Callable[[Sequence[str]], list[Outcome]],
     change_workflow: Callable[[str], Outcome],
+    sort_workflows: Callable[[Sequence[str]], Sequence[str]] = list,
 ) -> Iterator[Outcome]:
     """Change each run once. Raises NotFound for a wrong number like release#42, before anything is changed."""
     from dts_tools.cli.run_names import (
@@ -79,9 +80,11 @@ def change_runs(
             others.append(run)
         else:
             yield outcome
-    for run in {run.id: run for run in others}.values():
+    others = list({run.id: run for run in others}.values())
+    workflow_ids = list(sort_workflows([run.id for run in others if run.is_workflow]))
+    for run in others:
         if run.is_workflow:
-            yield _unless_refused(change_workflow, run.id)
+            yield _unless_refused(change_workflow, workflow_ids.pop(0))
         else:
             tasks = change_tasks([task["taskId"] for task in tasks_of(connection, run)])
             yield from [outcome for outcome in tasks if not outcome.code] or tasks

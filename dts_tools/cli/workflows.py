@@ -57,6 +57,8 @@ def print_workflow(connection: TaskConnection, found: WorkflowDocument, step: st
     else:
         show_workflow(found, connection.clock.time(), step)
         _print_cause(connection, found)
+        if (job := found.get("job")) and job.get("doneBy"):
+            print_note(f"Done by {job['doneBy']}, so it needs no retry.")
 
 
 def _print_cause(connection: TaskConnection, workflow: WorkflowDocument) -> None:

@@ -29,6 +29,7 @@ from stage4_api.api.problems import (
     task_not_found,
 )
 from stage4_api.api.requests import json_body
+from stage4_api.api.retry_notes import retry_notes
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
 from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_key, with_task_id
 
@@ -78,6 +79,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
     """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused; 429: no room."""
     # The tasks whose retry was refused although they have ended. `retry` fills this set, and `result` reads it.
     ended = set[str]()
+    notes: dict[str, dict[str, Any]] = {}
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
         # Only a request with task ids counts as an admin's. A filter names no run, even if it matches only one
@@ -91,6 +93,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
                 sent_ids = [*ids, *ids]
             answers = context.service.retry(sent_ids, request.by)[: len(ids)]
         log_outcomes("retried", request, zip(answers, ids, strict=True))
+        notes.update(retry_notes(context, _ids_with_answer(ids, answers, Answer.OK)))
         # STALE_STATE usually means that the task has not ended. If it has, `result` gives another reason.
         if refused := _ids_with_answer(ids, answers, Answer.STALE_STATE):
             # The other retries are stored, so this must not fail the request.
@@ -103,7 +106,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
         if answer is Answer.STALE_STATE and task_id in ended:
             why = "it has ended, but a task that needs it has not, or it can't run again; retry it alone to see which"
             return _failed(REFUSED["retry", answer].problem(why), task_id)
-        return _retry_result(task_id, answer)
+        return _retry_result(task_id, answer) | cast(BulkResult, notes.get(task_id, {}))
 
     return _apply_to_chosen(context, request, retry, result)
 

@@ -211,3 +211,5 @@ class Filled(ApiModel):
 
     task_ids: list[TaskId] | None = None
     workflow_ids: list[WorkflowId] | None = None
+    warnings: list[str] | None = None
+    """Which runs of the period stay undone, and which new runs repeat work that is done."""

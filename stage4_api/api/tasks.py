@@ -35,6 +35,7 @@ from stage4_api.api.problems import (
     Problem,
     task_not_found,
 )
+from stage4_api.api.retry_notes import retry_notes, with_done_by
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
 
 log = logging.getLogger("dts.api.tasks")
@@ -78,9 +79,9 @@ def get_task(context: Context, request: Request) -> Reply:
     task = read()
     seconds = preferred_wait(request)
     if not seconds:
-        return Reply(task)
+        return Reply(with_done_by(context, task))
     task = awaited_task(context, request, task, seconds, read)
-    return Reply(task, headers={"Preference-Applied": f"wait={seconds}"})
+    return Reply(with_done_by(context, task), headers={"Preference-Applied": f"wait={seconds}"})
 
 
 def cancel_task(context: Context, request: Request) -> Reply:
@@ -97,7 +98,10 @@ def retry_task(context: Context, request: Request) -> Reply:
     task_id = request.path["taskId"]
     (answer,) = context.service.retry([task_id], request.by)
     log_outcomes("retried", request, [(answer, task_id)])
-    return Reply(retry_response(task_id, answer))
+    notes = retry_notes(context, [task_id])[task_id]
+    if answer is Answer.STALE_STATE and "warning" in notes:
+        raise REFUSED["retry", answer].problem(f"it has not ended yet; {notes['warning']}", taskId=task_id)
+    return Reply({**retry_response(task_id, answer), **notes})
 
 
 def list_tasks(context: Context, request: Request) -> Reply:

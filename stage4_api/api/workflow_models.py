@@ -77,6 +77,8 @@ class WorkflowSubmitted(ApiModel):
     """For tasks with `onEach`."""
     existed: bool | None = None
     """True if the workflow was submitted before. Then nothing was changed."""
+    warning: str | None = None
+    """After a retry: why none of its tasks can start now."""
     warnings: list[str] | None = None
     """Likely mistakes, such as a reference that is passed as plain data."""
 

@@ -30,6 +30,7 @@ from stage4_api.api.problems import (
     Problem,
 )
 from stage4_api.api.requests import json_body
+from stage4_api.api.retry_notes import retry_notes, with_done_by
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
 
 
@@ -80,7 +81,7 @@ def get_workflow(context: Context, request: Request) -> Reply:
     if seconds:
         headers["Preference-Applied"] = f"wait={seconds}"
     if "return=minimal" not in request.headers.get("Prefer", ""):
-        return Reply(wait_for_workflow(context, workflow_id, seconds), headers=headers)
+        return Reply(with_done_by(context, wait_for_workflow(context, workflow_id, seconds)), headers=headers)
     workflow = wait_for_steps(context, workflow_id, seconds)
     if Status(workflow["status"]).final and not _is_large(workflow):
         return Reply(_read_with_tasks(context, workflow_id), headers=headers)
@@ -91,7 +92,7 @@ def get_workflow_steps(context: Context, request: Request) -> Reply:
     """Get a workflow by steps. A fan-out (`onEach`, `shards`, `forEach`) is one step with counts and a page of its
     tasks, so the answer stays small.
     """
-    return Reply(read_steps(context, request.path["workflowId"], request.query))
+    return Reply(with_done_by(context, read_steps(context, request.path["workflowId"], request.query)))
 
 
 def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, task: str = "") -> WorkflowDocument:
@@ -185,7 +186,8 @@ def retry_workflow(context: Context, request: Request) -> Reply:
     except Unavailable:
         # The retry is stored, so the answer must not be "nothing was done".
         status = Status.PENDING
-    return Reply({"workflowId": workflow_id, "status": status})
+    notes = retry_notes(context, [workflow_id], workflows=True)[workflow_id]
+    return Reply({"workflowId": workflow_id, "status": status, **notes})
 
 
 def _read_summary(context: Context, workflow_id: str) -> WorkflowDocument:

@@ -299,13 +299,25 @@ class StoreSchedules(Operations):
         (record,) = self._store.schedules([schedule_id])
         if record is None:
             return ChangeResult(Answer.NOT_FOUND)
-        missing = self._missing_runs(record, first, last)
+        period = self._runs_between(record, first, last)
+        missing = self._missing_runs(record, period)
+        warnings = stage5.BACKFILL_WARNINGS.target(self._store, record, period, missing)
         end = min(parse_time(last), self._store.now())
         what = "workflowIds" if self._runs_workflows(record, manual_run(end)) else "taskIds"
         done = self._request_runs(record, missing, by, how="late") if missing else ScheduleChangeResult(Answer.OK)
         if not done.answer.done:
             return ChangeResult(Answer.CONFLICT)
-        return ChangeResult(Answer.OK, {what: [turn.run_of(schedule_id) for turn in done.taken]})
+        filled = {what: [turn.run_of(schedule_id) for turn in done.taken]}
+        return ChangeResult(Answer.OK, with_warnings(filled, warnings))
+
+    @reads(Role.OPERATOR, project=From.NAME)
+    def backfill_warnings(self, schedule_id: str, first: str, last: str) -> list[str]:
+        """Return the `warnings` that `backfill_schedule` would give: what stays undone, and what is done twice."""
+        (record,) = self._store.schedules([schedule_id])
+        if record is None:
+            return []
+        period = self._runs_between(record, first, last)
+        return stage5.BACKFILL_WARNINGS.target(self._store, record, period, self._missing_runs(record, period))
 
     @reads(Role.OPERATOR, project=From.NAME)
     def missing_times(self, schedule_id: str, first: str, last: str) -> list[dict[str, str]] | None:
@@ -313,14 +325,15 @@ class StoreSchedules(Operations):
         (record,) = self._store.schedules([schedule_id])
         if record is None:
             return None
-        times = {turn.run_of(schedule_id): turn.time for turn in self._missing_runs(record, first, last)}
+        missing = self._missing_runs(record, self._runs_between(record, first, last))
+        times = {turn.run_of(schedule_id): turn.time for turn in missing}
         # The script `fire` also leaves out the runs that exist or wait.
         states = self._store.run_states(times)
         waiting = {turn.run_of(schedule_id) for turn in record.due.state.waiting}
         new = [time for run_id, time in times.items() if states[run_id].status is None and run_id not in waiting]
         return time_documents(new, load_zone(record.schedule.timezone).info)
 
-    def _missing_runs(self, record: StoredSchedule, first: str, last: str) -> list[PendingRun]:
+    def _runs_between(self, record: StoredSchedule, first: str, last: str) -> list[PendingRun]:
         # Times in the future are not missing.
         following = record.due.state.next
         end = min(parse_time(last), int(self._store.now()) if following is None else following - 1)
@@ -333,6 +346,9 @@ class StoreSchedules(Operations):
                     f"{MOST_FILLED:,}",
                 )
             )
+        return turns
+
+    def _missing_runs(self, record: StoredSchedule, turns: Sequence[PendingRun]) -> list[PendingRun]:
         history = self._store.schedule_history(record.schedule_id)
         # The history, not the tasks: those are deleted after their retention.
         ran = {entry["time"] for entry in history if entry.get("outcome") == "fired" and not entry.get("manual")}

@@ -1,6 +1,6 @@
 """What schedules ask of stage 5: jobs and calendars. A learner can skip it. Internal."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache
 from typing import Any, Literal, Protocol, TypeVar
 
@@ -9,6 +9,7 @@ from redis import Redis
 from common.domain.task import Submission
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import WorkingDays
 from common.features.stage5.trust import Trust
 from common.features.workflows.workflow import Workflow
@@ -47,6 +48,10 @@ JOBS = Hook[Callable[[TaskStore], Jobs]]("stage5_ops.automation.jobs.resolver:Re
 _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]](
     "stage5_ops.automation.calendars.working_days:read_calendar"
 )
+BACKFILL_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Sequence[PendingRun], Sequence[PendingRun]], list[str]]](
+    "stage5_ops.automation.retry_checks.backfills:backfill_warnings"
+)
+"""Given all times of a period and the missing ones, says which stay undone and which were done by other runs."""
 STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]](
     "stage5_ops.system.problems.store:stuck_ids"
 )

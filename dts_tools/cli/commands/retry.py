@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -58,7 +58,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
     unless a step with `onEach: {reached: STEP}` has rolled it back.
 
     Of several tasks, only as many are retried as leave a quarter of the queue free.
-    The tasks of one workflow are never split.
+    The tasks of one workflow are never split. Several runs of one job go oldest first.
 
     A task keeps the files that it was submitted with. With --include, it gets these files instead, and so does the rest
     of its workflow. That also works for waiting tasks, which keep their time. It is refused for runs of jobs.
@@ -78,6 +78,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
     """
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.following import attempts_so_far, follow_run
+    from dts_tools.cli.retry_checks import explain_outcomes, oldest_first
     from dts_tools.cli.run_names import FoundRun, run_to_change
 
     machine, as_json = options["machine"], options["as_json"]
@@ -90,7 +91,10 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
     with open_tasks(ctx, options["redis_url"]) as connection:
         before = attempts_so_far(connection, [run_to_change(connection, name) for name in task_ids if wait])
         request = _Retry(connection, options)
-        outcomes = list(change_runs(connection, task_ids, request.tasks, request.workflow))
+        changed = change_runs(connection, task_ids, request.tasks, request.workflow, partial(oldest_first, connection))
+        outcomes = list(changed)
+        if not (machine or options["everything"] or options["include"]):
+            outcomes = explain_outcomes(connection, outcomes, as_json=as_json)
         code: int = print_outcomes(outcomes, as_json=as_json, waits=wait)
         for run in (run for run in outcomes if not run.code):
             if wait:

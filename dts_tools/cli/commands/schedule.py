@@ -256,7 +256,8 @@ def backfill(
 ) -> None:
     """Create the missing runs between two times, 1,000 at most, and print their ids.
 
-    They run one after the other, or all at once if the schedule has `overlap: allow`.
+    They run one after the other, or all at once if the schedule has `overlap: allow`. A time whose run has failed is
+    not missing: a warning names such runs, and `dts retry` runs them again.
 
     \b
     Example:
@@ -280,7 +281,9 @@ def backfill(
     if not filled and is_in_future:
         print_note("This period is in the future, so no runs are missing yet.")
     elif not filled:
-        print_note("No runs were missing.")
+        print_note("No runs were created." if found.get("warnings") else "No runs were missing.")
+    for warning in found.get("warnings", ()):
+        print_note(f"Warning: {warning}.")
     _print_or_follow(ctx, filled, wait=wait)
 
 

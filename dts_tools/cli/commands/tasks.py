@@ -48,12 +48,15 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
     In a pipe the columns are: id, status, name, type, attempt, agent, created, run time in seconds.
 
+    A retry replaces a failure. --status retried finds such tasks of jobs; `dts get --history` shows how they failed.
+
     --grep searches all stored output of each attempt, and adds the matching line as the last column. After ten
     seconds it prints what it has found, and on stderr a cursor to continue the search.
 
     \b
     Examples:
       dts list --status FAILED --status CANCELLED
+      dts list --status FAILED --status retried --since 12h
       dts list --status PENDING --oldest-first --limit 10
       dts list --tag team=a --tag stage=nightly --type python --name backup-
       dts list --job 'report*' --status FAILED

@@ -110,6 +110,8 @@ def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     yield "job", job["jobId"]
     if job.get("number"):
         yield "run", f"{job['jobId']}#{job['number']}"
+    if job.get("doneBy"):
+        yield "doneBy", job["doneBy"]
     yield "revision", str(job["revision"])
     if job.get("commit"):
         yield "commit", commit_text(job["commit"])

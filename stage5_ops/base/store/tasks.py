@@ -79,6 +79,8 @@ class StoredTask(StoredRun):
     # Its result.
     reason = text_field("reason")
     allows_failure = mark_field("allowFailure")
+    behind = text_field("behind")
+    """With `oneAtATime`: the run that it waits for, like release#41."""
     cause = text_field("cause")
     error = text_field("error")
     error_ids = text_field("errorIds")

@@ -40,4 +40,17 @@ class JobRunDocument(RunOrigin, total=False):
 
     retried: Annotated[bool, ApiField(default=False)]
     """Whether somebody has retried it. Automatic retries don't count."""
+    doneBy: str
+    """Of a failed run that is read alone: the run that has done the same work, like settle#4."""
     approval: ApprovalDocument
+
+
+class RetryCheck(TypedDict):
+    """What somebody who retries a task or workflow should know. Empty values mean that nothing was found."""
+
+    id: str
+    doneBy: str
+    """The other run that has done the same work, like settle#4."""
+    warnings: list[str]
+    obstacle: str
+    """Why it can't start now."""

@@ -103,7 +103,10 @@ local function state(job, id, failed)
   for _, run in ipairs(unrecorded_runs(job, id)) do
     local status = end_of(run.name)
     if not status then
-      found.running = { run = run.name, number = run.number }
+      -- A retried run must not hide another run of its work.
+      if not (found.running and failed and failed.run == run.name) then
+        found.running = { run = run.name, number = run.number }
+      end
     elseif status == 'SUCCESS' and not (done and done.began > success_of(run).began) then
       done = success_of(run)
     end

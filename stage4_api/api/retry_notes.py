@@ -1,0 +1,40 @@
+"""Adds what stage 5 knows about failed and retried runs to answers. A learner can skip it. Internal."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from common.domain.errors import DtsError
+from common.domain.status import Status
+from common.features.queries.documents import with_warnings
+from common.features.stage5.jobs.answers import RetryCheck
+from common.service import stage5
+from stage4_api.api.routes import Context
+
+
+def retry_notes(context: Context, ids: Sequence[str], *, workflows: bool = False) -> dict[str, dict[str, Any]]:
+    """Return the fields for the answer about each retried run: why it waits (`warning`), and its `warnings`."""
+    notes: dict[str, dict[str, Any]] = {run_id: {} for run_id in ids}
+    for check in _checks(context, ids, workflows=workflows):
+        obstacle = {"warning": check["obstacle"]} if check["obstacle"] else {}
+        notes[check["id"]] = with_warnings(obstacle, check["warnings"])
+    return notes
+
+
+def with_done_by(context: Context, run: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a task or workflow with `job.doneBy`, if it has failed and another run has done its work."""
+    if run["status"] == Status.FAILED and run.get("job"):
+        for check in _checks(context, [run.get("workflowId") or run["taskId"]], workflows="workflowId" in run):
+            if check["doneBy"]:
+                return {**run, "job": {**run["job"], "doneBy": check["doneBy"]}}
+    return run
+
+
+def _checks(context: Context, ids: Sequence[str], *, workflows: bool) -> list[RetryCheck]:
+    if not ids:
+        return []
+    operations = stage5.operations(context.service)
+    try:
+        return operations.check_workflows(ids) if workflows else operations.check_tasks(ids)
+    except DtsError:
+        # Runners may not ask, and older task-managers can't answer. Neither must fail a retry that is stored.
+        return []

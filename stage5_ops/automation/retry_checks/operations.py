@@ -1,0 +1,76 @@
+"""The operations that explain a retry or a backfill. They change nothing. Internal."""
+
+from collections.abc import Sequence
+
+from common.domain.task import Task
+from common.features.operations.declarations import From, Operations, reads
+from common.features.stage5.jobs.answers import RetryCheck
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.stage5.teams.scope import scope
+from common.process.tokens import Role
+from stage5_ops.automation.open_work.model import WorkState
+from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.retry_checks.obstacles import Obstacles
+from stage5_ops.automation.retry_checks.order import workflow_order
+from stage5_ops.base.runs import RunRef
+
+MOST_OBSTACLES = 100
+"""For how many runs of one request the obstacles are looked up. Each takes several round trips."""
+
+
+class StoreRetryChecks(Operations):
+    """The results leave out the runs that don't exist."""
+
+    @reads(Role.VIEWER, project=From.TASK)
+    def check_tasks(self, task_ids: Sequence[str]) -> list[RetryCheck]:
+        """Return for each task which other run has done its work, and why it can't start."""
+        obstacles = Obstacles(self._store)
+        tasks = [task for task in self._store.each(task_ids) if isinstance(task, Task)]
+        states = OpenWorkStore(self._store, scope()).of_runs(
+            [RunRef("task", task.task_id) for task in tasks if task.job]
+        )
+        checks: list[RetryCheck] = []
+        for task in tasks:
+            run = RunRef("workflow", task.workflow) if task.workflow else RunRef("task", task.task_id)
+            check = _check(task.task_id, run, task.job, states.get(RunRef("task", task.task_id)))
+            if len(checks) < MOST_OBSTACLES:
+                check["obstacle"] = obstacles.failed_need(task) or obstacles.of_task(task)
+            checks.append(check)
+        return checks
+
+    @reads(Role.VIEWER, project=From.WORKFLOW)
+    def check_workflows(self, workflow_ids: Sequence[str]) -> list[RetryCheck]:
+        """Like `check_tasks`. The workflows come in the order in which to retry them."""
+        obstacles = Obstacles(self._store)
+        states = OpenWorkStore(self._store, scope()).of_runs([RunRef("workflow", run_id) for run_id in workflow_ids])
+        ordered = [workflow_ids[at] for at in workflow_order(self._store, workflow_ids)]
+        checks: list[RetryCheck] = []
+        for run in filter(None, self._store.workflows(ordered)):
+            ref = RunRef("workflow", run.workflow_id)
+            check = _check(ref.id, ref, run.job, states.get(ref))
+            if len(checks) < MOST_OBSTACLES:
+                check["obstacle"] = obstacles.of_workflow(run)
+            checks.append(check)
+        return checks
+
+
+def _check(checked_id: str, run: RunRef, job: JobRun | None, state: WorkState | None) -> RetryCheck:
+    """Return the check of a run or one of its steps, without an obstacle."""
+    check = RetryCheck(id=checked_id, doneBy="", warnings=[], obstacle="")
+    if not job or not state:
+        return check
+    if (done := state["doneBy"]) and RunRef.of(done) != run:
+        check["doneBy"] = done["name"]
+        fate = f"was done by {done['name']}"
+    elif closed := state["closed"]:
+        fate = f"was closed with the note {closed['note']!r}"
+    elif state["dated"] and (running := state["running"]) and RunRef.of(running) != run:
+        fate = f"is being done by {running['name']}"
+    else:
+        return check
+    name = f"{job.job_id}#{job.number}" if job.number and job.job_id == state["jobId"] else run.id
+    check["warnings"].append(f"the work of {name} {fate}, so a retry may do it twice. To stop it: `dts cancel {name}`")
+    return check
+
+
+OPERATIONS = [StoreRetryChecks]

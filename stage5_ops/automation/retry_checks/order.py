@@ -1,0 +1,55 @@
+"""The order in which several runs are retried. Internal."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.features.schedules.runs import PendingRun
+from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_zero
+from stage5_ops.base.scheduled_ids import SCHEDULED_ID
+
+Age = tuple[str, float, int]
+"""A run's job, its planned time or else its creation, and its number."""
+
+
+def retry_in_order(store: TaskStore, task_ids: Sequence[str], by: str) -> list[Answer]:
+    """Retry tasks, those of one job oldest first. The answers are in the order of `task_ids`."""
+    ages = {}
+    for at, task in enumerate(store.each(task_ids)):
+        if isinstance(task, Task) and task.job:
+            ages[at] = (task.job.job_id, _planned(task.task_id, task.created_at), task.job.number)
+    order = _oldest_first(len(task_ids), ages)
+    answers = dict(zip(order, store.retry([task_ids[at] for at in order], by), strict=True))
+    return [answers[at] for at in range(len(task_ids))]
+
+
+def workflow_order(store: TaskStore, workflow_ids: Sequence[str]) -> list[int]:
+    """Return the positions of these workflows in the order for a retry. Raises Unavailable."""
+    ages = {}
+    for at, run in enumerate(store.workflows(workflow_ids)):
+        if run and (job := run.job):
+            ages[at] = (job.job_id, _planned(run.workflow_id, run.created_at), job.number)
+    return _oldest_first(len(workflow_ids), ages)
+
+
+def _oldest_first(count: int, ages: dict[int, Age]) -> list[int]:
+    """Only the runs of one job change places, because the caller may have ordered different jobs on purpose."""
+    places_by_job = defaultdict[str, list[int]](list)
+    for at, (job_id, _, _) in ages.items():
+        places_by_job[job_id].append(at)
+    order = list(range(count))
+    for places in places_by_job.values():
+        for place, at in zip(places, sorted(places, key=ages.__getitem__), strict=True):
+            order[place] = at
+    return order
+
+
+def _planned(run_id: str, created_at: str) -> float:
+    # A backfill creates the run of an old day late.
+    scheduled = SCHEDULED_ID.fullmatch(run_id)
+    try:
+        return PendingRun.parse(scheduled["time"] if scheduled else "").time
+    except ValueError:
+        return to_seconds_or_zero(created_at)

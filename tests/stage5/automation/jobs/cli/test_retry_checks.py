@@ -1,0 +1,161 @@
+"""A retry and a backfill say what they do twice, and what they leave undone."""
+
+import re
+from typing import Any
+
+import pytest
+
+from common.domain.result import exit_result
+from common.service.client import Client
+from dts_client.errors import MistakeWarning
+from tests.tools.cli.conftest import Dts
+from tests.tools.cli.fake_agent import FakeAgent
+
+TASK = {"content": "./pay", "onAgentLost": "requeue"}
+SHAPES = pytest.mark.parametrize(
+    "shape", [{"task": TASK}, {"workflow": {"tasks": {"pay": TASK}}}], ids=["task", "steps"]
+)
+
+
+def put_job(client: Client, shape: dict[str, Any], **more: Any) -> None:
+    schedule = {"cron": "0 2 * * *", "timezone": "UTC"}
+    client.put_job("pay", params={"day": {"type": "date", "default": "today"}}, schedule=schedule, **shape, **more)
+
+
+def backfill(dts: Dts, first: int, last: int) -> str:
+    done = dts(
+        "schedule", "backfill", "pay", "--from", f"2026-01-0{first}T00:00Z", "--until", f"2026-01-0{last}T23:00Z"
+    )
+    assert done.exit_code == 0, done.stderr
+    return done.stderr
+
+
+def end(agent: FakeAgent, *, ok: bool) -> str:
+    """End the next task, and return its day."""
+    agent._store.promote("test")
+    assert agent.takes()
+    day = agent.task.spec.env["PARAM_DAY"]
+    agent._ends(exit_result(0 if ok else 1))
+    return day
+
+
+def follow_advice(dts: Dts, text: str) -> None:
+    for command in re.findall(r"`dts ([^`]+)`", text):
+        assert dts(*command.split()).exit_code == 0
+
+
+@SHAPES
+@pytest.mark.parametrize("by_number", [False, True])
+def test_the_runs_of_a_job_go_oldest_first_and_can_still_be_listed(
+    dts: Dts, client: Client, agent: FakeAgent, shape: dict[str, Any], by_number: bool
+) -> None:
+    put_job(client, shape, oneAtATime=True)
+    for day in (1, 2, 3):
+        backfill(dts, day, day)
+        end(agent, ok=False)
+    piped = [line.split("\t")[0] for line in dts("list", "--status", "FAILED").stdout.splitlines()]
+
+    retried = dts("retry", *(["pay#3", "pay#1", "pay#2"] if by_number else piped))
+
+    assert retried.exit_code == 0
+    assert "but it waits for the run pay#" in retried.output
+    assert [end(agent, ok=True) for _ in piped] == ["2026-01-01", "2026-01-02", "2026-01-03"]
+    backfill(dts, 4, 4)
+    assert [line.split("\t")[0] for line in dts("list", "--status", "retried").stdout.splitlines()] == piped
+    assert len(dts("job", "runs", "pay", "--status", "retried").stdout.splitlines()) == 3
+    assert "EXIT_CODE" in dts("get", piped[0], "--history").stdout
+
+
+@SHAPES
+def test_a_backfill_names_the_days_that_stay_undone(
+    dts: Dts, client: Client, agent: FakeAgent, shape: dict[str, Any]
+) -> None:
+    put_job(client, shape)
+    for day in (1, 2, 3):
+        backfill(dts, day, day)
+        end(agent, ok=day == 1)
+    client.run_job("pay", {"day": "2026-01-03"})
+    end(agent, ok=True)
+
+    said = backfill(dts, 1, 3)
+
+    assert "No runs were missing" not in said
+    assert re.findall(r"2026-01-\d\d", said) == ["2026-01-02"]
+    follow_advice(dts, said)
+    assert end(agent, ok=True) == "2026-01-02"
+    assert backfill(dts, 1, 3) == "No runs were missing.\n"
+
+
+def test_a_backfill_warns_of_a_day_that_ran_by_hand(client: Client, agent: FakeAgent) -> None:
+    put_job(client, {"task": TASK})
+    client.run_job("pay", {"day": "2026-01-02"})
+    end(agent, ok=True)
+
+    with pytest.warns(MistakeWarning, match=r"again: 2026-01-02 02:00 \(pay#1\)$"):
+        client.backfill_schedule("pay", "2026-01-01T00:00Z", "2026-01-03T23:00Z")
+
+
+@SHAPES
+def test_the_retry_of_work_that_is_done_warns(
+    dts: Dts, client: Client, agent: FakeAgent, shape: dict[str, Any]
+) -> None:
+    put_job(client, shape)
+    for day in (1, 2):
+        backfill(dts, day, day)
+        end(agent, ok=False)
+    client.run_job("pay", {"day": "2026-01-01"})
+    end(agent, ok=True)
+    assert "pay#3" in dts("get", "pay#1").output
+    assert "pay#3" not in dts("get", "pay#2").output
+
+    retried = dts("retry", "pay#1")
+
+    assert retried.exit_code == 0
+    assert "Warning: the work of pay#1 was done by pay#3" in retried.stderr
+    assert dts("cancel", "pay#1").exit_code == 0
+    if "task" in shape:
+        with pytest.warns(MistakeWarning, match="done by pay#3"):
+            client.retry("pay.20260101T020000Z")
+    else:
+        with pytest.warns(MistakeWarning, match="done by pay#3"):
+            client.retry_workflow("pay.20260101T020000Z")
+    client.run_job("pay", {"day": "2026-01-02"})
+    assert "the work of pay#2 is being done by pay#4" in dts("retry", "pay#2").stderr
+
+
+@pytest.mark.parametrize("has_steps", [False, True])
+def test_a_delayed_attempt_is_named_with_its_time(dts: Dts, client: Client, agent: FakeAgent, has_steps: bool) -> None:
+    task = TASK | {"retries": 1, "retryDelay": "1h"}
+    put_job(client, {"workflow": {"tasks": {"pay": task}}} if has_steps else {"task": task})
+    client.run_job("pay")
+    end(agent, ok=False)
+
+    refused = dts("retry", "pay#1")
+
+    assert refused.exit_code == 4
+    assert "it waits for its next attempt until 20" in refused.output
+    follow_advice(dts, refused.output)
+    assert agent.takes()
+
+
+def test_a_step_that_is_skipped_again_names_its_need(dts: Dts, client: Client, agent: FakeAgent) -> None:
+    put_job(client, {"workflow": {"tasks": {"read": TASK, "pay": TASK | {"needs": ["read"]}}}})
+    client.run_job("pay")
+    end(agent, ok=False)
+
+    retried = dts("retry", "pay#1.pay")
+
+    assert retried.exit_code == 0
+    assert "it is skipped again" in retried.stdout
+    follow_advice(dts, retried.stdout)
+    assert end(agent, ok=True) == end(agent, ok=True)
+
+
+def test_a_retry_without_a_machine_says_so(dts: Dts, client: Client) -> None:
+    put_job(client, {"task": TASK | {"labels": {"role": "bank"}}})
+    backfill(dts, 1, 1)
+    dts("cancel", "pay#1")
+
+    answer = client.http.ask("POST", "/api/v1/tasks/pay.20260101T020000Z/retry")
+
+    assert answer["warning"].startswith("no connected machine can run it")
