@@ -71,6 +71,7 @@ WITH_A_SERVER = {
     "job get greet": 0,
     "job files greet": 3,
     "job history greet": 0,
+    "job close greet --note done": 3,
     "hook deliveries greet": 0,
     "hook send greet < value": 4,
     "secret add key < value": 0,

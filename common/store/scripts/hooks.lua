@@ -759,9 +759,6 @@ function Hooks.retried.task(task, call)
     Overlaps.on_retry(task)
     Runs.warn_of_missing_time(task)
   end
-  if task.job or task.tracked then
-    OpenWork.on_retry(task)
-  end
   if task.itemOf then
     Items.on_item_retry(task.key, task.itemOf)
     task.needs = nil -- Its step waits for them.
@@ -770,6 +767,9 @@ function Hooks.retried.task(task, call)
     RetryPlans.rejoin_group(task, call)
   end
   task.unresolved = task.workflow and Steps.resolve_again(task.key)
+  if task.job or task.tracked then
+    OpenWork.on_retry(task)
+  end
   if task.job and task.workflow then
     NewerRuns.warn_ahead(task)
   end

@@ -7,11 +7,12 @@ from common.features.audit.recording import Audited
 from common.features.operations.declarations import From, Operations, changes, reads
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
-from common.text.name_patterns import matches
 from stage5_ops.automation.open_work.model import LONGEST_NOTE, ClosedWork, OpenWorkList, WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.base.runs import RunRef
 
+MOST_LISTED = 20_000
+"""The most open work in one answer. Its jobs get equal shares."""
 _CLOSED = Audited("job.close", lambda job_id, result: [job_id] if result["closed"] else [])
 
 
@@ -25,17 +26,22 @@ class StoreOpenWork(Operations):
         """List the work that schedules have asked for and no run has done, with one row for each job."""
         store = OpenWorkStore(self._store, scope())
         job_ids = [job] if job else store.job_ids()
-        job_ids = [job_id for job_id in job_ids if patterns is None or matches(patterns, job_id)]
-        rows = store.of_jobs(job_ids[:limit], per_job)
+        if patterns is not None:
+            job_ids = store.jobs_matching(patterns, job_ids)
+        listed = job_ids[:limit]
+        share = MOST_LISTED // max(1, len(listed))
+        rows = store.of_jobs(listed, max(1, min(per_job, share)))
         return OpenWorkList(jobs=rows, total=len(rows) + len(job_ids[limit:]))
 
     @reads(Role.VIEWER, project=From.SCOPE)
     def done_by(self, runs: Sequence[str], patterns: Sequence[str] | None = None) -> dict[str, WorkState]:
         """Return what has become of the work of these runs, by their `RunRef.member`; see OpenWorkStore.of_runs."""
-        states = OpenWorkStore(self._store, scope()).of_runs([RunRef.parse(run) for run in runs])
-        return {
-            ref.member: state for ref, state in states.items() if patterns is None or matches(patterns, state["jobId"])
-        }
+        store = OpenWorkStore(self._store, scope())
+        states = store.of_runs([RunRef.parse(run) for run in runs])
+        if patterns is not None:
+            own = set(store.jobs_matching(patterns, [state["jobId"] for state in states.values()]))
+            states = {ref: state for ref, state in states.items() if state["jobId"] in own}
+        return {ref.member: state for ref, state in states.items()}
 
     @changes(_CLOSED, Role.OPERATOR, "POST /api/v1/open-work/close", project=From.NAME, repeatable=False)
     def close_work(self, job_id: str, work: Sequence[str] | None, note: str, by: str) -> ClosedWork:

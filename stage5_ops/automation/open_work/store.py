@@ -14,9 +14,11 @@ from common.features.stage5.teams.names import Names
 from common.features.workflows.store import StoredWorkflow
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
+from common.text.name_patterns import matches
 from common.text.timestamps import from_seconds
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, WorkCause, WorkRun, WorkState
+from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.scheduled_ids import SCHEDULED_ID
 
@@ -42,6 +44,13 @@ class OpenWorkStore:
         """Return the jobs that have open work, first the one that has had it longest."""
         with redis_errors():
             return self._names.among(map(str, self._store.redis.zrange(self._open_key, 0, -1)))
+
+    def jobs_matching(self, patterns: Sequence[str], names: Sequence[str]) -> list[str]:
+        """Return those names that a runner with these patterns may see. That excludes schedules without a job."""
+        names = [name for name in names if matches(patterns, name)]
+        with redis_errors():
+            are_jobs = self._store.redis.smismember(JobKeys(self._store.keys).all, names) if names else []
+        return [name for name, is_job in zip(names, are_jobs, strict=True) if is_job]
 
     def of_jobs(self, job_ids: Sequence[str], per_job: int = MOST_OPEN) -> list[JobWork]:
         """Return a row for each of these jobs that has open work."""

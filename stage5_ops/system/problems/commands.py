@@ -49,7 +49,8 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     It uses your login, or on the server's machine its data directory. `dts docs troubleshooting` explains each kind.
     In a pipe the columns are: id, since, silenced until, summary, what to do.
     `dts silence ID --for 1d` stops the messages about a problem.
-    It also names the jobs whose newest run has failed, on stderr. They don't change the exit code.
+    It also names the jobs whose newest run has failed and those with open work, on stderr.
+    They don't change the exit code.
 
     \b
     Examples:
@@ -63,27 +64,31 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     """
     from dts_tools.cli.connection import local_stage
     from dts_tools.cli.problem_notes import note_no_receiver
+    from stage5_ops.automation.open_work.terminal import describe_row, note_open_work, read_open_work
 
     with _open(ctx, redis_url, data) as connection:
         is_local = not data and local_stage(connection, redis_url)
         found = _read_problems(connection, LOCAL_ADVICE if is_local else NO_ANSWER)
         failing = _read_failing(connection)
+        open_work = read_open_work(connection.http)
         now = connection.clock.time()
     found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
+    owed = {row["jobId"]: describe_row(row) for row in open_work["jobs"]} if open_work else {}
+    is_all_done = failing == [] and open_work is not None and not owed
     if as_json:
-        print_json({**found, "failing": failing})
+        print_json({**found, "failing": failing, "openWork": open_work})
     elif not problems:
-        print_note(Cell("No problems.", "green") if failing == [] else "The system itself works.")
+        print_note(Cell("No problems.", "green") if is_all_done else "The system itself works.")
     elif on_terminal():
         for problem in problems:
             print_details(_details(problem, now))
             print_line("")
     else:
         print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
-    if failing and not as_json:
-        _note_failing(failing, now)
     if not as_json:
+        _note_failing(failing or [], owed, now)
+        note_open_work(open_work, shown={job["name"] for job in (failing or [])[:MOST_FAILING]})
         _note_silences(found)
         _note_local_advice(problems if is_local else ())
     if not is_local:
@@ -192,14 +197,16 @@ def _note_silences(found: Mapping[str, Any]) -> None:
             print_note(f"{silenced['problemId']} is silenced until {silenced['silencedUntil']}.")
 
 
-def _note_failing(failing: Sequence[Mapping[str, str]], now: float) -> None:
+def _note_failing(failing: Sequence[Mapping[str, str]], owed: Mapping[str, str], now: float) -> None:
     from dts_tools.cli.views.times import ago
 
     for job in failing[:MOST_FAILING]:
         command = shlex.join(["dts", "logs", job["run"]])
         text = f"The {job['kind']} {job['name']} is failing, last {ago(job['finishedAt'], now)}: {command}"
+        if job["name"] in owed:
+            text += f"   # open work: {owed[job['name']]}"
         print_note(Cell(text, "yellow"))
-    if others := [job["name"] for job in failing[MOST_FAILING:]]:
+    if others := [job["name"] for job in failing[MOST_FAILING:] if job["name"] not in owed]:
         print_note(Cell(f"Also failing: {', '.join(others)}", "yellow"))
 
 

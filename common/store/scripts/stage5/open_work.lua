@@ -10,7 +10,7 @@ local Workflows = require 'lib.workflows'
 
 local LAST_RUNS = 50
 local FIELDS = { 'job', 'jobParams', 'jobNumber', 'jobStartedBy', 'createdAt', 'startedAt', 'work', 'workSince', 'workflow',
-  'parent', 'machine', 'group', 'itemOf', 'unresolved', 'tracked' }
+  'parent', 'machine', 'group', 'itemOf', 'unresolved', 'tracked', 'status', 'agent' }
 local unfinished = space .. 'works:unfinished'
 
 -- Returns a run with FIELDS and its `owner`; nil unless it does the whole work of a job or schedule that exists.
@@ -19,7 +19,10 @@ local function read_run(name)
   local is_part = run.machine or run.group and not run.itemOf
     or run.workflow and (not run.job or hmget(space .. 'workflow:' .. run.workflow, 'job') == run.job)
   local owner = run.job or run.tracked and WorkIds.schedule_and_time(name)
-  if is_part or not owner then
+  -- A step with `forEach` succeeds without an agent. Its items are the runs.
+  local only_groups = run.workflow and run.status == 'SUCCESS' and (run.agent or '') == ''
+  local is_archived = run.job and not run.jobParams
+  if is_part or only_groups or is_archived or not owner then
     return nil
   end
   run.name = name
@@ -45,14 +48,25 @@ local function task_ids(name)
   return ids
 end
 
--- Returns the status of a run that has ended, else a false value. Writes nothing.
+-- Returns the status of a run that has ended, 'GONE' if some of its tasks have left Redis, else a false value.
+-- Writes nothing.
 local function end_of(name)
   local workflow = string.match(name, '^workflow:(.*)')
-  if workflow then
-    return Ends.workflow_end(workflow, true)
+  if not workflow then
+    local status = hmget(space .. name, 'status')
+    return Status.final[status] and status
   end
-  local status = hmget(space .. name, 'status')
-  return Status.final[status] and status
+  local status = Ends.workflow_end(workflow, true)
+  if status ~= 'SUCCESS' then
+    return status
+  end
+  local ids = task_ids(name)
+  for _, id in ipairs(ids) do
+    if not hmget(space .. 'task:' .. id, 'status') then
+      return 'GONE'
+    end
+  end
+  return ids[1] and status or 'GONE'
 end
 
 local function success_of(run)
@@ -82,9 +96,11 @@ local function untracked_runs(job)
   return untracked[job]
 end
 
--- Returns the runs of this work whose end is not recorded. A process of an earlier release may have ended them.
-local function unrecorded_runs(job, id)
-  local prefix, runs = job .. ' ' .. id, {}
+-- Returns the runs of this work whose end is not recorded. A process of an earlier release may have ended them,
+-- or retried the run of the `open` record.
+local function unrecorded_runs(job, id, open)
+  local prefix = job .. ' ' .. id
+  local runs = { open and open.run and read_run(open.run) }
   local entries = redis.call('ZRANGEBYLEX', unfinished, '[' .. prefix, '(' .. prefix .. '!', 'LIMIT', 0, LAST_RUNS)
   for _, entry in ipairs(entries) do
     runs[#runs + 1] = read_run(string.match(entry, '%S+$'))
@@ -100,7 +116,7 @@ end
 local function state(job, id, failed)
   local open, done = WorkRecords.read(job, 'open', id), WorkRecords.read(job, 'done', id)
   local found = {}
-  for _, run in ipairs(unrecorded_runs(job, id)) do
+  for _, run in ipairs(unrecorded_runs(job, id, open)) do
     local status = end_of(run.name)
     if not status then
       -- A retried run must not hide another run of its work.

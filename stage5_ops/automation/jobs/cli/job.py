@@ -20,6 +20,7 @@ from dts_tools.output.console import (
     print_note,
     print_table,
 )
+from stage5_ops.automation.jobs.cli.close import close
 from stage5_ops.automation.jobs.cli.completion import job_ids
 
 if TYPE_CHECKING:
@@ -47,6 +48,9 @@ def job() -> None:
       task:
         content: ./report --day "$PARAM_DAY"
     """
+
+
+job.add_command(close)
 
 
 @job.command("list", short_help="List the jobs that you may use.")

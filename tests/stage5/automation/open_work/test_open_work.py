@@ -70,7 +70,7 @@ def test_work_stays_open_when_its_retry_is_cancelled(nights: Nights) -> None:
 
 
 def test_an_expired_run_opens_work(nights: Nights) -> None:
-    nights.service.put_schedule("pay", Schedule.of(NIGHTLY | {"startWithin": 60, "task": {"content": "x"}}), ANN)
+    nights.nightly("pay", task={"content": "x", "startWithin": 60})
     run = nights.fire("pay", MONDAY)
     nights.store.expire("leader")
     assert [work["cause"] for work in nights.open()] == [{"taskId": run, "reason": "EXPIRED", "exitCode": None}]
@@ -173,3 +173,22 @@ def test_closed_work_keeps_its_note_until_it_fails_again(nights: Nights) -> None
     nights.service.retry([failed], ANN)
     nights.finish(failed, ok=False)
     assert nights.state(failed)["open"]
+
+
+def test_only_the_items_of_a_step_do_work(nights: Nights) -> None:
+    nights.nightly("pay", params={"item": {"default": "all"}})
+    nights.fail("pay", MONDAY)
+    nights.put_flow("each", {"find": {"returns": "json"}, "go": {"job": "pay", "forEach": {"task": "find"}}})
+    for items, owed in (([], ["pay"]), (["eu"], ["pay"]), (["all"], [])):
+        nights.run("each")
+        nights.finish_all(items)
+        assert nights.owed() == owed
+
+
+def test_a_runner_sees_only_the_work_of_its_jobs(nights: Nights) -> None:
+    nights.nightly("pay")
+    nights.nightly("sync")
+    nights.service.put_schedule("plain", Schedule.of(NIGHTLY | {"task": {"content": "x"}}), ANN)
+    runs = [f"task:{nights.fail(name, MONDAY)}" for name in ("pay", "sync", "plain")]
+    assert [row["jobId"] for row in nights.operations.open_work(patterns=["p*"])["jobs"]] == ["pay"]
+    assert list(nights.operations.done_by(runs, ["p*"])) == runs[:1]

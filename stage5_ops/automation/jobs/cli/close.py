@@ -1,0 +1,93 @@
+"""`dts job close`. Internal."""
+
+from typing import TYPE_CHECKING
+
+import click
+
+from dts_tools.cli.errors import NotFound
+from dts_tools.cli.options import api_option, json_option
+from dts_tools.output.console import print_json, print_note
+from stage5_ops.automation.jobs.cli.completion import job_ids
+
+if TYPE_CHECKING:
+    from stage5_ops.automation.jobs.cli.connection import JobApi
+    from stage5_ops.automation.open_work.model import OpenWork
+
+
+@click.command(short_help="Close open work that need not run.")
+@click.argument("name", metavar="JOB|RUN", shell_complete=job_ids)
+@click.option("--note", required=True, metavar="TEXT", help="Why it need not run.")
+@json_option
+@api_option
+@click.pass_context
+def close(ctx: click.Context, name: str, note: str, as_json: bool) -> None:
+    """Close the open work of a failed run, or all of a job or schedule. `dts status` lists open work.
+
+    `dts retry --open` leaves closed work out. Its runs stay as they are.
+
+    \b
+    Examples:
+      dts job close payout#41 --note 'paid by hand at the bank'
+      dts job close report --note 'nobody needs the old reports'
+
+    \b
+    Exit codes: 0 closed · 2 wrong usage · 3 it has no open work · 4 not allowed · 5 no server
+    """
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
+    from stage5_ops.automation.open_work.model import LONGEST_NOTE
+    from stage5_ops.automation.open_work.terminal import PATH, describe_work
+
+    if not note.strip() or len(note) > LONGEST_NOTE:
+        raise click.UsageError(f"--note takes a text of 1 to {LONGEST_NOTE} characters.")
+    with open_jobs(ctx) as api:
+        chosen = _open_work_of(api, name) or _work_of_run(api, name)
+        body = {"jobId": chosen[0]["jobId"], "workIds": [work["workId"] for work in chosen], "note": note}
+        answer = api.http.ask("POST", f"{PATH}/close", body, again=False)
+    if as_json:
+        print_json(answer)
+        return
+    for work in chosen:
+        outcome = "Closed" if work["workId"] in answer["closed"] else "No longer open"
+        print_note(f"{outcome}: {describe_work(work)}")
+
+
+def _open_work_of(api: "JobApi", job_id: str) -> list["OpenWork"]:
+    from dts_client.http import Refused
+    from dts_tools.cli.run_names import is_id
+    from stage5_ops.automation.open_work.model import MOST_OPEN
+    from stage5_ops.automation.open_work.terminal import PATH
+
+    if not is_id(job_id):
+        return []
+    try:
+        rows = api.http.ask("GET", PATH, query=[("job", job_id), ("perJob", str(MOST_OPEN))])["jobs"]
+    except Refused as refused:
+        if refused.code != "NOT_FOUND":
+            raise
+        raise click.UsageError("this API has no open work: that needs `dts server` 0.21 or newer.") from None
+    return [work for row in rows for work in row["work"]]
+
+
+def _work_of_run(api: "JobApi", name: str) -> list["OpenWork"]:
+    """The run may have been deleted, so its job is taken from its name. Raises NotFound."""
+    from stage5_ops.automation.open_work.terminal import MOST_NAMED, describe_work
+    from stage5_ops.base.scheduled_ids import without_times
+
+    job_id = without_times(name).partition("#")[0]
+    of_job = _open_work_of(api, job_id) or _open_work_of(api, _job_of(api, name))
+    if found := [work for work in of_job if work["run"] and name in work["run"].values()]:
+        return found
+    if of_job:
+        listed = ", ".join(map(describe_work, of_job[:MOST_NAMED]))
+        raise NotFound(f"{name} is not the newest failed run of any open work. These are: {listed}")
+    raise NotFound(f"{name} has no open work. `dts status` lists what is open")
+
+
+def _job_of(api: "JobApi", run_id: str) -> str:
+    from dts_client.resources import read_item
+    from dts_tools.cli.run_names import is_id
+
+    if not is_id(run_id):
+        return ""
+    run = read_item(api.http, "/api/v1/tasks", run_id) or read_item(api.http, "/api/v1/workflows", run_id)
+    return str(run["job"]["jobId"]) if run and run.get("job") else ""

@@ -1,0 +1,46 @@
+"""`dts job close`, and open work in `dts status`."""
+
+import json
+
+import pytest
+
+from dts_tools.output.exit_codes import ExitCode
+from tests.client.backend import ApiBackend
+from tests.stage5.automation.jobs.cli.conftest import _api, backend, client, dts
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
+from tests.tools.cli.conftest import Dts
+
+__all__ = ["_api", "backend", "client", "dts"]
+
+
+@pytest.fixture
+def nights(backend: ApiBackend) -> Nights:
+    found = Nights(backend.redis)
+    found.nightly("pay", params=DAY)
+    found.fail("pay", MONDAY)
+    found.fail("pay", TUESDAY)
+    found.finish(found.fire("pay", "2026-06-03"))
+    return found
+
+
+@pytest.mark.parametrize("name", ["pay#1", "pay.20260601T020000Z"])
+def test_a_run_closes_its_day_and_a_job_all_days(dts: Dts, nights: Nights, name: str) -> None:
+    assert f"Closed: pay#1 for {MONDAY}" in dts("job", "close", name, "--note", "by hand").stderr
+    assert dts("job", "close", name, "--note", "again").exit_code == ExitCode.NOT_FOUND
+    assert dts("job", "close", "pay", "--note", " ").exit_code == 2
+    assert nights.owed() == [f"pay {TUESDAY}"]
+    assert dts("job", "close", "pay", "--note", "not needed").exit_code == ExitCode.OK
+    assert nights.owed() == []
+    assert dts("audit").stdout.count("job.close") == 2
+
+
+def test_the_status_names_open_days_after_a_later_success(
+    dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # No task-manager scans for problems here.
+    monkeypatch.setattr("stage5_ops.system.problems.commands._read_problems", lambda *_: {"problems": []})
+    result = dts("status")
+    assert f"The job pay has open work: pay#1 for {MONDAY}, pay#2 for {TUESDAY}" in result.stderr
+    assert "No problems" not in result.stderr
+    assert result.exit_code == ExitCode.OK
+    assert json.loads(dts("status", "--json").stdout)["openWork"]["total"] == 1
