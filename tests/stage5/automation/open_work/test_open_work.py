@@ -9,6 +9,7 @@ from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
+from tests.stage5.projects import member
 
 
 def test_only_a_success_for_the_same_day_does_its_work(nights: Nights) -> None:
@@ -192,3 +193,17 @@ def test_a_runner_sees_only_the_work_of_its_jobs(nights: Nights) -> None:
     runs = [f"task:{nights.fail(name, MONDAY)}" for name in ("pay", "sync", "plain")]
     assert [row["jobId"] for row in nights.operations.open_work(patterns=["p*"])["jobs"]] == ["pay"]
     assert list(nights.operations.done_by(runs, ["p*"])) == runs[:1]
+
+
+def test_a_project_sees_and_closes_only_its_own_work(nights: Nights) -> None:
+    nights.service.add_project("billing", {}, ANN)
+    nights.nightly("billing-pay")
+    nights.nightly("sync")
+    runs = [f"task:{nights.fire(name, MONDAY)}" for name in ("billing-pay", "sync")]
+    nights.finish(runs[1].removeprefix("task:"), ok=False)
+    billing = member(nights.service, billing="operator")
+
+    assert billing.open_work() == billing.open_work("sync") == {"jobs": [], "total": 0}
+    assert list(billing.done_by(runs)) == runs[:1]
+    assert billing.close_work("sync", None, "not mine", ANN)["closed"] == []
+    assert nights.owed() == ["sync"]

@@ -84,6 +84,9 @@ def arguments(ids: dict[str, list[str]]) -> dict[str, list[Any]]:
 def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any, ...]]:
     known = arguments(ids) | ({"query": [AuditQuery()]} if operation.name == "audit_page" else {})
     known |= {"kind": ["task", "workflow"]} if operation.name == "jobs_of_run" else {}
+    if operation.name in ("open_work", "done_by", "close_work"):
+        runs = [f"{kind}:{run_id}" for kind in ("task", "workflow") for run_id in ids[kind]]
+        known |= {"job": ids["job"], "runs": [runs], "work": [None], "note": ["done"]}
     parameters = operation.signature.parameters.values()
     unknown = [one.name for one in parameters if one.default is Parameter.empty and one.name not in known]
     assert not unknown, f"add values for these parameters of {operation.name} to `arguments`"
