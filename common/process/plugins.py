@@ -41,6 +41,7 @@ BUILT_IN = (
     "stage5_ops.system.problems",
     "stage5_ops.system.projects",
     "stage5_ops.automation.retry_checks",
+    "stage5_ops.automation.reruns",
     "stage5_ops.system.runners",
     "stage5_ops.history.runs",
     "stage5_ops.access.secrets",

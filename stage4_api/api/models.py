@@ -10,7 +10,7 @@ from common.domain.status import Status
 from common.domain.task import TaskSpec
 from common.features.queries import answers
 from common.features.queries.answers import BulkResult
-from common.features.stage5.jobs.answers import ApprovalDocument, JobRunDocument
+from common.features.stage5.jobs.answers import ApprovalDocument, JobRunDocument, RerunOf
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.routes import ApiModel
 
@@ -117,11 +117,17 @@ class RunDecision(ApiModel):
     step: str
 
 
+@fields_from(RerunOf)
+class EarlierRun(ApiModel):
+    """The run that this one repeats from a step."""
+
+
 @fields_from(JobRunDocument)
 class JobRun(ApiModel):
     """The job that a task or workflow is a run of. Only the server sets it."""
 
     approval: TaskApproval | None = None
+    rerun_of: EarlierRun | None = Field(None, description="only in a workflow that runs again from a step")
 
 
 class Raised(ApiModel):

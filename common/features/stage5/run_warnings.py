@@ -31,6 +31,7 @@ ROLLBACK_SKIPPED = "rollback-skipped"
 OLDER_REVISION = "older-revision"
 ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
 OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
+WAIVED = "waived"
 AT_START = (OVERLAP, NOT_SCHEDULED)
 """The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 Warnings = tuple[RunWarning, ...]
@@ -143,7 +144,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
         return clean_up_skipped(record["step"], record.get("when", "always"))
-    if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, ROLLBACK_SKIPPED, SUBTASK_FAILED):
+    if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, ROLLBACK_SKIPPED, SUBTASK_FAILED, WAIVED):
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED, OLDER_REVISION):
         return _about_old_work(record)
@@ -187,6 +188,9 @@ def _about_start(record: Mapping[str, Any]) -> str:
 def _about_failure(record: Mapping[str, Any]) -> str:
     if record["kind"] == ALLOWED_FAILURE:
         return phrase("run-warning.allowed", "{} failed, which its allowFailure permits", record["step"])
+    if record["kind"] == WAIVED:
+        english = "{} did not succeed in {}, and {} has waived it"
+        return phrase("run-warning.waived", english, record["step"], record["run"], record["by"])
     if record["kind"] == NOTHING_BEGUN:
         english = "{} ran although none of the work that it guards had begun; if it is a rollback, check what it undid"
         return phrase("run-warning.nothing-begun", english, record["step"])

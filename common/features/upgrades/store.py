@@ -14,6 +14,7 @@ from common.features.upgrades.versions import (
     LISTS,
     PROJECTS,
     RELEASES,
+    RERUNS,
     STAGE_5_FEATURES,
     STEPS,
     TASKS_IN_LINE,
@@ -28,6 +29,7 @@ _NAMES = {
     RELEASES: "a field of version 0.11.0, like allowFailure, a list in atOnce, or onEach with `job` or `reached`,",
     DEFAULT: "the `default` of a reference",
     LISTS: "a list of steps as an argument",
+    RERUNS: "running again from a step",
     TASKS_IN_LINE: "`oneAtATime` beside `task`",
 }
 _marking = ContextVar("marking", default=True)

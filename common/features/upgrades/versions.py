@@ -57,6 +57,8 @@ GUESTS = "guests"
 PARAMS_0_7 = "params-0.7"
 TASKS_IN_LINE = "oneAtATime:task"
 """`oneAtATime` in a job with a single task."""
+RERUNS = "reruns"
+"""Steps that take their results from an earlier run."""
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
     {
@@ -71,6 +73,7 @@ STAGE_5_FEATURES = frozenset(
         ALLOW_EMPTY,
         PARAMS_0_7,
         TASKS_IN_LINE,
+        RERUNS,
     }
 ) | {STEPS, RELEASES, DEFAULT, LISTS, SHARED, FROM_PARAMETER, PROJECTS}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""

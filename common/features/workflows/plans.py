@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from common.domain.task import CALL
-from common.features.stage5.flows.steps import FOR_EACH, JOB, StepPlan
+from common.features.stage5.flows.steps import FOR_EACH, JOB, REUSE, StepPlan
 from common.features.workflows.expansion import AgentSelection
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from dts_client.list_params import is_element
@@ -15,7 +15,9 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
     for name, step in workflow.tasks.items():
         kind = FOR_EACH if step.for_each is not None else JOB if step.job else ""
         sources = [reference.task for reference in step.references.values() if reference.task]
-        if kind or sources or step.only_if is False or _gets_files(step) or any(map(is_element, step.params)):
+        if step.reused_run:
+            found[name] = StepPlan(REUSE, reuse=step.reused_run).fields()
+        elif kind or sources or step.only_if is False or _gets_files(step) or any(map(is_element, step.params)):
             sizes = {
                 source: len(each[source].agents) if source in each else workflow.tasks[source].shards
                 for source in sources

@@ -11,11 +11,11 @@ from common.domain.parsing.documents import BadField, checking
 from common.domain.task import CALL, CONTENT_OR_HTTP, TaskSpec
 from common.features.stage5.fields import JobName
 from common.features.stage5.flows.references import ITEM, Condition, Reference, check_json, reference_in
-from common.features.stage5.flows.steps import JobOnEach, KeptRevision
+from common.features.stage5.flows.steps import JobOnEach, KeptRevision, ReusedRun
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.jobs.parameter_names import check_names, variable_of
 from common.features.stage5.jobs.parameter_values import as_text
-from common.features.upgrades.versions import DEFAULT, LISTS, RELEASES, STEPS, HasOwnFields
+from common.features.upgrades.versions import DEFAULT, LISTS, RELEASES, RERUNS, STEPS, HasOwnFields
 from common.features.workflows.rollouts import AtOnce, Reached, check_at_once
 from common.text.phrases import Phrase, phrase
 from dts_client.list_params import MAX_PARAMS, argument_of, is_element
@@ -87,6 +87,15 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     def with_kept_revisions(self, revisions: dict[str, KeptRevision]) -> Self:
         """Return a copy with this mark. Internal."""
         return self._marked("_kept_revisions", revisions)
+
+    @property
+    def reused_run(self) -> ReusedRun | None:
+        """The mark of a step that does not run, but takes its result from an earlier run. Internal."""
+        return vars(self).get("_reused_run")
+
+    def with_reused_run(self, run: ReusedRun) -> Self:
+        """Return a copy with this mark. Internal."""
+        return self._marked("_reused_run", run)
 
     @property
     def reached(self) -> str:
@@ -267,6 +276,8 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
         return self
 
     def own_features(self) -> Iterator[str]:
+        if self.reused_run:
+            yield from (STEPS, RERUNS)
         job_on_each = self.on_each and (self.job or self.job_on_each)
         values = self.params and (not self.job or any(to.task for to in self.param_references.values()))
         rollout = self.at_once or self.stop_after or self.require_all or not isinstance(self.on_each, bool)

@@ -13,6 +13,7 @@ from redis import Redis
 from common.features.schedules.runs import SCHEDULED_AT
 from common.features.stage5.flows.phases import UNRESOLVED
 from common.features.stage5.flows.shared_values import PARTS, PLACEHOLDER
+from common.features.stage5.flows.steps import REUSE
 from common.features.stage5.trust import SHARED
 from common.features.workflows.expansion import MACHINE, SHARD, SHARDS
 from common.store.keys import Keys
@@ -28,7 +29,7 @@ Fields = Mapping[str, str]
 _TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "http", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
-    *(*_TEXTS, *_JSON, "approval", "step", "attempt", "followed", "builtAt", UNRESOLVED, SHARED),
+    *(*_TEXTS, *_JSON, "approval", "step", "attempt", "followed", "builtAt", "agent", UNRESOLVED, SHARED),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
@@ -115,14 +116,30 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
     if spec is None:
         yield f"its workflow has no task {name}"
         return
+    if plan.get("kind") == REUSE:
+        yield from _wrong_reuse(task, job)
+    else:
+        yield from _wrong_command(task, spec, job, late)
+        if filled and not spec.get("job"):
+            yield from _other_constants(task, spec, params)
+
+
+def _wrong_reuse(task: Fields, job: Mapping[str, Any]) -> Iterator[str]:
+    """A step that takes its result from an earlier run has no command to compare."""
+    if task.get("agent"):
+        yield "an agent got a step that only reuses a result"
+    if job.get("approval") is not None and "approval" not in task:
+        yield "the run lacks the job's approval"
+
+
+def _wrong_command(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any], late: Set[str]) -> Iterator[str]:
     # I25 checks only tasks that record an approval.
     if (job.get("approval") is not None or spec.get("approval") is not None) and "approval" not in task:
         yield "the run lacks the job's approval"
-    if spec.get("job") != plan.get("job"):
+    if spec.get("job") != json.loads(task.get("step") or "{}").get("job"):
         yield "the step starts another job"
     elif not spec.get("job"):
         yield from _other_fields(task, spec, job, late)
-        yield from _other_constants(task, spec, params) if filled else ()
 
 
 def _late_params(plan: Mapping[str, Any]) -> set[str]:

@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
@@ -80,6 +80,8 @@ class Cause:
     project: str = ""
     """For a child run: the project of its parent."""
     pins: Pins | None = None
+    reuse: Callable[[Workflow], Workflow] | None = None
+    """Replaces the steps that take their results from an earlier run."""
 
 
 def run_id_of(job_id: str, request_id: str) -> str:
@@ -141,14 +143,7 @@ class JobStarter:
         # Two changes at the same time can store a circle that neither check has seen.
         if start.job_id in cause.jobs:
             raise InvalidJob(circle_text([*cause.jobs[cause.jobs.index(start.job_id) :], start.job_id]))
-        if cause.untrusted and not revision.job.any_input:
-            if guard := Protection(self._store).guard_of(start.job_id):
-                english = (
-                    "the job {} is protected, and accepts no values of untrusted tasks. "
-                    "An admin can store the jobs that they come from, or give it `anyInput: true`"
-                )
-                raise InvalidJob(phrase("nested.untrusted", english, repr(guard)))
-            revision = replace(revision, trusted=False)
+        revision = self._with_trust_of(cause, revision)
         # With the time, nobody can block the run by taking its id first.
         run_id = self._run_id(start.job_id, f"{cause.fields} {self._store.now()}")
         request = RunRequest(run_id, start.by, cause.time, start.params, cause.timezone, start.digest)
@@ -158,6 +153,22 @@ class JobStarter:
         if "quota" in started:
             raise QueueFull(started["quota"])
         return Answer(started["answer"])
+
+    def start_again(self, revision: Revision, request: RunRequest, cause: Cause) -> Started:
+        """Start a run that repeats a part of another. Raises Rejected if it may not run."""
+        project = self._checked_project(revision.job_id, cause)
+        return self._create(self._with_trust_of(cause, revision), request, project, cause)
+
+    def _with_trust_of(self, cause: Cause, revision: Revision) -> Revision:
+        if cause.untrusted and not revision.job.any_input:
+            if guard := Protection(self._store).guard_of(revision.job_id):
+                english = (
+                    "the job {} is protected, and accepts no values of untrusted tasks. "
+                    "An admin can store the jobs that they come from, or give it `anyInput: true`"
+                )
+                raise InvalidJob(phrase("nested.untrusted", english, repr(guard)))
+            return replace(revision, trusted=False)
+        return revision
 
     def _checked_project(self, job_id: str, cause: Cause) -> str:
         """A new project may have adopted the job since its cause was stored."""
@@ -206,15 +217,7 @@ class JobStarter:
             fields = (*cause.fields, StoredRun.untrusted_params.name, " ".join(cause.untrusted))
             run = run.as_run(replace(run.job_run, cause=fields))
         if isinstance(run, Workflow):
-            lookup = self._jobs(cause)
-            run = resolve_workflow(lookup, run, request)
-            if cause and cause.machine and revision.job.workflow:
-                run = cause.machine.place(self._store, run, revision.job.workflow, lookup)
-            if cause and cause.untrusted and revision.job.workflow and not revision.job.any_input:
-                run = with_untrusted_params(run, revision.job.workflow, cause.untrusted)
-            run = admit_run(
-                self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN
-            )
+            run = admit_run(self._store, self._resolved(run, revision, request, cause), Way.RUN)
             stored = self._store.put_workflow(request.run_id, run, request.started_by)
         else:
             run = admit_run(self._store, run, Way.RUN)
@@ -225,6 +228,17 @@ class JobStarter:
         # Only `_earlier` can tell whether what has this id is a run of this job.
         answer = Answer.CONFLICT if answer is Answer.SAME else answer
         return {"answer": answer, "quota": stored.reason} if stored.reason else {"answer": answer}
+
+    def _resolved(self, run: Workflow, revision: Revision, request: RunRequest, cause: Cause | None) -> Workflow:
+        lookup = self._jobs(cause)
+        run = resolve_workflow(lookup, run, request)
+        if cause and cause.machine and revision.job.workflow:
+            run = cause.machine.place(self._store, run, revision.job.workflow, lookup)
+        if cause and cause.untrusted and revision.job.workflow and not revision.job.any_input:
+            run = with_untrusted_params(run, revision.job.workflow, cause.untrusted)
+        if cause and cause.reuse:
+            run = cause.reuse(run)
+        return with_time(run, *cause.scheduled) if cause and cause.scheduled else run
 
     def _started(self, run: Submission | Workflow, run_id: str) -> Started:
         """Return OK, with the `warning` of a task or the `each` of a workflow, as their submissions do."""

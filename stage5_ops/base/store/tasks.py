@@ -108,6 +108,13 @@ class StoredTask(StoredRun):
     input = optional_field("input")
     """Whose values the step may get; see `gives` in common.features.stage5.trust."""
 
+    # Only in steps that take their result from an earlier run.
+    copied = text_field("copiedParts")
+    """Its attempt, and how many parts of the output and artifacts that has copied."""
+    reused_from = text_field("reusedFrom")
+    """The name of the run in which the command ran."""
+    is_waived = mark_field("isWaived")
+
     # Only in steps that start a child run.
     child_id = text_field("child")
     machine_labels_json = text_field("machineLabels")

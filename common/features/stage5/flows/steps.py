@@ -11,6 +11,8 @@ from common.text.formatting import compact_json
 
 FOR_EACH, JOB = "forEach", "job"
 """The kinds of server steps. No agent gets such a task; a task-manager ends it."""
+REUSE = "reuse"
+"""The kind of server step that takes its result from an earlier run."""
 CONDITION_FAILED = "skipped: the onlyIf of {} does not hold"
 
 
@@ -21,6 +23,15 @@ class KeptRevision(TypedDict):
     digest: str
     """After a restore, a number can be used again."""
     trusted: bool
+
+
+class ReusedRun(TypedDict):
+    """The run from which a step takes its result. Its times show whether it was replaced or retried since."""
+
+    workflowId: str
+    name: str
+    createdAt: str
+    finishedAt: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +48,7 @@ class StepPlan:
     """The field `step` of a task's hash."""
 
     kind: str = ""
-    """FOR_EACH, JOB, or '' for a task that an agent runs."""
+    """FOR_EACH, JOB, REUSE, or '' for a task that an agent runs."""
     job: str = ""
     """The job with a workflow that it starts, or that each of its items starts."""
     named: str = ""
@@ -54,6 +65,7 @@ class StepPlan:
     """The revisions of `job`, and of the jobs that it names at any depth. All its child runs use them."""
     encoded: Sequence[int | str] = ()
     """The field `encoded` as it was sent. That of the task changes with the values that it gets."""
+    reuse: ReusedRun | None = None
 
     def fields(self) -> list[str]:
         """Return the names and values for the hash of a new task."""
@@ -63,6 +75,7 @@ class StepPlan:
         """Return the value of the field."""
         plain: dict[str, object] = {"kind": self.kind, "job": self.job, "named": self.named, "params": self.params}
         plain |= {"groups": self.groups, "rollout": self.rollout, "revisions": self.revisions, "encoded": self.encoded}
+        plain["reuse"] = self.reuse
         document: dict[str, object] = {name: value for name, value in plain.items() if value}
         for name, value in (("onlyIf", self.only_if), ("forEach", self.for_each)):
             if value is not None:

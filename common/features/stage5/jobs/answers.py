@@ -35,6 +35,18 @@ class RunOrigin(TypedDict, total=False):
     startedBy: str
 
 
+class RerunOf(TypedDict):
+    """The run that this one repeats from a step."""
+
+    workflowId: str
+    name: str
+    """Like release#42."""
+    steps: list[str]
+    """The steps from which it runs again."""
+    reused: list[str]
+    waived: list[str]
+
+
 class JobRunDocument(RunOrigin, total=False):
     """The field `job` of a task or workflow."""
 
@@ -43,6 +55,8 @@ class JobRunDocument(RunOrigin, total=False):
     doneBy: str
     """Of a failed run that is read alone: the run that has done the same work, like settle#4."""
     approval: ApprovalDocument
+    rerunOf: NotRequired[RerunOf]
+    """Only in a workflow that runs again from a step."""
 
 
 class RetryCheck(TypedDict):

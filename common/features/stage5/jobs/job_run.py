@@ -13,7 +13,7 @@ from common.text.formatting import compact_json
 from dts_client.task_rules import UNTYPED_JOB
 
 if TYPE_CHECKING:
-    from common.features.stage5.jobs.answers import ApprovalDocument, JobRunDocument
+    from common.features.stage5.jobs.answers import ApprovalDocument, JobRunDocument, RerunOf
 
 RUN_VARIABLES = ("TASK_RUN", "TASK_RUN_URL", "TASK_AFTER_RUN", "TASK_AFTER_RUN_URL", UNTYPED_JOB)
 GRANTED_VARIABLES = "runVariables"
@@ -47,6 +47,7 @@ class JobRun:
     """Whether the command of a new task relies on TASK_SCHEDULED_AT. The store warns its run if that is missing."""
     retried: bool = field(default=False, compare=False, kw_only=True)
     """Whether somebody has retried the run, or one of its steps; the store sets it."""
+    rerun_of: "RerunOf | None" = field(default=None, compare=False, kw_only=True)
 
     def document(self) -> "JobRunDocument":
         return {
@@ -57,6 +58,7 @@ class JobRun:
             "params": dict(self.params),
             "startedBy": self.started_by,
             **({"retried": True} if self.retried else {}),
+            **({"rerunOf": self.rerun_of} if self.rerun_of else {}),
             **({"approval": cast("ApprovalDocument", dict(self.approval))} if self.approval else {}),
         }
 
@@ -75,6 +77,7 @@ class JobRun:
             number=number,
             commit=commit,
             retried=bool(document.get("retried")),
+            rerun_of=document.get("rerunOf"),
         )
 
 
@@ -129,6 +132,8 @@ def encode_job(run: JobRun) -> list[str]:
     flat = ["job", run.job_id, "jobRevision", str(run.revision), *run.cause, "jobParams", compact_json(run.params)]
     if run.approval:
         flat += ["approval", compact_json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
+    if run.rerun_of:
+        flat += ["rerunOf", compact_json(run.rerun_of)]
     if run.reads_scheduled_at:
         flat += ["readsScheduledAt", "1"]
     return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
@@ -149,4 +154,5 @@ def decode_job(fields: Mapping[str, str]) -> JobRun:
         number=number,
         commit=commit,
         retried="retriedBy" in fields,
+        rerun_of=json.loads(fields["rerunOf"]) if fields.get("rerunOf") else None,
     )

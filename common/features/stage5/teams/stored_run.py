@@ -41,8 +41,14 @@ class StoredRun:
     job_params_json = text_field("jobParams")
     job_started_by = text_field("jobStartedBy")
     job_request = text_field("jobRequest")
+    is_rerun = mark_field("rerunOf")
+    """Whether it runs again from a step of another run."""
+    first_created_at = text_field("firstCreatedAt")
+    """In a rerun: the creation of the first run, whose day `today` means."""
     due_start = text_field("follows")
     """In a follower: the member of after:due that started it."""
+    planned_at = text_field("plannedAt")
+    """In a follower: the scheduled time of the run that it follows."""
     followed_name = text_field("followsName")
     """In a follower: the name of the run that it follows, like release#42. Versions before 0.11.0 did not store it."""
     untrusted_params = text_field("untrustedParams")

@@ -37,7 +37,7 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 _OF_PARENT = (
     *(StoredWorkflow.job_id, StoredWorkflow.job_started_by, StoredWorkflow.created_by, StoredWorkflow.created_at),
     *(StoredWorkflow.lineage_json, StoredWorkflow.parent, StoredWorkflow.trusted, StoredWorkflow.untrusted_params),
-    *(StoredWorkflow.added_machines, StoredWorkflow.has_decisions),
+    *(StoredWorkflow.added_machines, StoredWorkflow.has_decisions, StoredWorkflow.first_created_at),
 )
 
 
@@ -151,7 +151,7 @@ class ChildRuns:
         cause = Cause(
             tuple(fields),
             jobs,
-            to_seconds(root.created_at),
+            to_seconds(root.first_created_at or root.created_at),
             untrusted=untrusted,
             depth=len(steps),
             machine=machine,

@@ -31,6 +31,9 @@ def with_newest_revisions(store: TaskStore, lookup: Lookup, run: StoredWorkflow)
 
     Its own revision stays, because its parameters were given for that. So the new ones may not fit its steps.
     """
+    if run.is_rerun:
+        # Its reused results were checked against the revisions that it has.
+        return None
     try:
         return _build(store, lookup, run)
     except Rejected as error:

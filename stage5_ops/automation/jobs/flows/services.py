@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 
-from common.features.stage5.flows.steps import FOR_EACH, JOB
+from common.features.stage5.flows.steps import FOR_EACH, JOB, REUSE
 from common.process.service import Service
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
@@ -12,10 +12,11 @@ from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.flows.items import ForEach
 from stage5_ops.automation.jobs.flows.keys import BELL
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
+from stage5_ops.automation.jobs.flows.reuse import Reuse
 from stage5_ops.automation.jobs.flows.steps import Kind
 from stage5_ops.automation.jobs.keys import JobKeys
 
-KINDS: Mapping[str, Callable[[TaskStore, str], Kind]] = {FOR_EACH: ForEach, JOB: ChildRuns}
+KINDS: Mapping[str, Callable[[TaskStore, str], Kind]] = {FOR_EACH: ForEach, JOB: ChildRuns, REUSE: Reuse}
 
 
 def create_kinds(store: TaskStore, by: str) -> dict[str, Kind]:

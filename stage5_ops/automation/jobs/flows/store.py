@@ -5,6 +5,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from common.domain.batches import batches
+from common.domain.output import as_text
 from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from common.features.stage5.flows.budget import within_budget
@@ -109,6 +110,11 @@ class StepStore:
             args += [len(fields), *fields]
         answer, made, goes_on, *why = self._scripts.call("add_items", self._by, shared, args)
         return ItemProgress(within_budget(answer, budget), made, bool(goes_on), *map(quota_reason, why))
+
+    def write_output(self, step: Step, offset: int, data: bytes) -> None:
+        """Write a part of the log of an open step. Nothing is written once the step has ended."""
+        keys = [self._keys.task(step.task_id), self._keys.log(step.task_id, step.stored.attempt)]
+        self._scripts.call("write_output", self._by, keys, [step.stored.created_at, step.round, offset, as_text(data)])
 
     def ended_items(self, item_ids: Sequence[str]) -> list[StoredTask]:
         """Return the status, cause, title, trust and gaps of each item."""

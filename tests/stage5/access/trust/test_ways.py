@@ -70,6 +70,7 @@ retry_follower  job   operator   refused  refused   old    not-sent   asks      
 copy_workflow   task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   refused  author
 copy_workflow   job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
 copy_steps      job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
+from_step       job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
 push            task  no-caller  refused  no-job    old    refused    no-job    no-job  refused   waits    always
 replay          task  admin      refused  no-job    old    refused    no-job    no-job  refused   waits    always
 """
@@ -107,7 +108,8 @@ def test_a_way_in_meets_every_guard(server: Site, receiver: WebhookReceiver, row
 FOLDERS = ("common", "stage*", "dts_tools/cli")
 STARTS = re.compile(
     r"(?i:store)\b.*\.(submit|retry)$|\b(put_workflow|retry_together|act_on_schedules|add_items)$"
-    r"|\b(store_workflow|_?put_copy|_request_runs)$|(JobStarter\(.*|self\._starter)\.start(_caused)?$|DeadLetters\.replay$"
+    r"|\b(store_workflow|_?put_copy|_request_runs)$|(JobStarter\(.*|self\._starter)\.start(_caused|_again)?$"
+    r"|DeadLetters\.replay$"
 )
 """The methods of the store that make tasks pending, and the helpers around them that several ways could share."""
 CALLERS = {
@@ -133,6 +135,7 @@ CALLERS = {
     "stage5_ops/automation/jobs/operations.py run_job": "run run_steps",
     "stage5_ops/automation/jobs/resolver.py _put": "workflow copy_steps",
     "stage5_ops/automation/jobs/starting.py _create": "run run_steps hook after child",
+    "stage5_ops/automation/reruns/starting.py start_rerun": "from_step",
     "stage5_ops/automation/webhooks/receiver.py _start": "hook",
 }
 """The functions that use one of these, and the rows that try them."""

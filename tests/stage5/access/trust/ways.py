@@ -274,6 +274,13 @@ def copy_steps(work: Work) -> Enter:
     return work.post(f"workflows/{_failed(work, run_steps)}/retry", all=True)
 
 
+def from_step(work: Work) -> Enter:
+    run = _failed(work, run_steps)
+    (stored,) = work.site.store.workflows([run])
+    assert stored
+    return work.post(f"workflows/{run}/reruns", steps=stored.names)
+
+
 def push(work: Work) -> Enter:
     def send(_who: str) -> None:
         work.site.redis.lpush(work.site.keys.tasks_queue, json.dumps(work.task))

@@ -1,0 +1,93 @@
+"""The operations that run a job again from a step."""
+
+import json
+from collections.abc import Sequence
+from hashlib import sha256
+
+from common.domain.errors import InvalidWorkflow, Unavailable
+from common.domain.status import Answer, Status
+from common.features.audit.recording import Audited
+from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.workflows.operations import PATH
+from common.features.workflows.store import StoredWorkflow
+from common.process.tokens import Role
+from common.text.phrases import phrase
+from stage5_ops.automation.jobs.starting import TRIES
+from stage5_ops.automation.reruns.copies import Copies, read_copies
+from stage5_ops.automation.reruns.documents import RerunPlan, RerunStarted
+from stage5_ops.automation.reruns.old_run import OldRun, name_of_run
+from stage5_ops.automation.reruns.plan import Rerun
+from stage5_ops.automation.reruns.starting import start_rerun
+from stage5_ops.automation.reruns.summary import describe
+
+_AUDITED = Audited(
+    "workflow.rerun", changed=lambda run_id, new: [run_id, new["workflowId"]] if new and not new["existed"] else []
+)
+
+
+def _has_id(arguments: Document) -> bool:
+    return bool(arguments["request_id"])
+
+
+class Reruns(Operations):
+    """Both raise InvalidWorkflow or NeedsAdmin with the reason for a refusal, and return None for an unknown run."""
+
+    @reads(Role.OPERATOR, f"POST {PATH}/reruns/plan", project=From.WORKFLOW)
+    def plan_rerun(self, workflow_id: str, steps: Sequence[str]) -> RerunPlan | None:
+        """Show what a new run from these steps would run, reuse and waive. Nothing is changed."""
+        (run,) = self._store.workflows([workflow_id])
+        if run is None:
+            return None
+        rerun = Rerun(self._store, OldRun(self._store, run), steps)
+        return self._describe(rerun, read_copies(self._store, run))
+
+    @changes(_AUDITED, Role.OPERATOR, f"POST {PATH}/reruns", project=From.WORKFLOW, repeatable=_has_id)
+    def rerun(
+        self, workflow_id: str, steps: Sequence[str], by: str, request_id: str = "", revision: int = 0
+    ) -> RerunStarted | None:
+        """Start a new run of the job's newest revision from these steps, with the results of the other steps.
+
+        It has the same parameters. A step before them that did not succeed is waived. The old run stays as it is.
+        """
+        (run,) = self._store.workflows([workflow_id])
+        if run is None:
+            return None
+        request = json.dumps([workflow_id, sorted(set(steps)), request_id])
+        digest = sha256(request.encode()).hexdigest()[:20] if request_id else ""
+        taken: list[str] = []
+        for _ in range(TRIES):
+            copies = read_copies(self._store, run, taken)
+            if same := [copy for copy in copies.runs if digest and copy.job_request == digest]:
+                # The first call may have ended before the replicas had its run.
+                self._store.await_replicas()
+                return RerunStarted(workflowId=same[0].workflow_id, existed=True, warnings=[])
+            rerun = Rerun(self._store, OldRun(self._store, run), steps)
+            if revision not in (0, rerun.revision.number):
+                english = "the job was changed since the plan was shown; check the new plan, and start again"
+                raise InvalidWorkflow(phrase("rerun.stale", english))
+            plan = self._describe(rerun, copies)
+            answer = start_rerun(self._store, rerun, copies.next_id, by, digest)
+            if answer is Answer.OK:
+                return RerunStarted(workflowId=copies.next_id, existed=False, warnings=plan["warnings"])
+            if answer is Answer.CONFLICT:
+                taken.append(copies.next_id)
+        raise Unavailable(f"the job {run.job_id} kept changing while its run was started; try again")
+
+    def _describe(self, rerun: Rerun, copies: Copies) -> RerunPlan:
+        """Raises InvalidWorkflow while another repetition of the same run is unfinished."""
+        plan = describe(self._store, rerun)
+        newer: StoredWorkflow | None = None
+        for copy in copies.runs:
+            status = self._store.workflow_status(copy.workflow_id)
+            if status and not status.final:
+                english = "{} is already doing the work of {} again; wait for it, or cancel it"
+                raise InvalidWorkflow(phrase("rerun.running", english, name_of_run(copy), plan["name"]))
+            if status is Status.SUCCESS and copy.job_number > rerun.old.stored.job_number:
+                newer = copy
+        if newer:
+            english = "{} has already done the work of {} again"
+            plan["warnings"].append(phrase("rerun.done", english, name_of_run(newer), plan["name"]))
+        return plan
+
+
+OPERATIONS = [Reruns]

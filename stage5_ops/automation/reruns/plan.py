@@ -1,0 +1,181 @@
+"""Rerun: decides which steps run again and which are reused or waived, or refuses. It writes nothing. Internal."""
+
+from collections.abc import Collection, Sequence
+
+from common.domain.errors import InvalidWorkflow, NeedsAdmin
+from common.domain.tracing import caller
+from common.features.stage5.teams.names import Names
+from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import to_seconds
+from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.graph import paths_from
+from stage5_ops.automation.jobs.inputs import listed
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.protection import Protection, current_job
+from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.references.runs import filled_in, find
+from stage5_ops.automation.jobs.runs import RunRequest, build_run
+from stage5_ops.automation.reruns.old_run import OldRun, OldStep
+
+
+class Rerun:
+    """Raises InvalidWorkflow or NeedsAdmin with the reason for a refusal, and Unavailable."""
+
+    def __init__(self, store: TaskStore, old: OldRun, steps: Sequence[str]) -> None:
+        self._store = store
+        self._lookup = stored_jobs(store)
+        self.old = old
+        self.steps = sorted(set(steps))
+        job_id = old.stored.job_id
+        stored = current_job(store, job_id)
+        if not (stored and stored.job.workflow) or Names(store).project(job_id) != old.stored.project:
+            english = "the job {} was removed, has moved to another project, or has no steps any more"
+            raise InvalidWorkflow(phrase("rerun.job-gone", english, job_id))
+        self.revision = stored.current
+        self._written = stored.job.workflow.tasks
+        self.request = _request(old)
+        self.workflow = self._build()
+        self._check_named_steps()
+        self.runs = self._with_later_steps()
+        self._needed = self.before(self.runs)
+        self.kept = {name: self._keep(name) for name in self.workflow.in_order() if name not in self.runs}
+        """The steps that don't run."""
+        self.waived = [name for name, step in self.kept.items() if step.undone or step.waived]
+        self.reused = [name for name in self.kept if name not in self.waived]
+        self.changed = list(filter(self._has_changed, self.reused))
+        self._check_other_branches()
+        self._check_values()
+        self._check_protection()
+
+    def before(self, steps: Collection[str]) -> set[str]:
+        """Return the steps that these need, directly or through others."""
+        found: set[str] = set()
+        for name in reversed(self.workflow.in_order()):
+            if name in steps or name in found:
+                found.update(self.workflow.tasks[name].needs)
+        return found
+
+    def _build(self) -> Workflow:
+        try:
+            run = build_run(self.revision, self.request)
+        except InvalidParams as error:
+            english = "the parameters of {} no longer fit its job ({}); start a new run"
+            raise InvalidWorkflow(phrase("rerun.params", english, self.old.name, str(error))) from None
+        assert isinstance(run, Workflow)  # noqa: S101 - the job has a workflow
+        return run
+
+    def _check_named_steps(self) -> None:
+        if not self.steps:
+            raise InvalidWorkflow(phrase("rerun.choose", "choose the step to start from"))
+        for name in self.steps:
+            if name not in self._written:
+                english = "the newest revision of the job has no step {}. Its steps are: {}"
+                raise InvalidWorkflow(phrase("rerun.no-step", english, repr(name[:50]), ", ".join(self._written)))
+        if all(self._written[name].when == "failure" for name in self.steps):
+            english = "{} runs only after a failure, so a new run would skip it; start from another step"
+            raise InvalidWorkflow(phrase("rerun.handler", english, self.steps[0]))
+
+    def _with_later_steps(self) -> list[str]:
+        runs: list[str] = []
+        for name in self.workflow.in_order():
+            if name in self.steps or any(need in runs for need in self.workflow.tasks[name].needs):
+                runs.append(name)
+        return runs
+
+    def _keep(self, name: str) -> OldStep:
+        step = self._written[name]
+        earlier = self.old.steps.get(name)
+        if earlier is None or _shape(earlier) != _shape(self.workflow.tasks[name]):
+            english = "{0} is new since {1}, or has other needs, shards, forEach or job; start from {0} too"
+            raise InvalidWorkflow(phrase("rerun.misfit", english, name, self.old.name))
+        jobs = self._jobs_inside(step)
+        inner_steps = [inner for job in jobs if job.workflow for inner in job.workflow.tasks.values()]
+        if any(part.on_each for part in (step, earlier, *inner_steps)):
+            english = (
+                "{0} is a rollout, whose machines may have changed since, so it can't be reused or waived; "
+                "start from {0} too, or retry the run"
+            )
+            raise InvalidWorkflow(phrase("rerun.rollout", english, name))
+        ended = self.old.read_step(name, allows_failure=step.allow_failure)
+        has_approval = step.approval or any(job.approvals for job in jobs)
+        if has_approval and (name in self._needed or ended.undone):
+            english = (
+                "{0} needs an approval, which also guards the steps after it; start from {0} too, or retry the run"
+            )
+            raise InvalidWorkflow(phrase("rerun.approval", english, name))
+        return ended
+
+    def _has_changed(self, name: str) -> bool:
+        step = self.workflow.tasks[name]
+        earlier = self.old.steps[name]
+        if not step.job:
+            return step.model_dump(mode="json") != earlier.model_dump(mode="json")
+        # Such a step is stored with the values of its run.
+        has_same_values = filled_in(step.params, self.old.params) == earlier.params
+        return self.kept[name].names_changed_job or not has_same_values or step.only_if != earlier.only_if
+
+    def _jobs_inside(self, step: WorkflowTaskSpec) -> list[Job]:
+        if not step.job:
+            return []
+        deeper = paths_from(step.job, lambda job_id: find(self._lookup, job_id).job.step_jobs)
+        return [find(self._lookup, job_id).job for job_id in (step.job, *deeper)]
+
+    def _check_other_branches(self) -> None:
+        """A person waives only what comes before the named steps, with the alarms and rollbacks of that."""
+        passed = self.before(self.steps)
+        undone = [name for name, step in self.kept.items() if step.undone and name not in passed]
+        if left := [name for name in undone if self._written[name].when != "failure"]:
+            english = (
+                "{0} did not succeed in {1}, and is on another branch. "
+                "Start from {0} too, or from a step after it to waive it"
+            )
+            raise InvalidWorkflow(phrase("rerun.other-branch", english, left[0], self.old.name))
+
+    def _check_values(self) -> None:
+        for name in self.runs:
+            for reference in self._written[name].references.values():
+                source = self.kept.get(reference.task)
+                if source is None or reference.has_default:
+                    continue
+                # A function that returns None stores no value.
+                returned_nothing = source.has_result and not (source.has_value or source.is_function)
+                if reference.task in self.waived or returned_nothing:
+                    english = (
+                        "{0} uses the value of {1}, which has none in {2}; "
+                        "start from {1} too, or give that reference a `default`"
+                    )
+                    raise InvalidWorkflow(phrase("rerun.no-value", english, name, reference.task, self.old.name))
+
+    def _check_protection(self) -> None:
+        if not self.kept:
+            return
+        protection = Protection(self._store)
+        job_id = self.revision.job_id
+        untrusted = [name for name, step in self.kept.items() if step.untrusted]
+        if untrusted and self.revision.trusted and (guard := protection.guard_of(job_id)):
+            english = "the job {0} is protected, and the result of {1} in {2} is not trusted; start from {1} too"
+            raise InvalidWorkflow(phrase("rerun.untrusted", english, guard, listed(untrusted), self.old.name))
+        # Like an edit, these change what runs before the steps that get secrets or trusted results.
+        is_like_edit = self.waived or self.changed or self.workflow.files != self.old.stored.workflow.files
+        if not is_like_edit or caller.get().trusted:
+            return
+        if protection.why(job_id, None) or (self.revision.trusted and protection.guard_of(job_id)):
+            english = (
+                "the job {} or one of its steps is protected: only an admin may waive a step, or reuse one "
+                "whose definition or files have changed. Ask an admin, or start a new run"
+            )
+            raise NeedsAdmin(phrase("rerun.admin", english, job_id))
+
+
+def _request(old: OldRun) -> RunRequest:
+    """Return a request without an id, in which `today` is the day of the old run."""
+    time = old.scheduled.turn.time if old.scheduled else to_seconds(old.first_created_at)
+    zone = old.scheduled.timezone if old.scheduled else ""
+    params = {name: value for name, value in old.params.items() if value is not None}
+    return RunRequest("", "", time, params, zone, stored=params)
+
+
+def _shape(step: WorkflowTaskSpec) -> object:
+    return set(step.needs), step.shards, step.for_each is None, step.job

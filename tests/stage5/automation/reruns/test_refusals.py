@@ -1,0 +1,81 @@
+"""A run from a step is no way around a rule. Each test follows the advice of its refusal."""
+
+from typing import Any
+
+import pytest
+
+from tests.stage5.access.trust.office import MENDED, SHIP
+from tests.stage5.automation.reruns.conftest import ETL, Pipelines
+
+
+def test_a_failure_on_another_branch_is_not_passed_over(office: Pipelines) -> None:
+    old = office.ended(ETL | {"mail": {}}, "mail")
+    assert "Start from mail too" in office.why_not(old, "load")
+    assert office.play(office.again(old, "load", "mail")) == ["load", "mail"]
+
+
+def test_a_waived_step_has_no_value(office: Pipelines) -> None:
+    old = office.ended(ETL, "extract")
+    assert "give that reference a `default`" in office.why_not(old, "convert")
+    office.flow("etl", ETL | {"convert": {"params": {"rows": {"task": "extract", "default": 0}}}})
+    assert "changed since the plan" in office.why_not(old, "convert", revision=1)
+    assert office.play(office.again(old, "convert")) == ["convert", "load"]
+
+
+@pytest.mark.parametrize(
+    ("change", "why"),
+    [
+        ({"shards": 2}, "has other needs, shards"),
+        ({"onEach": True}, "is a rollout"),
+        ({"approval": True}, "needs an approval"),
+    ],
+)
+def test_some_steps_can_not_be_reused(office: Pipelines, change: dict[str, Any], why: str) -> None:
+    old = office.ended(ETL)
+    office.flow("etl", ETL | {"convert": ETL["convert"] | change})
+    assert why in office.why_not(old, "load")
+    assert office.again(old, "load", "convert")
+
+
+def test_a_child_job_does_not_hide_an_approval(office: Pipelines) -> None:
+    office.flow("inner", {"gate": {"approval": True}})
+    old = office.ended({"first": {}, "go": {"job": "inner", "needs": ["first"]}, "last": {"needs": ["go"]}}, "first")
+    assert "go needs an approval" in office.why_not(old, "last")
+
+
+def test_the_approval_of_the_job_is_asked_for_once(office: Pipelines) -> None:
+    old = office.ended(ETL)
+    office.flow("etl", ETL, approval=True)
+    new = office.again(old, "load")
+    assert office.play(new) == []
+    assert office.refused("ann", "POST", f"tasks/{new}.extract/approve").startswith("403")
+    office.post("bob", f"tasks/{new}.extract/approve")
+    assert office.play(new) == ["load"]
+
+
+def test_a_protected_job_takes_no_untrusted_result_and_only_an_admin_waives(office: Pipelines) -> None:
+    office.flow("release", {"test": {}, "ship": {"needs": ["test"]}}, who="ann")
+    old = office.start("release")
+    office.play(old)
+    office.flow("release", {"test": {}, "ship": SHIP | {"needs": ["test"]}})
+    assert "is not trusted" in office.why_not(old, "ship")
+
+    failed = office.again(old, "ship", "test")
+    office.play(failed, "test")
+
+    assert "only an admin may waive" in office.why_not(failed, "ship")
+    assert office.play(office.again(failed, "ship", who="root")) == ["ship"]
+    tested = office.again(failed, "test")
+    office.play(tested)
+    office.flow("release", {"test": {}, "ship": MENDED | {"needs": ["test"]}})
+    assert office.plan(tested, "ship")["reused"] == ["test"]
+    office.flow("release", {"test": {"content": "./stricter"}, "ship": MENDED | {"needs": ["test"]}})
+    assert "only an admin" in office.why_not(tested, "ship")
+
+
+def test_unfinished_runs_unknown_steps_and_new_parameters_are_named(office: Pipelines) -> None:
+    old = office.ended(ETL)
+    assert "etl#2 has not ended" in office.why_not(office.start("etl"), "load")
+    assert "Its steps are: " in office.why_not(old, "lode")
+    office.flow("etl", ETL, params={"region": {}})
+    assert "no longer fit" in office.why_not(old, "load")
