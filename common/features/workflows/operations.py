@@ -223,7 +223,7 @@ def retry_failed(store: "TaskStore", stored: StoredWorkflow, by: str, step_round
     if "steps" in stored.fields and not all(task.status.final for task in tasks):
         # A step that has not ended may have failed items.
         tasks = store.members(stored)
-    again = without_items([task for task in tasks if task.status.final and task.how in RETRIED])
+    again = tasks_to_retry(tasks)
     if not again:
         return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
     admit_retry(store, _ids(stored.workflow_id, again))
@@ -231,6 +231,11 @@ def retry_failed(store: "TaskStore", stored: StoredWorkflow, by: str, step_round
     if Answer.FULL in answers:
         return Answer.FULL
     return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
+
+
+def tasks_to_retry(tasks: Sequence[WorkflowTaskState]) -> Sequence[WorkflowTaskState]:
+    """Return those of a workflow's tasks that its retry names. Internal."""
+    return without_items([task for task in tasks if task.status.final and task.how in RETRIED])
 
 
 def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], *, whole: bool) -> WorkflowDocument:

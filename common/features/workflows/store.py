@@ -353,12 +353,14 @@ class WorkflowOperations(TaskWriter):
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
         return decode_answers(self._scripts.call("cancel", by, keys, [self.keys.control_prefix, *task_ids]))
 
-    def retry_together(self, task_ids: Sequence[str], by: str, *, step_round: int = 0, bound: int = 0) -> list[Answer]:
+    def retry_together(
+        self, task_ids: Sequence[str], by: str, *, step_round: int = 0, bound: int = 0, repair: str = ""
+    ) -> list[Answer]:
         """Like `retry`, but in one script call, however many tasks there are.
 
         If one task can't be retried yet, no task is, and all answers are STALE_STATE. `step_round` is internal: it is
         the round of a step that retries its child run. With a `bound`, all answers are FULL if more tasks than that
-        would wait.
+        would wait. `repair` is internal, too: see scripts/stage5/repairs.lua.
         """
         keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
@@ -367,7 +369,8 @@ class WorkflowOperations(TaskWriter):
             str(bound),
             *task_ids,
             "together",
-            *([str(step_round)] if step_round else []),
+            str(step_round or ""),
+            *([repair] if repair else []),
         ]
         return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, args))
 

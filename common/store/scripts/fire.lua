@@ -116,6 +116,7 @@ local function admit(schedule, time, how)
       return
     end
   end
+  how = Hooks.read.time_waits(schedule) and 'late' or how
   Hooks.changed.due_time(schedule, how)
   local busy = #schedule.waiting > 0 or #schedule.runs > 0
   if how ~= 'late' and busy and schedule.overlap == 'replace' then

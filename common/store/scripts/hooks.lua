@@ -41,6 +41,7 @@ local Queue = require 'lib.queue'
 local Quotas = require 'stage5.quotas'
 local RateLines = require 'stage5.rate_lines'
 local Rates = require 'stage5.rates'
+local Repairs = require 'stage5.repairs'
 local RetryPlans = require 'stage5.retry_plans'
 local Rollbacks = require 'stage5.rollbacks'
 local RunOrder = require 'stage5.run_order'
@@ -88,6 +89,12 @@ function Hooks.read.schedule(schedule)
   return schedule.calendarRevision or '', trusted and '1' or '', schedule.writtenBy or ''
 end
 
+-- Returns whether a time that is due waits whatever the overlap policy. The repair of an earlier day must neither cost
+-- today's run, nor be cancelled by it.
+function Hooks.read.time_waits(schedule)
+  return schedule.runs[1] and not schedule.waiting[1] and hmget(schedule.key, 'repairing') == schedule.runs[1]
+end
+
 -- Returns the revision by which the caller must have decided about a schedule's times.
 function Hooks.read.revision(schedule)
   return schedule.calendarRevision and schedule.revision .. '/' .. schedule.calendarRevision or schedule.revision
@@ -118,6 +125,9 @@ end
 ---- refuse: returns the script's answer if a feature refuses this, and otherwise a false value
 
 function Hooks.refuse.new_task(task)
+  if task.repair and Repairs.obstacle(task.repair) then
+    return { 'FENCED', task.id }
+  end
   return (task.job or Used.has_project_indexes()) and Runs.refuse_task(task)
 end
 
@@ -160,6 +170,9 @@ end
 
 -- Completes the plan of a retry, and then checks it. An accepted plan uses the room that a bulk retry has reserved.
 function Hooks.reserve.retry(plan, first, call)
+  if call.repair and Repairs.obstacle(call.repair) then
+    return 'FENCED'
+  end
   if plan.afresh then
     Rollbacks.drop_from_kept(plan)
   end
@@ -191,6 +204,9 @@ function Hooks.created.task(task, all)
   end
   if task.job or task.fired_for then
     OpenWork.on_create(task)
+  end
+  if task.repair then
+    Repairs.on_create(task)
   end
   if task.lateAfter then
     Runs.watch_lateness(task, 'task:' .. task.id)
@@ -716,7 +732,10 @@ end
 ---- retried: a task becomes PENDING again
 
 -- None of its tasks has changed yet.
-function Hooks.retried.accepted_plan(plan)
+function Hooks.retried.accepted_plan(plan, call)
+  if call.repair then
+    Repairs.on_start(call.repair)
+  end
   if Used.uses_approvals() then
     Gates.note_plan(plan)
   end

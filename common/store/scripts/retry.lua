@@ -26,7 +26,8 @@ local call = {
   vouched = ARGV[3], -- '1' if an admin has named these tasks
   bound = ARGV[4] ~= '0' and tonumber(ARGV[4]), -- the most tasks that may wait, in a bulk retry
   together = ARGV[count + 5] == 'together', -- retry all of them, or none
-  round = ARGV[count + 6], -- only from a step that retries its child run, which has no bound
+  round = ARGV[count + 6] ~= '' and ARGV[count + 6] or nil, -- from a step that retries its child run, without a bound
+  repair = ARGV[count + 7], -- for the hooks
 }
 local FIELDS = { 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'returned', 'needs', 'workflow', 'progress',
   unpack(Hooks.fields.retry) }
@@ -181,7 +182,7 @@ local function retry(wanted)
   elseif has_room and not has_room(first, #ids + #plan.followers) then
     return 'FULL'
   end
-  Hooks.retried.accepted_plan(plan)
+  Hooks.retried.accepted_plan(plan, call)
   for _, id in ipairs(ids) do
     reopen(id)
   end

@@ -1,17 +1,10 @@
-"""The JSON of repairs. Internal.
-
-The operations of `StoreRepairs` (operations.py) return it:
-
-    plan_repair(jobs: Sequence[str] = (), runs: Sequence[RunId] = ()) -> RepairPlan    with neither: all open work
-    start_repair(keys: Sequence[str], one_at_a_time: bool, by: str) -> Repair
-    repair(repair_id: str) -> Repair | None
-    repairs() -> list[RepairSummary]                                                   the newest first
-    stop_repair(repair_id: str, by: str) -> Repair | None
-"""
+"""The JSON of repairs. Internal."""
 
 from typing import Any, Literal, TypedDict
 
 from dts_client.run_names import RunId
+
+PATH = "/api/v1/repairs"
 
 ItemState = Literal["waiting", "running", "succeeded", "failed", "skipped"]
 RepairState = Literal["running", "ended", "stopped"]

@@ -13,9 +13,9 @@ local Warnings = require 'stage5.warnings'
 local WorkIds = require 'stage5.work_ids'
 local Workflows = require 'lib.workflows'
 
--- Returns the status of a workflow if all its tasks have ended, as `workflow_status` does. The workflow remembers a
--- random task that has not, so that the ends of 1,000 tasks look through them about seven times, unless `only_read`.
-local function workflow_end(workflow, only_read)
+-- Returns the status of a workflow if all its tasks have ended, as `workflow_status` does. Otherwise it may return a
+-- random task that has not, as its second value. Writes nothing.
+local function read_end(workflow)
   local key, prefix = space .. 'workflow:' .. workflow, space .. 'task:' .. workflow .. '.'
   local known = hmget(key, 'unended')
   if known and not Status.final[hmget(prefix .. known, 'status') or 'SUCCESS'] then
@@ -31,10 +31,7 @@ local function workflow_end(workflow, only_read)
     local status, cause = hmget(prefix .. name, 'status', 'cause')
     local how = status == 'CANCELLED' and string.match(cause or '', '^%l*')
     if status and not Status.final[status] then
-      if not only_read then
-        redis.call('HSET', key, 'unended', name)
-      end
-      return
+      return nil, name
     elseif status == 'FAILED' and cause ~= 'ok' or how == 'failure' then
       worst = 'FAILED'
     elseif how and how ~= 'ok' and worst == 'SUCCESS' then
@@ -42,6 +39,15 @@ local function workflow_end(workflow, only_read)
     end
   end
   return worst
+end
+
+-- The same, but the workflow remembers that task, so that the ends of 1,000 tasks look through them about seven times.
+local function workflow_end(workflow)
+  local status, unended = read_end(workflow)
+  if unended then
+    redis.call('HSET', space .. 'workflow:' .. workflow, 'unended', unended)
+  end
+  return status
 end
 
 -- Returns the field `lineage` for the runs that this one causes: the `jobs` that have led to them, who has scheduled or
@@ -249,6 +255,6 @@ local function on_end(task, id, after, notify, notifies, approval, followed)
 end
 
 return {
-  workflow_end = workflow_end, lineage_after = lineage_after, pass_people_up = pass_people_up,
+  read_end = read_end, workflow_end = workflow_end, lineage_after = lineage_after, pass_people_up = pass_people_up,
   parent_refuses = parent_refuses, note_retry = note_retry, on_end = on_end,
 }

@@ -56,7 +56,7 @@ local function end_of(name)
     local status = hmget(space .. name, 'status')
     return Status.final[status] and status
   end
-  local status = Ends.workflow_end(workflow, true)
+  local status = Ends.read_end(workflow)
   if status ~= 'SUCCESS' then
     return status
   end

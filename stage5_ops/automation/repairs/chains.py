@@ -1,0 +1,61 @@
+"""The jobs that follow each other through `after`, and the work that a success would give them. Internal."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
+from typing import Any
+
+from common.domain.errors import Rejected
+from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.runs import RunRequest, build_run
+from stage5_ops.automation.jobs.store import JobStore
+
+Params = Mapping[str, Any]
+
+
+class Chains:
+    """Reads each job once, so use it for one call. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        jobs = JobStore(store)
+        self.job = cache(jobs.get)
+        self._followers = cache(jobs.followers)
+        self._now = store.now()
+
+    def leaders(self, job_id: str) -> list[str]:
+        """Return the jobs that this one follows, the nearest first."""
+        chain = [job_id]
+        while (leader := self._after(chain[-1]).get("job")) and leader not in chain:
+            chain.append(leader)
+        return chain[1:]
+
+    def followers(self, path: Sequence[str], params: Params | None) -> Iterator[tuple[str, Params | None]]:
+        """Yield the jobs that a success of the last job of `path` starts, at any depth, with their values if known.
+
+        The first job of `path` has failed before, which has started its followers with `when: always`.
+        """
+        starting = ("success",) if len(path) == 1 else ("success", "always")
+        for job_id in self._followers(path[-1]):
+            if job_id not in path and self._after(job_id).get("when") in starting:
+                values = None if params is None else self._values(job_id, params)
+                yield job_id, values
+                yield from self.followers([*path, job_id], values)
+
+    def _after(self, job_id: str) -> Mapping[str, str]:
+        stored = self.job(job_id)
+        return stored.summary.get("after", {}) if stored else {}
+
+    def _values(self, job_id: str, of_leader: Params) -> Params | None:
+        """Return None if they depend on what the leader will return."""
+        stored = self.job(job_id)
+        try:
+            if not stored or not (after := stored.job.after):
+                return None
+            params = dict(after.params)
+            for name, reference in after.references.items():
+                if of_leader.get(reference.param) is None:
+                    return None
+                params[name] = of_leader[reference.param]
+            run = build_run(stored.current, RunRequest(job_id, "", self._now, params)).job_run
+        except Rejected:
+            return None
+        return run.params if run else None

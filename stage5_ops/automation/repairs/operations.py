@@ -1,0 +1,123 @@
+"""The operations on repairs. Internal."""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import islice
+from typing import get_args
+
+from common.clock import SystemClock
+from common.domain.errors import InvalidJob, Unanswered
+from common.domain.ids import IdGenerator
+from common.features.audit.recording import Audited
+from common.features.operations.declarations import From, Operations, changes, reads
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.scope import in_scope, scope
+from common.process.tokens import Role
+from common.text.phrases import phrase
+from dts_client.run_names import RunId
+from stage5_ops.automation.repairs.documents import (
+    PATH,
+    ItemState,
+    Repair,
+    RepairItem,
+    RepairPlan,
+    RepairState,
+    RepairSummary,
+)
+from stage5_ops.automation.repairs.planning import MOST_ITEMS, Planner, work_document
+from stage5_ops.automation.repairs.store import Item, RepairStore, StoredRepair
+from stage5_ops.base.runs import RunRef
+
+MOST_LISTED = 10
+_STARTED = Audited("repair.start", lambda _, repair: [repair["repairId"]], lambda _: [])
+_STOPPED = Audited("repair.stop", lambda repair_id, repair: [repair_id] if repair and repair["stoppedBy"] else [])
+
+
+class StoreRepairs(Operations):
+    """A caller sees only the repairs whose work is all in the caller's projects."""
+
+    @reads(Role.OPERATOR, f"POST {PATH}/plan", project=From.SCOPE)
+    def plan_repair(self, jobs: Sequence[str] = (), runs: Sequence[RunId] = ()) -> RepairPlan:
+        """Show what a repair of these jobs and failed runs would do, or with neither, one of all open work."""
+        refs = [RunRef.find(run) for run in runs]
+        if None in refs:
+            raise InvalidJob("runs: give each run a taskId or a workflowId")
+        return Planner(self._store).plan(jobs, list(filter(None, refs)))
+
+    @changes(_STARTED, Role.OPERATOR, f"POST {PATH}", project=From.SCOPE)
+    def start_repair(self, work: Sequence[str], one_at_a_time: bool, by: str) -> Repair:
+        """Start the work that a plan has shown, given its keys. Repeating the request runs nothing twice."""
+        invalid = phrase("repairs.keys", "a repair needs 1 to {} keys of a plan; show the plan again", MOST_ITEMS)
+        try:
+            shown = list(map(Item.from_key, work))
+        except ValueError:
+            raise InvalidJob(invalid) from None
+        items = Planner(self._store).items(shown) if len(shown) <= MOST_ITEMS else []
+        if not items:
+            raise InvalidJob(invalid)
+        store = RepairStore(self._store)
+        stored = store.get(store.put(IdGenerator(SystemClock()).new(), items, by, one_at_a_time=one_at_a_time))
+        if not stored:
+            raise Unanswered("the store has lost the new repair; start it again")
+        return _document(stored)
+
+    @reads(Role.VIEWER, f"GET {PATH}/{{repairId}}", project=From.SCOPE)
+    def repair(self, repair_id: str) -> Repair | None:
+        """Get a repair with the progress of its work."""
+        stored = self._visible_repair(repair_id)
+        return _document(stored) if stored else None
+
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SCOPE, fresh=2.0)
+    def repairs(self) -> list[RepairSummary]:
+        """List the last ten repairs and all that have not ended, the newest first."""
+        store = RepairStore(self._store)
+        last = islice(filter(None, map(self._visible_repair, store.ids())), MOST_LISTED)
+        running = filter(self._sees_repair, reversed(store.running()))
+        return list({stored.repair_id: _summary(stored) for stored in (*last, *running)}.values())
+
+    @changes(_STOPPED, Role.OPERATOR, f"POST {PATH}/{{repairId}}/stop", project=From.SCOPE)
+    def stop_repair(self, repair_id: str, by: str) -> Repair | None:
+        """Start no more work of a repair. Runs that have started go on, and the rest stays open."""
+        if stored := self._visible_repair(repair_id):
+            RepairStore(self._store).stop(stored, by)
+        return self.repair(repair_id)
+
+    def _visible_repair(self, repair_id: str) -> StoredRepair | None:
+        stored = RepairStore(self._store).get(repair_id)
+        return stored if stored and self._sees_repair(stored) else None
+
+    def _sees_repair(self, stored: StoredRepair) -> bool:
+        names = Names(self._store, scope())
+        # A later project can have the id of a removed one.
+        projects = stored.projects_text.split()
+        return all(in_scope(project) and names.saw(f"{project}-", stored.created_at) for project in projects)
+
+
+def _summary(stored: StoredRepair) -> RepairSummary:
+    counts = Counter(stored.progress(position).state for position in range(stored.count))
+    state: RepairState = "ended" if stored.finished_at else "running"
+    return RepairSummary(
+        repairId=stored.repair_id,
+        state="stopped" if stored.stopped_by else state,
+        oneAtATime=stored.one_at_a_time,
+        createdAt=stored.created_at,
+        createdBy=stored.created_by,
+        finishedAt=stored.finished_at or None,
+        stoppedBy=stored.stopped_by or None,
+        counts={name: counts[name] for name in get_args(ItemState)},
+    )
+
+
+def _document(stored: StoredRepair) -> Repair:
+    items: list[RepairItem] = []
+    for position in range(stored.count):
+        item = stored.item(position)
+        progress = stored.progress(position)
+        if progress.run:
+            item = replace(item, run=progress.run, number=progress.number)
+        items.append({**work_document(item), "state": progress.state, "reason": progress.reason})
+    return {**_summary(stored), "items": items}
+
+
+OPERATIONS = [StoreRepairs]

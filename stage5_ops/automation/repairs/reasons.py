@@ -1,0 +1,37 @@
+"""Why a repair waits with some work, or leaves it out. Internal."""
+
+from common.text.phrases import phrase
+from stage5_ops.automation.repairs.documents import RepairReason
+
+
+def reason(code: str, subject: str = "") -> RepairReason:
+    """Return the reason with this code. `subject` is the run, job or repair that it is about, or a refusal's text."""
+    texts = {
+        "refused": subject,
+        "busy": phrase("repairs.busy", "waits for the end of {}", subject),
+        "follower": phrase("repairs.follower", "waits for its follower {}", subject),
+        "full": phrase("flow.full", "too many tasks wait"),
+        "running": phrase("repairs.running", "{} is doing this work", subject),
+        "done": phrase("repairs.done", "done by {}", subject),
+        "closed": phrase("repairs.closed", "closed with the note: {}", subject),
+        "settled": phrase("repairs.settled", "it was done or closed meanwhile"),
+        "same": phrase("repairs.same", "the same work as {}", subject),
+        "in-repair": phrase("repairs.in-repair", "it waits in the repair {}", subject),
+        "not-open": phrase("repairs.not-open", "it is not open work of a schedule; retry it by itself if you need it"),
+        "gone": phrase("repairs.gone", "it has no run to retry; start one with the same parameters, or close the work"),
+        "follows": phrase("repairs.follows", "the repair of {} starts it as a follower", subject),
+        "repeats": phrase(
+            "repairs.repeats",
+            "a follower would repeat the work of {}; retry it by itself if you want that, or close the work",
+            subject,
+        ),
+        "failed-again": phrase("repairs.failed-again", "it has failed again since the plan was shown"),
+        "changed": phrase("repairs.changed", "its job or schedule was changed since the plan was shown"),
+        "earlier-failed": phrase(
+            "repairs.earlier-failed",
+            "earlier work of this job did not succeed; fix or close that work, and start another repair",
+        ),
+        "not-retried": phrase("repairs.not-retried", "its retry was refused; retry it by itself to see why"),
+        "stopped": phrase("repairs.stopped", "the repair was stopped"),
+    }
+    return RepairReason(code=code, text=texts[code])

@@ -1,0 +1,105 @@
+"""Repairs in the REST API. Internal."""
+
+from pydantic import Field
+
+from stage4_api.api.answer_models import fields_from
+from stage4_api.api.operation_routes import plain_route
+from stage4_api.api.problems import INVALID_BODY, NOT_FOUND
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage5_ops.automation.repairs import documents
+from stage5_ops.automation.repairs.operations import StoreRepairs
+
+TAG = "jobs"
+IDS = {"repairId": (r"^[A-Za-z0-9_-]{1,64}$", "repair")}
+
+
+class RepairSelection(ApiModel):
+    """What to repair. With neither field, all open work."""
+
+    model_config = ApiModel.model_config | {"extra": "forbid"}
+
+    jobs: list[str] = Field(default_factory=list, max_length=10_000)
+    runs: list[dict[str, str]] = Field(
+        default_factory=list, max_length=10_000, description="failed runs, each with a taskId or a workflowId"
+    )
+
+
+class NewRepair(ApiModel):
+    """The work of a plan to start."""
+
+    model_config = RepairSelection.model_config
+
+    work: list[str] = Field(description="the `key` of each of the plan's `runs`")
+    one_at_a_time: bool = Field(False, description="start each run after the one before it and its followers")
+
+
+@fields_from(documents.RepairReason)
+class RepairReason(ApiModel):
+    """Why work waits or is left out."""
+
+
+@fields_from(documents.PlannedWork)
+class PlannedWork(ApiModel):
+    """Work that a repair will run."""
+
+    run: dict[str, str] | None
+
+
+@fields_from(documents.LeftOutWork)
+class LeftOutWork(ApiModel):
+    """Work that a repair will not run."""
+
+    run: dict[str, str] | None
+    reason: RepairReason
+
+
+@fields_from(documents.RepairPlan)
+class RepairPlan(ApiModel):
+    """What a repair would do now. `more` counts the open work that does not fit into one repair."""
+
+    runs: list[PlannedWork]
+    left_out: list[LeftOutWork]
+
+
+@fields_from(documents.RepairItem)
+class RepairItem(ApiModel):
+    """Work in a repair."""
+
+    run: dict[str, str] | None
+    reason: RepairReason | None
+
+
+@fields_from(documents.RepairSummary)
+class RepairSummary(ApiModel):
+    """A repair and its progress."""
+
+
+class Repair(RepairSummary):
+    """A repair with its work, in order."""
+
+    items: list[RepairItem]
+
+
+class RepairList(ApiModel):
+    """Repairs, the newest first."""
+
+    repairs: list[RepairSummary]
+
+
+_REPAIR = ResponseSpec("The repair.", Repair)
+ROUTES = [
+    plain_route(
+        StoreRepairs.plan_repair,
+        ResponseSpec("The plan. Nothing was changed.", RepairPlan),
+        body=json_body(RepairSelection),
+        problems=(INVALID_BODY,),
+        tag=TAG,
+    ),
+    plain_route(StoreRepairs.start_repair, _REPAIR, body=json_body(NewRepair), problems=(INVALID_BODY,), tag=TAG),
+    plain_route(
+        StoreRepairs.repairs, ResponseSpec("The repairs.", RepairList), lambda found, _: {"repairs": found}, tag=TAG
+    ),
+    plain_route(StoreRepairs.repair, _REPAIR, problems=(NOT_FOUND,), ids=IDS, tag=TAG),
+    plain_route(StoreRepairs.stop_repair, _REPAIR, problems=(NOT_FOUND,), ids=IDS, tag=TAG),
+]

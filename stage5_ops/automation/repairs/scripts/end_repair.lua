@@ -1,0 +1,20 @@
+-- end_repair: records that all items of a repair have ended, and removes the oldest ended repairs.
+-- Returns OK
+local Time = require 'lib.time'
+
+local repair, running, all = unpack(KEYS, 8, 10)
+
+local KEPT = 50
+
+local digest = hmget(repair, 'digest')
+if digest and redis.call('HSETNX', repair, 'finishedAt', Time.stamp) == 1 then
+  redis.call('HDEL', running, digest)
+end
+for _, id in ipairs(redis.call('ZRANGE', all, 0, -KEPT - 1)) do
+  local old = space .. 'repair:' .. id
+  if old ~= repair and hmget(old, 'finishedAt') then
+    redis.call('DEL', old)
+    redis.call('ZREM', all, id)
+  end
+end
+return 'OK'

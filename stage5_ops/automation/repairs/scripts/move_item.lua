@@ -1,0 +1,12 @@
+-- move_item: stores the progress of an item of a repair, if it still has the state that the caller saw.
+-- Returns 1 if so, else 0
+local Repairs = require 'stage5.repairs'
+
+local ticket, seen, progress = unpack(ARGV, 3, 5)
+
+local item = Repairs.read_item(ticket)
+if item.progress.state ~= seen then
+  return 0
+end
+redis.call('HSET', item.key, item.field, progress)
+return 1

@@ -1,0 +1,128 @@
+"""The service of every task-manager that starts the work of repairs, each at its turn. Internal.
+
+The states of items only move forward, so an outdated view of them can delay a start, but never bring it early. The
+script that starts a run uses up its item. So everything here can be repeated, also by several task-managers at once.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+
+from common.domain.errors import CorruptTask, QueueFull, Rejected
+from common.domain.status import Answer, Status
+from common.features.workflows.dependencies import workflow_status
+from common.process.service import Service
+from common.startup.resources import Resources
+from common.store.tasks import TaskStore
+from stage5_ops.automation.repairs.keys import RUNNING
+from stage5_ops.automation.repairs.reasons import reason
+from stage5_ops.automation.repairs.starting import start_item
+from stage5_ops.automation.repairs.store import UNFINISHED, Item, Progress, RepairStore, StoredRepair
+from stage5_ops.base.runs import RunRef
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+
+POLL_INTERVAL = 0.5
+MOST_AT_ONCE = 10
+"""How many runs of one job a repair has going with `overlap: allow`."""
+_REFUSALS = {Answer.NOT_FOUND: "gone", Answer.CONFLICT: "changed"}
+
+
+class Repairer(Service):
+    """A job and its followers form one queue, so that their days stay in order. Queues don't wait for each other."""
+
+    name = "repairs"
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+        self._repairs = RepairStore(store)
+
+    def step(self) -> float:
+        repairs = self._repairs.running()
+        if repairs and not self._store.hold():
+            for repair in repairs:
+                self._advance(repair)
+        return POLL_INTERVAL
+
+    def _advance(self, repair: StoredRepair) -> None:
+        queues: dict[str, list[tuple[Item, Progress]]] = defaultdict(list)
+        failed_schedules = set[tuple[str, str]]()
+        for position in range(repair.count):
+            item = repair.item(position)
+            progress = repair.progress(position)
+            ticket = repair.ticket(position)
+            first_job = (item.job_id, *item.leaders)[-1]
+            ahead = queues["" if repair.one_at_a_time else first_job]
+            if progress.state == "waiting" and (item.job_id, item.schedule) in failed_schedules:
+                progress = self._repairs.move(ticket, progress, Progress("skipped", reason("earlier-failed")))
+            elif progress.state == "running" or (progress.state == "waiting" and _has_turn(repair, item, ahead)):
+                progress = self._advance_item(item, ticket, progress, repair.created_by)
+            if progress.state in UNFINISHED:
+                ahead.append((item, progress))
+            elif _is_undone(progress) and not item.may_overlap:
+                failed_schedules.add((item.job_id, item.schedule))
+        if not any(queues.values()):
+            self._repairs.end(repair.repair_id)
+
+    def _advance_item(self, item: Item, ticket: str, progress: Progress, by: str) -> Progress:
+        try:
+            if obstacle := self._repairs.obstacle(ticket, progress.state):
+                new = _held_by(progress, *obstacle)
+            elif progress.state == "running":
+                new = self._outcome(progress)
+            else:
+                answer = start_item(self._store, item, ticket, by)
+                if answer is Answer.OK:
+                    return Progress("running")
+                new = self._refused(ticket, progress, answer)
+        except (QueueFull, ArchiveUnavailable) as error:
+            new = replace(progress, reason=reason("refused", str(error)))
+        except (Rejected, CorruptTask) as error:
+            new = Progress("skipped", reason("refused", str(error)))
+        return self._repairs.move(ticket, progress, new)
+
+    def _refused(self, ticket: str, progress: Progress, answer: Answer) -> Progress:
+        if answer is Answer.FULL:
+            return replace(progress, reason=reason("full"))
+        if answer is Answer.FENCED or self._repairs.obstacle(ticket, progress.state):
+            # Somebody was quicker. The next step finds out who.
+            return progress
+        return Progress("skipped", reason(_REFUSALS.get(answer, "not-retried")))
+
+    def _outcome(self, progress: Progress) -> Progress:
+        ref = RunRef.parse(progress.run)
+        if ref.kind == "task":
+            task = self._store.get(ref.id)
+            status = task.status if task else None
+        else:
+            (stored,) = self._store.workflows([ref.id])
+            status = workflow_status(self._store.members(stored.only_steps())) if stored else None
+        if status and not status.final:
+            return progress
+        return replace(progress, state="succeeded" if status is Status.SUCCESS else "failed", reason=None)
+
+
+def _has_turn(repair: StoredRepair, item: Item, ahead: Sequence[tuple[Item, Progress]]) -> bool:
+    """`ahead` has the unfinished items before it in its queue."""
+    if repair.one_at_a_time or not item.may_overlap or len(ahead) >= MOST_AT_ONCE:
+        return not ahead
+    return all(other.job_id == item.job_id and progress.state == "running" for other, progress in ahead)
+
+
+def _held_by(progress: Progress, code: str, subject: str = "") -> Progress:
+    if code == "taken":
+        return progress
+    if code in ("busy", "follower"):
+        return replace(progress, reason=reason(code, subject))
+    return Progress("skipped", reason(code, subject))
+
+
+def _is_undone(progress: Progress) -> bool:
+    """Return whether the work of an ended item is still owed. After a change, each item gives that reason itself."""
+    if progress.reason:
+        return progress.reason["code"] not in ("settled", "changed")
+    return progress.state == "failed"
+
+
+def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
+    """Return the services of this plug-in."""
+    return [resources.waker.work(store.keys.namespace + RUNNING).wakes(Repairer(store))]

@@ -1,0 +1,83 @@
+"""Starts one item of a repair: as a retry, or as a new run if its job was changed. Internal."""
+
+from dataclasses import replace
+
+from common.clock import SystemClock
+from common.domain.errors import InvalidSchedule
+from common.domain.ids import IdGenerator, task_id_of
+from common.domain.status import Answer
+from common.domain.task import Submission
+from common.domain.tracing import acting_as
+from common.features.admission.admit import admit_retry
+from common.features.admission.work import Way
+from common.features.schedules.runs import BACKFILL, PendingRun
+from common.features.workflows.admission import admit_run
+from common.features.workflows.operations import tasks_to_retry
+from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds
+from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.references.runs import scheduled_run
+from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.store import Item
+from stage5_ops.base.runs import RunRef
+
+
+def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
+    """Start it with the rights of the person, unless its script finds an obstacle. Raises Rejected and Unavailable."""
+    with acting_as(admin=item.admin):
+        if item.as_new_run:
+            return _start_new_run(store, item, ticket, by)
+        task_ids = retried_ids(store, item)
+        if not task_ids:
+            return Answer.NOT_FOUND
+        admit_retry(store, task_ids)
+        return store.retry_together(task_ids, by, bound=store.pending_bound, repair=ticket)[0]
+
+
+def retried_ids(store: TaskStore, item: Item) -> list[str]:
+    """Return the tasks that a retry of its run names; none if that was deleted."""
+    if not item.run:
+        return []
+    ref = RunRef.parse(item.run)
+    if ref.kind == "task":
+        return [ref.id] if store.get(ref.id) else []
+    (stored,) = store.workflows([ref.id])
+    steps = store.members(stored.only_steps()) if stored else []
+    return [task_id_of(ref.id, task.name) for task in tasks_to_retry(steps)]
+
+
+def new_run(store: TaskStore, item: Item) -> Submission | None:
+    """Return what a backfill of its planned time would run today, if that can take the place of a retry.
+
+    It must be the same work, and a single task: a new run would repeat the steps and subtasks that have succeeded.
+    """
+    if not item.run or RunRef.parse(item.run).kind != "task":
+        return None
+    (stored,) = store.schedules([item.schedule])
+    time = int(to_seconds(item.planned_at))
+    try:
+        if not stored or stored.schedule.job != item.job_id:
+            return None
+        run = scheduled_run(
+            stored_jobs(store), stored.schedule, item.schedule, PendingRun(time, BACKFILL), stored.due.trust
+        )
+    except InvalidSchedule:
+        return None
+    if not isinstance(run, Submission) or run.submits or not run.job_run:
+        return None
+    failed = store.get(RunRef.parse(item.run).id)
+    if failed and failed.spec.submits:
+        return None
+    (work,) = OpenWorkStore(store).of_planned(item.job_id, [(run.job_run.params, time)])
+    return run.in_project(item.project) if work["workId"] == item.work_id else None
+
+
+def _start_new_run(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
+    run = new_run(store, item)
+    if not (run and run.job_run):
+        return Answer.CONFLICT
+    ids = IdGenerator(SystemClock())
+    job_run = replace(run.job_run, cause=("repair", ticket, "plannedAt", item.planned_at))
+    run = run.model_copy(update={"task_id": ids.new()}).as_run(job_run)
+    (submitted,) = store.submit([admit_run(store, run, Way.RUN)], by, ids)
+    return submitted.answer

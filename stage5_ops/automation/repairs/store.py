@@ -1,0 +1,165 @@
+"""Repairs in Redis. Internal. common/store/scripts/stage5/repairs.lua moves an item from `waiting` to `running`."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from hashlib import sha256
+from typing import Any, Self
+
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.text.phrases import decode_phrases, encode_phrases, with_phrases
+from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import flag_field, number_field, text_field
+from stage5_ops.automation.repairs.documents import ItemState, RepairReason
+from stage5_ops.automation.repairs.keys import ALL, RUNNING
+from stage5_ops.automation.repairs.reasons import reason
+
+UNFINISHED = ("waiting", "running")
+
+
+@dataclass(frozen=True, slots=True)
+class Item:
+    """Open work as the plan has shown it. It never changes."""
+
+    job_id: str
+    work_id: str
+    failed_at: str
+    revision: int
+    """That of the job; 0 for a schedule without one."""
+    as_new_run: bool
+    project: str = ""
+    admin: bool = False
+    """Whether the person who started the repair is an admin."""
+    params: dict[str, Any] = field(default_factory=dict)
+    planned_at: str = ""
+    schedule: str = ""
+    may_overlap: bool = False
+    run: str = ""
+    """The `RunRef.member` of the failed run."""
+    number: int = 0
+    leaders: Sequence[str] = ()
+    """The jobs that its job follows, the nearest first."""
+    followers: Sequence[str] = ()
+    follower_days: dict[str, str] = field(default_factory=dict)
+    """The ids of the work that they will do, by job, if that has a date and is known."""
+
+    @property
+    def key(self) -> str:
+        """What a plan shows, and `from_key` reads."""
+        return f"{self.job_id}/{self.work_id}/{self.failed_at}/{self.revision}/{int(self.as_new_run)}"
+
+    @classmethod
+    def from_key(cls, key: str) -> Self:
+        """Return an item without its details. Raises ValueError."""
+        job_id, work_id, failed_at, revision, as_new_run = key.split("/")
+        return cls(job_id, work_id, failed_at, int(revision), as_new_run == "1")
+
+    @property
+    def order(self) -> tuple[str, int, str]:
+        return self.planned_at, len(self.leaders), self.job_id
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """What has become of an item. It has a `run` and a `number` from its start on."""
+
+    state: ItemState
+    reason: RepairReason | None = None
+    run: str = ""
+    number: int = 0
+
+    def encode(self) -> str:
+        phrases = encode_phrases([self.reason["text"]]) if self.reason else ""
+        return json.dumps({**asdict(self), "phrases": phrases})
+
+    @classmethod
+    def decode(cls, text: str) -> Self:
+        values = json.loads(text)
+        phrases = decode_phrases(values.pop("phrases", ""))
+        return cls(**with_phrases(values, phrases))
+
+
+@dataclass(frozen=True, slots=True)
+class StoredRepair:
+    """A repair as stored in its hash."""
+
+    repair_id: str
+    fields: Mapping[str, str]
+
+    count = number_field("count")
+    projects_text = text_field("projects")
+    one_at_a_time = flag_field("oneAtATime")
+    created_at = text_field("createdAt")
+    created_by = text_field("createdBy")
+    finished_at = text_field("finishedAt")
+    stopped_by = text_field("stoppedBy")
+
+    def item(self, position: int) -> Item:
+        return Item(**json.loads(self.fields[f"item:{position}"]))
+
+    def progress(self, position: int) -> Progress:
+        return Progress.decode(self.fields[f"progress:{position}"])
+
+    def ticket(self, position: int) -> str:
+        """Return how scripts name an item."""
+        return f"{self.repair_id} {position}"
+
+
+class RepairStore:
+    """Thread-safe; raises Unavailable. Repeating a call is safe."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis = store.redis
+        self._space = store.keys.namespace
+        self._reads = Scripts(store.redis, store.keys, f"{__package__}.scripts", only_read=True)
+        self._writes = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def get(self, repair_id: str) -> StoredRepair | None:
+        with redis_errors():
+            fields: dict[Any, Any] = self._redis.hgetall(self._keys(repair_id)[0])
+        return StoredRepair(repair_id, fields) if fields else None
+
+    def ids(self) -> list[str]:
+        """Return the ids of all repairs that are kept, the newest first."""
+        with redis_errors():
+            return list(map(str, self._redis.zrevrange(self._space + ALL, 0, -1)))
+
+    def running(self) -> list[StoredRepair]:
+        """Return the repairs that have not ended, the oldest first."""
+        with redis_errors():
+            ids = sorted(map(str, self._redis.hvals(self._space + RUNNING)))
+        return list(filter(None, map(self.get, ids)))
+
+    def put(self, repair_id: str, items: Sequence[Item], by: str, *, one_at_a_time: bool) -> str:
+        """Store a repair and return its id, or else the id of a running one with the same work."""
+        fields = {
+            StoredRepair.count.name: str(len(items)),
+            StoredRepair.projects_text.name: " ".join(sorted({item.project for item in items})),
+            StoredRepair.one_at_a_time.name: str(int(one_at_a_time)),
+        }
+        for position, item in enumerate(items):
+            fields[f"item:{position}"] = json.dumps(asdict(item))
+            fields[f"progress:{position}"] = Progress("waiting").encode()
+        digest = sha256(json.dumps(sorted(item.key for item in items)).encode()).hexdigest()
+        return str(self._writes.call("put_repair", by, self._keys(repair_id), [repair_id, digest, json.dumps(fields)]))
+
+    def obstacle(self, ticket: str, state: ItemState) -> list[str]:
+        """Return the code and the subject of what keeps an item in this state, or nothing."""
+        return list(self._reads.call("check_item", "", [], [ticket, state]))
+
+    def move(self, ticket: str, seen: Progress, new: Progress) -> Progress:
+        """Store and return `new`. If somebody else has moved the item meanwhile, return `seen`."""
+        if new != seen and self._writes.call("move_item", "", [], [ticket, seen.state, new.encode()]):
+            return new
+        return seen
+
+    def stop(self, repair: StoredRepair, by: str) -> None:
+        skipped = Progress("skipped", reason("stopped"))
+        self._writes.call("stop_repair", by, self._keys(repair.repair_id), [repair.count, skipped.encode()])
+
+    def end(self, repair_id: str) -> None:
+        self._writes.call("end_repair", "", self._keys(repair_id), [])
+
+    def _keys(self, repair_id: str) -> list[str]:
+        return [f"{self._space}repair:{repair_id}", self._space + RUNNING, self._space + ALL]

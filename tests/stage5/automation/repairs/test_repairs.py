@@ -1,0 +1,211 @@
+"""A repair runs open work once, in order, whatever else happens meanwhile."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from redis import Redis
+
+from common.domain.status import Answer
+from common.domain.term import Term
+from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.automation.repairs.services import Repairer
+from stage5_ops.automation.repairs.starting import start_item
+from stage5_ops.automation.repairs.store import RepairStore
+from tests.stage5.access.trust.office import KEY, MENDED, PLAIN, SHIP
+from tests.stage5.automation.jobs.flows.nesting import Nesting
+from tests.stage5.automation.jobs.random_runs.clock import DAY, MovedClock
+from tests.support.store_invariants import assert_consistent
+
+DATED = {"day": {"type": "date", "default": "today"}}
+
+
+class Morning(Nesting):
+    def __init__(self, redis: Redis, folder: Path) -> None:
+        self.clock = MovedClock(redis)
+        self.clock.advance(10)
+        super().__init__(redis, folder)
+
+    def daily(self, job: str, overlap: str = "skip", **fields: Any) -> None:
+        fields = fields or {"task": PLAIN}
+        self.put("root", f"jobs/{job}", params=DATED, schedule={"cron": "0 0 * * *", "overlap": overlap}, **fields)
+
+    def follower(self, job: str, leader: str, when: str = "success") -> None:
+        after = {"job": leader, "when": when, "params": {"day": {"from": "day"}}}
+        self.put("root", f"jobs/{job}", task=PLAIN, params=DATED, after=after)
+
+    def scan(self, seconds: int = DAY) -> None:
+        self.clock.advance(seconds)
+        ScheduleScan(self.store, Term("leader", 1), self.clock).step()
+
+    def bad_nights(self, count: int) -> None:
+        for _ in range(count):
+            self.scan()
+            self.work(ok=False)
+
+    def work(self, *, ok: bool = True) -> list[str]:
+        """Let a new task-manager take a step, and run all that is ready. Returns the jobs with their days."""
+        self.step()
+        done = []
+        for task_id in self.backend.ready():
+            job = self.get(f"tasks/{task_id}")["job"]
+            done.append(f"{job['jobId']} {job['params']['day'][-1]}")
+            self.given(task_id, fails=not ok)
+        return done
+
+    def rounds(self) -> list[list[str]]:
+        return list(iter(self.work, []))
+
+    def step(self) -> None:
+        Repairer(self.store).step()
+        self.settle()
+        Repairer(self.store).step()
+
+    def plan(self, who: str = "ann", **selection: Any) -> Any:
+        return self.do(who, "POST", "repairs/plan", **{"jobs": [], **selection})
+
+    def left_out(self, **selection: Any) -> list[str]:
+        return [work["reason"]["code"] for work in self.plan(**selection)["leftOut"]]
+
+    def repair(self, shown: Any = None, who: str = "ann", **options: Any) -> str:
+        keys = [work["key"] for work in shown or self.plan(who)["runs"]]
+        return str(self.do(who, "POST", "repairs", work=keys, **options)["repairId"])
+
+    def states(self, repair: str) -> list[str]:
+        self.step()
+        items = self.get(f"repairs/{repair}")["items"]
+        return [item["reason"]["code"] if item["reason"] else item["state"] for item in items]
+
+
+@pytest.fixture
+def morning(redis: Redis, tmp_path: Path) -> Iterator[Morning]:
+    found = Morning(redis, tmp_path)
+    found.daily("pay")
+    yield found
+    found.api.close()
+    redis.delete("test-clock")
+    assert_consistent(redis, found.backend.keys)
+
+
+def test_days_run_in_order_and_together_only_if_the_schedule_allows_it(morning: Morning) -> None:
+    morning.daily("sync", "allow")
+    morning.bad_nights(2)
+    repair = morning.repair()
+
+    assert list(map(sorted, morning.rounds())) == [["pay 2", "sync 2", "sync 3"], ["pay 3"]]
+    assert morning.states(repair) == ["succeeded"] * 4
+    assert morning.get("repairs")["repairs"][0]["state"] == "ended"
+    assert morning.plan() == {"runs": [], "leftOut": [], "more": 0}
+
+
+def test_one_at_a_time_includes_followers(morning: Morning) -> None:
+    morning.daily("sync", "allow")
+    morning.follower("book", "pay")
+    morning.follower("mail", "book")
+    morning.bad_nights(2)
+
+    assert morning.plan()["runs"][0]["followers"] == ["book", "mail"]
+    morning.repair(oneAtATime=True)
+    assert morning.rounds() == [[f"{job} {day}"] for day in (2, 3) for job in ("pay", "book", "mail", "sync")]
+
+
+def test_two_people_repeat_nothing_even_if_it_fails_again(morning: Morning) -> None:
+    morning.bad_nights(3)
+    shown = morning.plan()["runs"]
+    repair = morning.repair(shown)
+    assert morning.repair(shown, "bob") == repair
+    other = morning.repair(shown[:2], "bob")
+    assert morning.left_out() == ["in-repair"] * 3
+
+    assert [morning.work(), morning.work(ok=False), morning.work()] == [["pay 2"], ["pay 3"], []]
+    assert morning.states(repair) == ["succeeded", "failed", "earlier-failed"]
+    assert morning.states(other) == ["settled", "failed-again"]
+    assert morning.states(morning.repair(shown)) == ["settled", "failed-again", "earlier-failed"]
+
+
+@pytest.mark.parametrize("task", [PLAIN, {"content": "./mended"}], ids=["retry", "new run"])
+@pytest.mark.parametrize("event", ["other manager", "running", "done", "stopped"])
+def test_a_manager_that_stalls_after_its_check_starts_nothing(morning: Morning, event: str, task: Any) -> None:
+    morning.bad_nights(1)
+    morning.daily("pay", task=task)
+    repair = RepairStore(morning.store).get(morning.repair())
+    assert repair
+    if event == "other manager":
+        morning.work(ok=False)
+    elif event == "stopped":
+        morning.do("bob", "POST", f"repairs/{repair.repair_id}/stop")
+    else:
+        by_hand = morning.start("pay", day="2027-03-02")
+        if event == "done":
+            morning.given(by_hand)
+
+    assert start_item(morning.store, repair.item(0), repair.ticket(0), "ann") is Answer.FENCED
+
+
+@pytest.mark.parametrize("overlap", ["skip", "queue", "replace"])
+def test_a_repair_and_the_runs_of_its_schedule_wait_for_each_other(morning: Morning, overlap: str) -> None:
+    morning.daily("pay", overlap)
+    morning.bad_nights(1)
+    morning.scan()
+    repair = morning.repair()
+    assert morning.states(repair) == ["busy"]
+    assert morning.work() == ["pay 3"]
+    assert morning.states(repair) == ["running"]
+
+    morning.scan()
+    assert morning.work() == ["pay 2"]
+    morning.scan(5)
+    assert morning.rounds() == [["pay 4"]]
+
+
+def test_a_fixed_command_runs_in_its_newest_revision_with_its_secrets(morning: Morning) -> None:
+    morning.daily("ship", task=SHIP)
+    morning.follower("book", "ship")
+    morning.follower("tidy", "ship", "always")
+    morning.bad_nights(1)
+    assert morning.rounds() == [["tidy 2"]]
+    morning.daily("ship", task=MENDED)
+    shown = morning.plan(jobs=["ship"])["runs"]
+    assert shown[0]["notes"] == ["It starts as a new run of the newest revision, 3."]
+    morning.states(morning.repair(shown))
+
+    new = morning.backend.task(morning.runs_of("ship")[0])
+    assert (new.spec.content, new.spec.env["TASK_SCHEDULED_AT"]) == ("./mended", "2027-03-02T00:00:00Z")
+    assert morning.given(new.task_id).secrets == KEY
+    assert morning.work(ok=False) == ["book 2"]
+    assert [work["jobId"] for work in morning.plan()["runs"]] == ["pay", "book"]
+
+
+def test_a_changed_workflow_keeps_its_revision_and_the_steps_that_succeeded(morning: Morning) -> None:
+    morning.daily("ship", workflow={"tasks": {"a": PLAIN, "b": SHIP | {"needs": ["a"]}}})
+    morning.scan()
+    morning.work()
+    morning.work(ok=False)
+    shown = morning.plan()["runs"]
+    morning.daily("ship", workflow={"tasks": {"a": PLAIN, "b": MENDED | {"needs": ["a"]}}})
+
+    assert morning.states(morning.repair(shown)) == ["changed"]
+    assert "does not get the secret" in morning.plan()["leftOut"][0]["reason"]["text"]
+    shown = morning.plan("root")["runs"]
+    assert "runs revision 2; the newest is 3" in shown[0]["notes"][0]
+    assert morning.states(morning.repair(shown)) == ["refused"]
+    repair = morning.repair(shown, "root")
+    assert morning.rounds() == [["ship 2"]]
+    assert morning.states(repair) == ["succeeded"]
+
+
+def test_the_plan_leaves_out_what_would_repeat_work(morning: Morning) -> None:
+    morning.follower("book", "pay")
+    morning.bad_nights(2)
+    failed = [{"taskId": run} for run in morning.runs_of("pay")]
+    shown = morning.plan()["runs"]
+    morning.start("pay", day="2027-03-03")
+    morning.start("book", day="2027-03-02")
+    assert morning.left_out() == ["repeats", "running"]
+    morning.rounds()
+
+    assert morning.states(morning.repair(shown)) == ["settled", "repeats"]
+    assert morning.left_out(runs=[*failed, {"taskId": "unknown"}]) == ["done", "not-open", "repeats"]
+    assert morning.refused("ann", "POST", "repairs", work=["pay"]).endswith("show the plan again")
+    assert morning.refused("ann", "POST", "repairs/plan", job="pay")
