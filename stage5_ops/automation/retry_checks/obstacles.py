@@ -8,7 +8,7 @@ from common.service import stage5
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_zero
-from stage5_ops.base.store.tasks import StoredTask, read_tasks
+from stage5_ops.base.store.tasks import StoredTask, read_task, read_tasks
 from stage5_ops.history.runs.reader import RunReader
 
 MOST_STEPS = 20
@@ -38,7 +38,7 @@ class Obstacles:
         """Return what a task waits for, unless that is a free slot, another step or an approval."""
         if task.status is not Status.PENDING:
             return ""
-        (stored,) = read_tasks(self._store, [task.task_id], StoredTask.behind)
+        stored = read_task(self._store, task.task_id, StoredTask.behind)
         if stored.behind:
             return self._behind(stored.behind)
         return self._own(task)
@@ -82,6 +82,8 @@ class Obstacles:
                 return f"it waits for its next attempt until {waiting['until']}. {advice}"
             if task.due_at == waiting["until"]:
                 return f"it keeps its start time, {task.due_at}. To run it sooner, cancel it and submit a new task"
-        if (task.job or task.spec.labels) and not stage5.HAS_AGENT.target(self._store, task):
+        # A step that a task-manager resolves may need no machine, or gets its labels later.
+        is_unresolved = read_task(self._store, task.task_id, StoredTask.phase).phase
+        if (task.job or task.spec.labels) and not is_unresolved and not stage5.HAS_AGENT.target(self._store, task):
             return f"no connected machine can run it. See `dts get {task.task_id} --explain`"
         return self._store.running_quota(task.project)
