@@ -8,7 +8,9 @@ from redis import Redis
 
 from tests.stage5.automation.jobs.random_runs.cluster import Cluster
 from tests.stage5.automation.jobs.random_runs.release_story import NeglectedReleaseStory, ReleaseStory
+from tests.stage5.automation.jobs.random_runs.repair_story import RepairStory
 from tests.stage5.automation.jobs.random_runs.schedule_story import ScheduleStory
+from tests.stage5.automation.jobs.random_runs.story import Story
 from tests.support.store_invariants import assert_consistent
 
 STORIES = (ScheduleStory, ReleaseStory, ReleaseStory, NeglectedReleaseStory)
@@ -18,8 +20,18 @@ SEEDS = range(*map(int, os.environ.get("RUN_SEEDS", "40").split(":")))
 @pytest.mark.long
 @pytest.mark.parametrize("seed", SEEDS)
 def test_machines_and_receivers_get_what_the_model_says(redis: Redis, seed: int) -> None:
+    play(STORIES[seed % len(STORIES)], redis, seed)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", SEEDS[::4])
+def test_owed_work_is_done_open_or_closed_and_a_repair_repeats_none(redis: Redis, seed: int) -> None:
+    play(RepairStory, redis, seed)
+
+
+def play(kind: type[Story], redis: Redis, seed: int) -> None:
     cluster = Cluster(redis)
-    story = STORIES[seed % len(STORIES)](cluster, Random(seed))
+    story = kind(cluster, Random(seed))
     try:
         story.play()
         assert not (violations := cluster.violations()), violations[0]
