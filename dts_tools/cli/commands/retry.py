@@ -35,7 +35,10 @@ def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[
 
 
 @click.command(short_help="Run again what failed or was cancelled.")
-@click.argument("task_ids", metavar="RUN...", nargs=-1, required=True, type=RUN)
+@click.argument("task_ids", metavar="RUN...", nargs=-1, type=RUN)
+@click.option("--open", is_flag=True, help="Repair all open work, or that of the jobs named instead of runs.")
+@click.option("--one-at-a-time", is_flag=True, help="With --open: start each run after the end of the one before.")
+@click.option("--yes", "-y", is_flag=True, help="With --open: don't ask.")
 @wait_option
 @click.option("--all", "everything", is_flag=True, help="Submit all its steps again, and print the new run's id.")
 @click.option(
@@ -65,6 +68,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
 
     \b
     Examples:
+      dts retry --open
       dts retry release#42 --wait
       dts retry release#42 --machine web4
       dts list --status FAILED | cut -f1 | xargs dts retry
@@ -74,7 +78,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
     Exit codes: 0 it waits to run (with --wait: it succeeded) · 1 it failed again · 3 not found
       4 it or its clean-up has not ended, it succeeded, or it can't take the files or machine · 5 no server
       With several runs, 1 if some are left because the queue is full, 0 if all were retried now or before,
-      and otherwise the highest code.
+      and otherwise the highest code. With --open, 2 if you did not agree, and 4 if some work is left undone.
     """
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.following import attempts_so_far, follow_run
@@ -86,6 +90,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
         raise click.UsageError(
             "--machine takes the name of an agent. --machine, --all and --include can't be combined."
         )
+    _repair_if_asked(ctx, task_ids, options, wait=wait)
     if wait and as_json and len(task_ids) > 1:
         raise click.UsageError("--wait with --json prints one run; name only one.")
     with open_tasks(ctx, options["redis_url"]) as connection:
@@ -104,6 +109,24 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
             elif options["everything"] and not as_json:
                 print_line(run.id)
         ctx.exit(code)
+
+
+def _repair_if_asked(ctx: click.Context, names: Sequence[str], options: Mapping[str, Any], *, wait: bool) -> None:
+    """Carry out --open and exit. Without it, check that runs are named."""
+    from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.open_retry import retry_open
+
+    given = {name for name, value in options.items() if value not in (None, False, ())} - {"as_json", "redis_url"}
+    own = {"open", "one_at_a_time", "yes"}
+    if given & own and (given - own or "open" not in given):
+        raise click.UsageError(
+            "--one-at-a-time and --yes need --open, which can't be combined with other ways to retry."
+        )
+    if options["open"]:
+        with open_tasks(ctx, options["redis_url"]) as connection:
+            ctx.exit(retry_open(connection, names, options, wait=wait))
+    if not names:
+        raise click.UsageError("Missing argument 'RUN...'. To repair all open work, use --open.")
 
 
 class _Retry:

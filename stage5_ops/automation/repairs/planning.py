@@ -5,7 +5,7 @@ from dataclasses import replace
 from functools import cache, cached_property
 from typing import Any
 
-from common.domain.errors import CorruptTask, Rejected
+from common.domain.errors import CorruptTask, InvalidJob, Rejected
 from common.domain.tracing import caller
 from common.features.admission.admit import admit_retry
 from common.features.admission.work import Way
@@ -45,7 +45,11 @@ class Planner:
         """Work that will start as a follower, with the job whose repair leads to it."""
 
     def plan(self, jobs: Sequence[str], runs: Sequence[RunRef]) -> RepairPlan:
-        """Plan the open work of these jobs and runs; with neither, all of it."""
+        """Plan the open work of these jobs and runs; with neither, all of it. Raises InvalidJob."""
+        own = set(Names(self._store, scope()).among(jobs))
+        for job_id in jobs:
+            if job_id not in own or not (self._chains.job(job_id) or self._schedule(job_id)):
+                raise InvalidJob(phrase("repairs.no-job", "there is no job or schedule {}", repr(job_id)))
         chosen = self._open_work(jobs if jobs or runs else self._work.job_ids())
         plan = RepairPlan(runs=[], leftOut=list(self._choose_runs(runs, chosen)), more=0)
         items = sorted(map(self._item, chosen.values()), key=lambda item: item.order)

@@ -7,15 +7,20 @@ from typing import Any
 import pytest
 from redis import Redis
 
+from common.domain.errors import InvalidJob
 from common.domain.status import Answer
 from common.domain.term import Term
+from common.store.base import Limits
+from common.store.tasks import TaskStore
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.starting import start_item
 from stage5_ops.automation.repairs.store import RepairStore
 from tests.stage5.access.trust.office import KEY, MENDED, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows.nesting import Nesting
 from tests.stage5.automation.jobs.random_runs.clock import DAY, MovedClock
+from tests.stage5.projects import add_projects, member
 from tests.support.store_invariants import assert_consistent
 
 DATED = {"day": {"type": "date", "default": "today"}}
@@ -209,3 +214,45 @@ def test_the_plan_leaves_out_what_would_repeat_work(morning: Morning) -> None:
     assert morning.left_out(runs=[*failed, {"taskId": "unknown"}]) == ["done", "not-open", "repeats"]
     assert morning.refused("ann", "POST", "repairs", work=["pay"]).endswith("show the plan again")
     assert morning.refused("ann", "POST", "repairs/plan", job="pay")
+
+
+@pytest.mark.parametrize("content", ["./plain", "./mended"])
+def test_whoever_repairs_a_run_cannot_approve_it(morning: Morning, content: str) -> None:
+    morning.daily("pay", task=PLAIN, approval={"within": "4h"})
+    morning.scan()
+    morning.backend.approve(morning.runs_of("pay")[0])
+    morning.work(ok=False)
+    morning.daily("pay", task={"content": content}, approval={"within": "4h"})
+    morning.repair()
+
+    assert morning.work() == []
+    run = morning.runs_of("pay")[0]
+    assert morning.refused("ann", "POST", f"tasks/{run}/approve").startswith("403")
+    assert morning.backend.approve(run) == "OK"
+    assert morning.work() == ["pay 2"]
+
+
+def test_a_repair_waits_for_room_but_not_for_a_paused_schedule(morning: Morning) -> None:
+    morning.bad_nights(1)
+    morning.do("ann", "POST", "schedules/pay/pause")
+    assert morning.plan()["runs"][0]["notes"] == ["It runs although the schedule pay is paused."]
+    repair = morning.repair()
+    morning.start("ship")
+    Repairer(TaskStore(morning.store.redis, morning.store.keys, Limits(pending=1))).step()
+
+    assert morning.get(f"repairs/{repair}")["items"][0]["reason"]["code"] == "full"
+    assert morning.states(repair) == ["running"]
+
+
+def test_a_team_repairs_and_sees_only_its_own_work(morning: Morning) -> None:
+    add_projects(morning.store, "shop")
+    morning.bad_nights(1)
+    repair = morning.repair(shown := morning.plan()["runs"])
+    shop = StoreRepairs.on(member(morning.backend.service, shop="operator"))
+
+    assert (shop.repairs(), shop.repair(repair), shop.stop_repair(repair, "cat")) == ([], None, None)
+    assert shop.plan_repair() == {"runs": [], "leftOut": [], "more": 0}
+    assert shop.plan_repair([], [shown[0]["run"]])["leftOut"][0]["params"] == {}
+    with pytest.raises(InvalidJob):
+        shop.start_repair([shown[0]["key"]], False, "cat")
+    assert morning.work() == ["pay 2"]

@@ -1,0 +1,94 @@
+"""`dts retry --open`: shows the plan of a repair, asks, and starts it (stage5_ops/automation/repairs). Internal."""
+
+import sys
+import threading
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import click
+
+from common.features.stage5.jobs.parameter_values import as_text
+from common.text.formatting import plural
+from dts_client.json_types import Document
+from dts_tools.cli.connection import TaskConnection
+from dts_tools.output.console import print_json, print_line, print_note, waiting
+from dts_tools.output.exit_codes import ExitCode
+
+PATH = "/api/v1/repairs"
+POLL_INTERVAL = 1.0
+
+
+def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping[str, Any], *, wait: bool) -> int:
+    """Repair the open work of these jobs, or of all. Returns the exit code."""
+    as_json = options["as_json"]
+    plan = connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
+    if not as_json:
+        _print_plan(plan)
+    repair = None
+    if plan["runs"] and (options["yes"] or (not as_json and _agrees(plan))):
+        request = {"work": [work["key"] for work in plan["runs"]], "oneAtATime": options["one_at_a_time"]}
+        repair = connection.http.ask("POST", PATH, request)
+        print_note(f"The server runs this repair. Watch or stop it in the console, at /repairs/{repair['repairId']}")
+    if repair and wait:
+        repair = _wait(connection, repair)
+    if as_json:
+        print_json({"plan": plan, "repair": repair})
+    if plan["runs"] and not repair:
+        print_note("Nothing was started. With --yes, it starts without a question.")
+        return ExitCode.USAGE
+    if repair and wait and not all(map(_is_done, repair["items"])):
+        return ExitCode.FAILED
+    under_way = ("running", "in-repair", "follows")
+    is_complete = not plan["more"] and all(work["reason"]["code"] in under_way for work in plan["leftOut"])
+    return ExitCode.OK if is_complete else ExitCode.REFUSED
+
+
+def _print_plan(plan: Document) -> None:
+    if plan["runs"]:
+        print_line("Will run, in this order:")
+    for work in plan["runs"]:
+        followers = f"; then {', '.join(work['followers'])}" if work["followers"] else ""
+        print_line(f"  {_title(work)}{followers}")
+        for note in work["notes"]:
+            print_line(f"    {note}")
+    if plan["leftOut"]:
+        print_line("Left out:")
+    for work in plan["leftOut"]:
+        print_line(f"  {_title(work)}: {work['reason']['text']}")
+    if plan["more"]:
+        print_line(f"{plan['more']} more don't fit into one repair. Start another one after its end.")
+    if not plan["runs"] and not plan["leftOut"]:
+        print_line("No work is open.")
+
+
+def _title(work: Document) -> str:
+    name = f"{work['jobId']}#{work['number']}" if work["number"] else work["jobId"]
+    values = [f"{key}={as_text(value)}" for key, value in work["params"].items()]
+    planned = [f"(planned {work['plannedAt'][:19]}Z)"] if work["plannedAt"] else []
+    return " ".join([name, *values, *planned])
+
+
+def _agrees(plan: Document) -> bool:
+    return sys.stdin.isatty() and click.confirm(f"Start {plural(len(plan['runs']), 'run')}?", err=True)
+
+
+def _wait(connection: TaskConnection, repair: Document) -> Document:
+    """Return the repair when it has ended, and name the work that did not succeed in it."""
+    with waiting("repairing") as show:
+        while not repair["finishedAt"]:
+            connection.clock.wait(threading.Event(), POLL_INTERVAL)
+            repair = connection.http.ask("GET", f"{PATH}/{repair['repairId']}")
+            show(_counts(repair))
+    for item in repair["items"]:
+        if item["state"] != "succeeded":
+            print_note(f"{_title(item)}: {item['reason']['text'] if item['reason'] else item['state']}")
+    print_note(_counts(repair))
+    return repair
+
+
+def _counts(repair: Document) -> str:
+    return ", ".join(f"{count} {state}" for state, count in repair["counts"].items() if count)
+
+
+def _is_done(item: Document) -> bool:
+    return bool(item["state"] == "succeeded" or (item["reason"] and item["reason"]["code"] == "settled"))

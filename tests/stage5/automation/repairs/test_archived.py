@@ -1,0 +1,36 @@
+"""A repair also does the work of runs that have left Redis."""
+
+from typing import Any
+
+import pytest
+from redis import Redis
+
+from common.features.schedules.operations import StoreSchedules
+from common.store.keys import Keys
+from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.automation.repairs.services import Repairer
+from stage5_ops.history.archive.opening import Archive
+from tests.stage5.automation.approvals.conftest import Store, steps
+from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
+
+
+@pytest.mark.parametrize("shape", [{"task": {"content": "./pay"}}, {"workflow": steps(a={})}], ids=["task", "steps"])
+def test_an_archived_run_is_retried(redis: Redis, local_archive: Archive, shape: dict[str, Any]) -> None:
+    world = World(redis, Keys(), local_archive)
+    world.settle()
+    redis.delete(Keys().agent("agent-1"))
+    store = Store(redis)
+    store.put("pay", schedule={"cron": "0 2 * * *"}, **shape)
+    StoreSchedules(world.store).backfill_schedule("pay", "2026-01-01T00:00Z", "2026-01-01T23:00Z", "ann")
+    (task_id,) = store.ready()
+    store.finish(task_id, fails=True)
+    world.settle(STUB_LEAVES)
+    assert "content" not in world.hash(task_id)
+
+    repairs = StoreRepairs(world.store)
+    repairs.start_repair([work["key"] for work in repairs.plan_repair()["runs"]], False, "ann")
+    Repairer(world.store).step()
+    store.finish(task_id)
+    world.settle(STUB_LEAVES)
+    Repairer(world.store).step()
+    assert repairs.repairs()[0]["counts"]["succeeded"] == 1
