@@ -52,6 +52,7 @@ from stage5_ops.automation.notifications.failing.branches import (
     is_schedule,
 )
 from stage5_ops.automation.notifications.failing.jobs import newest_result
+from stage5_ops.automation.notifications.failing.open_work import remaining_fields
 from stage5_ops.automation.notifications.failing.reminders import plan_reminders
 from stage5_ops.automation.notifications.failing.rule import Receivers, Result, on_failure, on_success
 from stage5_ops.automation.notifications.failing.series import Series, find_series
@@ -216,6 +217,8 @@ class NotificationRules:
             data |= {"run": self._runs.name_of(end.ref), **ancestors}
             data["jobTitle"] = self._title_of(_job_of_run(data["run"]), end.project)
             data |= cause if self._output else {}
+            if event == "recovered" and series:
+                data |= plan.cached(series.owner, remaining_fields, self._store, series.owner, end.project)
             body = webhook_body(end.kind, event, at, data)
             job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
             plan.notifications.extend(self._notification(receiver, end.run, body, job, end.project))
@@ -329,8 +332,8 @@ class NotificationRules:
             # The next check leaves another note. This one must not hold up those behind it.
             return Plan(self._notifications)
         for reminder in reminders:
-            first = reminder.jobs[0].failing.series
-            titles = self._titles([job.failing.series.job_id for job in reminder.jobs], project)
+            first = reminder.series[0]
+            titles = self._titles([series.job_id for series in reminder.series], project)
             body = webhook_body(REMINDER, "", payload["at"], {"scheduleId": first.id, **reminder.document(titles)})
             plan.notifications.extend(self._notification(reminder.receiver, first.id, body, first.job_id, project))
         return plan

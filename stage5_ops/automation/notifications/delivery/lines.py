@@ -2,6 +2,7 @@
 
 import re
 import shlex
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
@@ -19,6 +20,8 @@ LONGEST_OWN = 1500
 LONGEST_NAMED = 120
 """The same for parameters and titles in a summary."""
 MOST_WARNINGS = 10
+MOST_ROWS = 40
+"""How many jobs have a row of their own in a reminder."""
 ZERO_WIDTH_SPACE = "\u200b"
 """An invisible character. After @ and < it keeps a chat from reading a name as a mention."""
 _ENDS = ("failed", "recovered", "missed", "succeeded", "warning")
@@ -152,6 +155,8 @@ def _remarks(words: _Words, body: Mapping[str, Any]) -> Iterator[str]:
         yield words.row("params", params, LONGEST_NAMED)
     if newest := data.get("newestStatus"):
         yield words.row("newestStatus", words.texts[f"newest.{newest}"])
+    if data.get("openWork"):
+        yield words.row("open", _open_days(words, data))
     if handlers := handler_warnings(body):
         yield words.row("warning", handlers, LONGEST_OWN)
     for warning in data.get("warnings", ())[:MOST_WARNINGS]:
@@ -193,17 +198,46 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
         rows.append(words.command(RunRef.of(data).show_command))
         event = "recovered-warning" if event == "recovered" else "warning"
     count = {"failed": data.get("failures", 1), "missed": data.get("count", 1)}.get(event, 1)
-    return [words.title(event, kind, _titled(about, data), count), *rows, *cause]
+    return [words.title(event, kind, _titled(about, data), count), *_open_lines(words, data), *rows, *cause]
 
 
 def _reminder_lines(words: _Words, data: Mapping[str, Any]) -> list[str]:
-    first = data["failing"][0]
-    title = words.title("failing", first["kind"], _titled(first["name"], first), data["count"])
+    entries = data["failing"]
+    # The schedules of one job share its open work, and so its row.
+    with_work = {entry.get("job", entry["name"]): entry for entry in entries if entry.get("openWork")}
+    without = [entry for entry in entries if not entry.get("openWork")]
+    count = data["count"] - len(entries) + len(with_work) + len(without)
+    first = entries[0]
+    event = "open" if any(entry.get("onlyOpenWork") for entry in entries) else "failing"
     if data["count"] == 1:
+        title = words.title(event, first["kind"], _titled(first["name"], first))
         ended = words.row("finishedAt", _time(first["finishedAt"]))
-        return [title, ended, *_cause_lines(words, {}, first["run"])]
-    names = _listed([job.get("jobTitle") or job["name"] for job in data["failing"]], data["count"])
-    return [title, words.command("dts status"), words.row("jobs", names, LONGEST_OWN)]
+        return [title, *_open_lines(words, first), ended, *_cause_lines(words, {}, first["run"])]
+    title = words.title(event, "job", _titled(first.get("job", first["name"]), first), count)
+    rows = [
+        words.texts["row"].format(label=_titled(name, entry), value=_plain(_open_days(words, entry)))
+        for name, entry in list(with_work.items())[:MOST_ROWS]
+    ]
+    if count > len(rows):
+        others = [*list(with_work.values())[MOST_ROWS:], *without]
+        names = _listed([entry.get("jobTitle") or entry["name"] for entry in others], count - len(rows))
+        rows.append(words.row("otherJobs" if rows else "jobs", names.strip(), LONGEST_OWN))
+    return [title, words.command("dts status"), *rows]
+
+
+def _open_lines(words: _Words, data: Mapping[str, Any]) -> list[str]:
+    if not data.get("openWork"):
+        return []
+    return [words.row("open", _open_days(words, data)), words.command("dts retry --open")]
+
+
+def _open_days(words: _Words, data: Mapping[str, Any]) -> str:
+    """Return the days of a job's open work, and the number of runs that it needs besides."""
+    counts = Counter(_time(day) if "T" in day else day for day in data["openDays"])
+    days = ", ".join(day if count == 1 else f"{day} ({count})" for day, count in counts.items())
+    further = data["openWork"] - counts.total()
+    runs = words.texts["runs-many" if further > 1 else "runs"].format(n=further) if further else ""
+    return " + ".join(filter(None, (days, runs)))
 
 
 def _cause_lines(words: _Words, data: Mapping[str, Any], run_id: str) -> list[str]:

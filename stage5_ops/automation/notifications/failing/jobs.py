@@ -51,6 +51,8 @@ class FailingJob(NamedTuple):
     run: str
     finished_at: str
     branch: str = MAIN
+    run_id: str = ""
+    """Needed if `run` is a name."""
 
     def document(self) -> FailingDocument:
         kind = "job" if self.series.is_job else "schedule"
@@ -138,7 +140,7 @@ def _failure(series: Series, branch: str, last: _Result, record: Record, names: 
     if not record.failures:
         return None
     run = f"{series.job_id}#{newest.number}" if newest.number else newest.run_id
-    return FailingJob(series, run or series.id, from_seconds(record.failed_at), branch)
+    return FailingJob(series, run or series.id, from_seconds(record.failed_at), branch, newest.run_id)
 
 
 def _results_of_job(
@@ -160,7 +162,7 @@ def _results_of_job(
         if run.status is Status.SUCCESS:
             newest_success = max(newest_success, result)
         elif not _was_repeated(run, successes, records.get(branch, Record())):
-            result = result._replace(failure=FailingJob(series, run.short_id, run.finished_at, branch))
+            result = result._replace(failure=FailingJob(series, run.short_id, run.finished_at, branch, run.ref.id))
         results.setdefault(branch, result)
     for branch in filter(sorter.is_unplanned, {*results, *records}):
         if results.get(branch, _Result()).created_at < newest_success.created_at:

@@ -1,4 +1,4 @@
-"""The daily reminder of the scheduled jobs that still fail. Internal.
+"""The daily reminder of open work, and of the scheduled jobs that still fail. Internal.
 
 ReminderTimer only leaves a note. So the planner decides on reminders in order with the ends of runs, and exactly once.
 """
@@ -21,11 +21,20 @@ from common.text.timestamps import to_seconds, to_seconds_or_zero
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failing.branches import Branches
 from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
+from stage5_ops.automation.notifications.failing.open_work import (
+    open_fields,
+    read_open_work,
+    series_with_work,
+    without_closed,
+)
 from stage5_ops.automation.notifications.failing.rule import DAY
+from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.plan import RECORD, Plan
 from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.store import NotificationStore
+from stage5_ops.automation.open_work.model import JobWork, OpenWork
+from stage5_ops.automation.open_work.store import OpenWorkStore
 
 CHECK_EVERY = 900.0
 MOST_NAMED = 200
@@ -61,11 +70,12 @@ class ReminderTimer(Service):
         return True
 
     def check(self) -> None:
-        """Leave a note for each project in which a scheduled job fails."""
+        """Leave a note for each project in which work is open, or a scheduled job fails."""
         if self._store.hold():
             return
         names = Names(self._store)
-        for project in sorted({names.project(failing.series.id) for failing in _scheduled(self._store, None)}):
+        failing = [job.series.id for job in _scheduled(self._store, None)]
+        for project in sorted({*map(names.project, [*failing, *OpenWorkStore(self._store).job_ids()])}):
             NotificationStore(self._store).request_reminders(project, self._by)
 
 
@@ -87,21 +97,45 @@ class Subscription(NamedTuple):
 
 @dataclass(slots=True)
 class Reminder:
-    """The failing jobs of one receiver in one project."""
+    """The failing jobs and the open work of one receiver in one project."""
 
     receiver: Notify
+    open_work: Mapping[str, JobWork]
+    """That of the whole project."""
     jobs: list[Subscription] = field(default_factory=list)
+    owing: list[tuple[Series, OpenWork]] = field(default_factory=list)
+    """Its jobs with open work. Their records stay as they are, or the reminder would hide their next failure."""
+
+    @property
+    def series(self) -> list[Series]:
+        return [*(job.failing.series for job in self.jobs), *(series for series, _ in self._only_owing())]
+
+    def _only_owing(self) -> list[tuple[Series, OpenWork]]:
+        failing = {job.failing.series.owner for job in self.jobs}
+        return [(series, work) for series, work in self.owing if series.owner not in failing]
+
+    def is_due(self, now: float) -> bool:
+        has_old_work = any(abs(now - to_seconds(work["since"])) >= DAY for _, work in self._only_owing())
+        return has_old_work or any(job.has_news(now) for job in self.jobs)
 
     def document(self, titles: Mapping[str, str]) -> dict[str, object]:
         """Return the data of its message, given the titles of jobs by their ids."""
-        by_name = {job.failing.series.id: job for job in self.jobs}
-        named = []
-        for job in by_name.values():
-            fields = {**job.failing.document(), "failures": job.record.failures}
-            if title := titles.get(job.failing.series.job_id):
-                fields["jobTitle"] = title
-            named.append(fields)
-        return {"count": len(named), "failing": named[:MOST_NAMED]}
+        entries = {job.failing.series.id: self._entry(job.failing, job.record.failures, titles) for job in self.jobs}
+        for series, work in self._only_owing():
+            failed = FailingJob(series, work["run"]["name"] if work["run"] else series.id, work["failedAt"])
+            entries.setdefault(series.id, {**self._entry(failed, work["failures"], titles), "onlyOpenWork": True})
+        return {"count": len(entries), "failing": list(entries.values())[:MOST_NAMED]}
+
+    def _entry(self, failing: FailingJob, failures: int, titles: Mapping[str, str]) -> dict[str, object]:
+        series = failing.series
+        fields = {**failing.document(), "failures": failures}
+        if title := titles.get(series.job_id):
+            fields["jobTitle"] = title
+        if series.owner != series.id:
+            fields["job"] = series.owner
+        if row := self.open_work.get(series.owner):
+            fields |= open_fields(row)
+        return fields
 
 
 def plan_reminders(store: TaskStore, defaults: DefaultReceivers, project: str, at: str, plan: Plan) -> list[Reminder]:
@@ -110,22 +144,45 @@ def plan_reminders(store: TaskStore, defaults: DefaultReceivers, project: str, a
     times_key = NotificationKeys(store.keys).reminded
     times = json_object(plan.read(times_key, project))
     recent = {exact: last for exact, last in times.items() if abs(now - last) < DAY}
-    reminders: dict[str, Reminder] = {}
-    for failing in _scheduled(store, frozenset([project])):
-        # The note about a later end is still unread.
-        if 0 < to_seconds_or_zero(failing.finished_at) - now < DAY:
-            continue
-        for job in _subscriptions(store, defaults, project, failing, plan):
-            if job.address.exact not in recent and defaults.may_use(job.receiver, failing.series.job_id, project):
-                reminders.setdefault(job.address.exact, Reminder(job.receiver)).jobs.append(job)
-
-    due = {exact: found for exact, found in reminders.items() if any(job.has_news(now) for job in found.jobs)}
+    reminders = _find_reminders(store, defaults, project, now, plan)
+    due = {exact: found for exact, found in reminders.items() if exact not in recent and found.is_due(now)}
     plan.write(times_key, project, compact_json(recent | dict.fromkeys(due, now)))
     for reminder in due.values():
         for job in reminder.jobs:
             job.record.add_report(job.address, min(job.record.causes_sent_to(job.address), default=ANY_CAUSE), now)
             plan.write_record(job.failing.series.key(store.keys), job.record, job.failing.branch + job.step)
     return list(due.values())
+
+
+def _find_reminders(
+    store: TaskStore, defaults: DefaultReceivers, project: str, now: float, plan: Plan
+) -> dict[str, Reminder]:
+    """Return that of each receiver by `Address.exact`, also if it is not due."""
+    reminders: dict[str, Reminder] = {}
+    open_work = read_open_work(store, project)
+    for failing in without_closed(store, list(_scheduled(store, frozenset([project])))):
+        # The note about a later end is still unread.
+        if 0 < to_seconds_or_zero(failing.finished_at) - now < DAY:
+            continue
+        for job in _subscriptions(store, defaults, project, failing, plan):
+            if defaults.may_use(job.receiver, failing.series.job_id, project):
+                reminders.setdefault(job.address.exact, Reminder(job.receiver, open_work)).jobs.append(job)
+    for series, work, receiver in _receivers_of_work(store, defaults, project, open_work):
+        if defaults.may_use(receiver, series.job_id, project):
+            exact = defaults.address_of(receiver).exact
+            reminders.setdefault(exact, Reminder(receiver, open_work)).owing.append((series, work))
+    return reminders
+
+
+def _receivers_of_work(
+    store: TaskStore, defaults: DefaultReceivers, project: str, open_work: Mapping[str, JobWork]
+) -> Iterator[tuple[Series, OpenWork, Notify]]:
+    for row in open_work.values():
+        for series, work in series_with_work(store, row):
+            for receiver in series.definition(store, defaults.of(project)).receivers:
+                # `after` is for failures that the next run makes good.
+                if "failed" in receiver.on and (work["dated"] or work["failures"] >= receiver.after):
+                    yield series, work, receiver
 
 
 def _subscriptions(

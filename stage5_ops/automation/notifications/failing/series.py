@@ -47,6 +47,11 @@ class Series:
             return self.id
         return str(json_object(self.schedule.spec_json).get("job") or "")
 
+    @property
+    def owner(self) -> str:
+        """The name under which its open work is stored."""
+        return self.job_id or self.id
+
     def key(self, keys: Keys) -> str:
         """Return the hash that has its record."""
         return JobKeys(keys).job(self.id) if self.is_job else keys.schedule(self.id)

@@ -237,9 +237,11 @@ def test_a_receiver_gets_one_reminder_a_day_for_all_its_jobs(site: Site, monkeyp
     site.jobs.delete_job("removed", ANN)
     assert site.failing() == ["backup", "patient", "plain", "report", "sync", "unheard"]
     assert (site.reminded(DAY - 60), site.reminded(60)) == ([], REMINDED)
-    assert message_lines(site.body)[::2] == [
+    assert message_lines(site.body) == [
         "dts: reminder: 4 jobs are still failing",
-        "affected jobs: backup, plain + 2",
+        "next: dts status",
+        *(f"{name}: 1 run to repeat" for name in ("backup", "plain", "report")),
+        "other jobs: + 1",
     ]
     site.job("unheard")
     assert (site.reminded(DAY - 60), site.reminded(60)) == ([], REMINDED)
@@ -252,7 +254,7 @@ def test_a_reminder_names_only_the_jobs_that_may_use_its_secret(site: Site) -> N
     site.scheduled(broken())
     site.set_secret("one", "report")
     site.reminded()
-    assert message_lines(site.body)[::2] == ["dts: reminder: job report is still failing", "log: dts logs 'report#1'"]
+    assert message_lines(site.body)[::4] == ["dts: reminder: job report is still failing", "log: dts logs 'report#1'"]
     assert site.harness.sent()[-1]["job"] == "report"
 
 

@@ -100,8 +100,11 @@ class ScheduleStory(Story):
         results: dict[str, str] = {}
         for receiver, event, data in self.inbox.collect():
             if event == "failing":
-                jobs = {job["name"] for job in data["failing"]}
+                jobs = {job["name"] for job in data["failing"] if not job.get("onlyOpenWork")}
                 self.note(f"{receiver} is reminded of {sorted(jobs)}")
+                owing = {job["name"] for job in data["failing"] if job.get("openWork")}
+                undone = {run.job for run in self.runs.values() if run.scheduled and any(run.exit_codes[-1:])}
+                assert owing <= undone, "a reminder names open work although no scheduled run has failed"
                 self.model.reminds(receiver, jobs, self.cluster.clock.time())
             elif event in ("failed", "recovered"):
                 self.note(f"{receiver} gets {event}")

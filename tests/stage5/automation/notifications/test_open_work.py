@@ -1,0 +1,69 @@
+"""Reminders and `recovered` name the days that no run has done."""
+
+import pytest
+
+from common.domain.result import success
+from stage5_ops.automation.notifications.delivery.lines import message_lines
+from stage5_ops.automation.open_work.store import OpenWorkStore
+from tests.stage5.automation.approvals.conftest import ANN
+from tests.stage5.automation.notifications.conftest import NotificationHarness
+from tests.stage5.automation.notifications.test_branches import PARAMS, FlowSite
+from tests.stage5.automation.notifications.test_failing_jobs import FAILED, OPS, RECOVERED, REMINDED, both_kinds, broken
+
+
+@pytest.fixture
+def site(harness: NotificationHarness) -> FlowSite:
+    return FlowSite(harness)
+
+
+@both_kinds
+def test_a_job_that_works_again_is_reminded_of_until_its_day_is_done(site: FlowSite, kind: str) -> None:
+    site.job(kind=kind, params=PARAMS)
+    site.scheduled(broken())
+    assert site.by_hand(success(), day="2027-01-16") == RECOVERED
+    assert message_lines(site.body)[1:3] == ["still open: 2027-01-15", "next: dts retry --open"]
+    assert message_lines(site.body, "zh-CN")[1] == "仍未完成：2027-01-15"
+
+    assert (site.reminded(60), site.reminded(), site.reminded(60)) == ([], REMINDED, [])
+    assert message_lines(site.body)[:2] == ["dts: reminder: job backup has open work", "still open: 2027-01-15"]
+    assert (site.by_hand(success(), day="2027-01-15"), site.reminded()) == ([], [])
+
+
+def test_a_reminder_of_an_old_day_hides_no_new_failure(site: FlowSite) -> None:
+    site.job(params=PARAMS)
+    site.scheduled(broken())
+    site.by_hand(success(), day="2027-01-10")
+    assert (site.reminded(), site.scheduled(broken())[-1:]) == (REMINDED, FAILED)
+
+
+@both_kinds
+def test_closed_work_is_not_reminded_of(site: FlowSite, kind: str) -> None:
+    site.job(kind=kind)
+    site.scheduled(broken())
+    OpenWorkStore(site.store).close("backup", None, "copied by hand", ANN)
+    assert site.reminded() == []
+    site.scheduled(broken())
+    assert site.reminded() == REMINDED
+
+
+def test_a_reminder_has_one_row_for_a_job_with_two_schedules_and_one_for_a_follower(site: FlowSite) -> None:
+    site.job_with_schedules("eu", "us")
+    site.job("export")
+    site.job("report", schedule=None, after={"job": "export"})
+    for task_id in site.fire():
+        site.end(success() if task_id.startswith("export") else broken(), task_id)
+    site.end(broken())
+    assert site.reminded() == REMINDED
+    assert message_lines(site.body) == [
+        "dts: reminder: 2 jobs have open work or are still failing",
+        "next: dts status",
+        "backup: 2027-01-15 (2)",
+        "report: 1 run to repeat",
+    ]
+
+
+def test_a_receiver_that_waits_for_three_failures_learns_of_a_lost_day(site: FlowSite) -> None:
+    site.job(params=PARAMS, notify={"url": OPS, "after": 3})
+    assert (site.scheduled(broken()), site.reminded()) == ([], REMINDED)
+    site.service.pause_schedule("backup", ANN)
+    assert site.reminded() == []
