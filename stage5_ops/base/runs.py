@@ -5,7 +5,7 @@ Quick commands import this, so it loads neither pydantic nor redis. stage5_ops.h
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Annotated, Any, Literal, Self, TypedDict
+from typing import TYPE_CHECKING, Annotated, Any, Literal, NotRequired, Self, TypedDict
 
 from common.domain.status import Status
 from common.features.stage5.jobs.approval_reports import waits_for_approval
@@ -37,6 +37,8 @@ class BriefRunDocument(RunId, TypedDict):
     finishedAt: str | None
     manualWaits: list[ManualWait]
     retried: Annotated[bool, ApiField(default=False)]
+    fromStep: NotRequired[bool]
+    """Whether it ran again from a step, so that its duration is not that of the whole job."""
     deleted: bool
     late: Annotated[bool, ApiField(default=False)]
     warnings: list[dict[str, str]]
@@ -118,6 +120,7 @@ class Run:
     finished_at: str = ""
     manual_waits: Sequence[ManualWait] = field(default=(), kw_only=True)
     retried: bool = field(default=False, kw_only=True)
+    from_step: bool = field(default=False, kw_only=True)
     deleted: bool = False
     """Its retention is over. Only its status and its end are left."""
     late: bool = False
@@ -165,6 +168,7 @@ class Run:
             finished_at=document.get("finishedAt") or "",
             manual_waits=tuple(document.get("manualWaits", ())),
             retried=bool(job.get("retried")),
+            from_step=bool(job.get("fromStep") or job.get("rerunOf")),
             deleted=bool(document.get("deleted")),
             late=bool(document.get("late")),
             warnings=warnings_of(document),
@@ -192,6 +196,7 @@ class Run:
             "finishedAt": self.finished_at or None,
             "manualWaits": list(self.manual_waits),
             "retried": self.retried,
+            **({"fromStep": True} if self.from_step else {}),
             "deleted": self.deleted,
             "late": self.late,
             "warnings": warning_documents(self.warnings),

@@ -48,6 +48,14 @@ def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[
     callback=_one_machine,
     help="Run only its onEach steps, on this machine, which it left out (dts server).",
 )
+@click.option(
+    "--from",
+    "from_steps",
+    metavar="STEP",
+    multiple=True,
+    help="Start a new run of the job's newest revision from this step, with the results of the others (dts server).",
+)
+@click.option("--yes", is_flag=True, help="Don't ask.")
 @include_option
 @json_option
 @tasks_option
@@ -71,6 +79,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
       dts retry --open
       dts retry release#42 --wait
       dts retry release#42 --machine web4
+      dts retry etl#4 etl#5 --from convert --wait
       dts list --status FAILED | cut -f1 | xargs dts retry
       dts retry --include '*.py' --include requirements.txt 01JC5W3N8Q0000000000000000
 
@@ -86,14 +95,18 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
     from dts_tools.cli.run_names import FoundRun, run_to_change
 
     machine, as_json = options["machine"], options["as_json"]
-    if machine == "" or sum(map(bool, (machine, options["everything"], options["include"]))) > 1:
+    if machine == "" or sum(map(bool, (machine, options["everything"], options["include"], options["from_steps"]))) > 1:
         raise click.UsageError(
-            "--machine takes the name of an agent. --machine, --all and --include can't be combined."
+            "--machine takes the name of an agent. --machine, --all, --from and --include can't be combined."
         )
     _repair_if_asked(ctx, task_ids, options, wait=wait)
     if wait and as_json and len(task_ids) > 1:
         raise click.UsageError("--wait with --json prints one run; name only one.")
     with open_tasks(ctx, options["redis_url"]) as connection:
+        if options["from_steps"]:
+            from dts_tools.cli.from_step import run_from_steps
+
+            ctx.exit(run_from_steps(connection, task_ids, options, wait=wait))
         before = attempts_so_far(connection, [run_to_change(connection, name) for name in task_ids if wait])
         request = _Retry(connection, options)
         changed = change_runs(connection, task_ids, request.tasks, request.workflow, partial(oldest_first, connection))

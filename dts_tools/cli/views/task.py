@@ -118,6 +118,8 @@ def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     if job["params"]:
         yield "params", _text(job["params"])
     yield "startedBy", job["startedBy"]
+    if origin := job.get("rerunOf"):
+        yield "rerunOf", f"{origin['name']}, from {', '.join(origin['steps'])}"
     if approval := job.get("approval"):
         yield "approval", " by ".join(filter(None, (approval["state"], approval["decidedBy"])))
 

@@ -5,20 +5,22 @@ from collections.abc import Sequence
 from hashlib import sha256
 
 from common.domain.errors import InvalidWorkflow, Unavailable
-from common.domain.status import Answer, Status
+from common.domain.status import Answer
 from common.features.audit.recording import Audited
 from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.stage5.teams.scope import scope
 from common.features.workflows.operations import PATH
-from common.features.workflows.store import StoredWorkflow
 from common.process.tokens import Role
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.starting import TRIES
+from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.reruns.copies import Copies, read_copies
 from stage5_ops.automation.reruns.documents import RerunPlan, RerunStarted
 from stage5_ops.automation.reruns.old_run import OldRun, name_of_run
 from stage5_ops.automation.reruns.plan import Rerun
 from stage5_ops.automation.reruns.starting import start_rerun
 from stage5_ops.automation.reruns.summary import describe
+from stage5_ops.base.runs import RunRef
 
 _AUDITED = Audited(
     "workflow.rerun", changed=lambda run_id, new: [run_id, new["workflowId"]] if new and not new["existed"] else []
@@ -74,20 +76,27 @@ class Reruns(Operations):
         raise Unavailable(f"the job {run.job_id} kept changing while its run was started; try again")
 
     def _describe(self, rerun: Rerun, copies: Copies) -> RerunPlan:
-        """Raises InvalidWorkflow while another repetition of the same run is unfinished."""
+        """Raises InvalidWorkflow while a repetition of the same run, or another run for its date, is unfinished."""
         plan = describe(self._store, rerun)
-        newer: StoredWorkflow | None = None
+        ref = RunRef("workflow", rerun.old.stored.workflow_id)
+        work = OpenWorkStore(self._store, scope()).of_runs([ref]).get(ref)
+        done_by = work["doneBy"]["name"] if work and work["doneBy"] else ""
+        # A run that has taken the next id meanwhile may come from the same request. The next try finds that out.
+        if work and work["dated"] and work["running"] and work["running"].get("workflowId") != copies.next_id:
+            raise _is_running(work["running"]["name"], plan)
         for copy in copies.runs:
             status = self._store.workflow_status(copy.workflow_id)
             if status and not status.final:
-                english = "{} is already doing the work of {} again; wait for it, or cancel it"
-                raise InvalidWorkflow(phrase("rerun.running", english, name_of_run(copy), plan["name"]))
-            if status is Status.SUCCESS and copy.job_number > rerun.old.stored.job_number:
-                newer = copy
-        if newer:
-            english = "{} has already done the work of {} again"
-            plan["warnings"].append(phrase("rerun.done", english, name_of_run(newer), plan["name"]))
+                raise _is_running(name_of_run(copy), plan)
+        if done_by not in ("", plan["name"]):
+            english = "{} has already done the same work as {}"
+            plan["warnings"].append(phrase("rerun.done", english, done_by, plan["name"]))
         return plan
+
+
+def _is_running(other: str, plan: RerunPlan) -> InvalidWorkflow:
+    english = "{} is already doing the work of {} again; wait for it, or cancel it"
+    return InvalidWorkflow(phrase("rerun.running", english, other, plan["name"]))
 
 
 OPERATIONS = [Reruns]

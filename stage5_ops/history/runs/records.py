@@ -66,6 +66,7 @@ def decode_run(ref: RunRef, status: Status, fields: Mapping[str, Any]) -> Run:
         finished_at=run.finished_at if status.final else "",
         manual_waits=run.manual_waits,
         retried=run.retried,
+        from_step=run.is_rerun,
         deleted="deleted" in fields,
         late=bool(fields.get(StoredTask.late.name)),
         warnings=workflow_warnings(own, of_tasks) if own or of_tasks else (),

@@ -76,4 +76,7 @@ def _result(step: StepDocument, run: StoredWorkflow) -> StepResult:
     elif state == Status.PENDING and step["startedAt"] and not step["error"]:
         # A step with `forEach` is stored as PENDING while its items run.
         state = str(Status.RUNNING)
+    if run.is_rerun and (job := run.job) and job.rerun_of and step["name"] in job.rerun_of["reused"]:
+        # Copying a result says nothing about how long the step takes.
+        return {"state": state, "seconds": None}
     return {"state": state, "seconds": seconds_worked(run.manual_waits, step["startedAt"], step["finishedAt"])}

@@ -31,9 +31,10 @@ class Statistics:
 def statistics_of(runs: Sequence[Run]) -> Statistics:
     """Evaluate runs that are sorted newest first."""
     ended = [run for run in runs if run.status in (Status.SUCCESS, Status.FAILED)]
-    took = sorted(_duration(run) for run in ended if run.status is Status.SUCCESS)
+    succeeded = [run for run in ended if run.status is Status.SUCCESS]
+    took = sorted(_duration(run) for run in succeeded if not run.from_step)
     return Statistics(
-        100 * len(took) / len(ended) if ended else None,
+        100 * len(succeeded) / len(ended) if ended else None,
         _percentile(took, 0.5),
         _percentile(took, 0.95),
         _columns([run for run in ended if run.started_at][:DRAWN]),

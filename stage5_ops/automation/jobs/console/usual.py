@@ -26,7 +26,8 @@ def duration_of(run: Run, now: float | None = None) -> float | None:
 
 def usual_duration(earlier: Sequence[Run]) -> float | None:
     """Return the usual seconds after these runs, which are sorted newest first."""
-    return usual_of([duration_of(run) for run in earlier[:COMPARED] if run.status is Status.SUCCESS])
+    whole = [run for run in earlier[:COMPARED] if not run.from_step]
+    return usual_of([duration_of(run) for run in whole if run.status is Status.SUCCESS])
 
 
 def usual_of(durations: Sequence[float | None]) -> float | None:

@@ -47,8 +47,8 @@ end
 -- Returns a run as read_runs.lua describes it, or nil. With the detail 'agents' it also has `agents`: name -> true.
 local function read_run(name, detail)
   local key, run = space .. name, { run = name, tasks = {}, agents = detail == 'agents' and {} or nil }
-  local created, warned, late, warnings, number, waits, retrier =
-    hmget(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber', 'manualWaits', 'retriedBy')
+  local created, warned, late, warnings, number, waits, retrier, rerun =
+    hmget(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber', 'manualWaits', 'retriedBy', 'rerunOf')
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
     -- A step represents its items, except for their warnings.
@@ -61,6 +61,7 @@ local function read_run(name, detail)
   run.createdAt, run.late, run.warnings, run.jobNumber = created or nil, late or nil, warnings or nil, number or nil
   run.manualWaits = waits or nil
   run.retriedBy = retrier or nil
+  run.rerunOf = rerun or nil
   if detail == 'whole' then
     run.jobRevision, run.jobParams, run.jobStartedBy = hmget(key, 'jobRevision', 'jobParams', 'jobStartedBy')
   end

@@ -79,3 +79,11 @@ def test_unfinished_runs_unknown_steps_and_new_parameters_are_named(office: Pipe
     assert "Its steps are: " in office.why_not(old, "lode")
     office.flow("etl", ETL, params={"region": {}})
     assert "no longer fit" in office.why_not(old, "load")
+
+
+def test_a_result_that_a_cancelled_rerun_has_not_copied_is_not_waived(office: Pipelines) -> None:
+    old = office.ended(ETL)
+    cancelled = office.again(old, "load")
+    office.store.cancel_workflow(cancelled, "ann")
+    assert "start from a step of etl#1 instead" in office.why_not(cancelled, "load")
+    assert office.play(office.again(old, "load")) == ["load"]

@@ -1,5 +1,6 @@
 """What a run from a step runs, reuses and waives."""
 
+from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
 from tests.stage5.access.trust.office import HOURLY, PLAIN
 from tests.stage5.automation.jobs.flows.nesting import RETURNS
 from tests.stage5.automation.reruns.conftest import ETL, Pipelines
@@ -106,6 +107,29 @@ def test_its_success_does_the_open_work_of_the_scheduled_time(office: Pipelines)
     office.flow("etl", ETL | {"load": ETL["load"] | {"content": "./load $TASK_SCHEDULED_AT"}}, schedule=HOURLY)
     old = office.fires("etl")
     office.play(old, "load")
-    assert office.get("open-work")["total"] == 1
+    failed = office.again(old, "convert")
+    office.play(failed, "load")
+    # A repair must continue the newer run, whose steps may have got further.
+    assert failed in str(office.get("open-work"))
     office.play(office.again(old, "convert"))
     assert office.get("open-work")["total"] == 0
+
+
+def test_only_a_real_change_of_a_scheduled_step_is_a_warning(office: Pipelines) -> None:
+    office.flow("etl", ETL, schedule=HOURLY, params={"day": {"type": "date", "default": "today"}})
+    old = office.fires("etl")
+    office.play(old)
+    assert office.plan(old, "load")["warnings"] == []
+    office.flow("etl", ETL | {"extract": RETURNS | {"content": "./new"}}, params={"day": {"type": "date"}})
+    assert office.plan(old, "load")["warnings"] == ["extract was changed since etl#1, but its old result is reused"]
+
+
+def test_the_rerun_of_a_follower_knows_the_run_that_it_follows(office: Pipelines) -> None:
+    office.put("root", "jobs/fetch", task=PLAIN)
+    office.flow("etl", ETL, after={"job": "fetch"})
+    office.finish(office.start("fetch"))
+    (old,) = office.runs_of("etl")
+    office.play(old)
+    grant = {"taskId": "load", "workflow": office.again(old, "load")}
+    add_run_variables(office.store, "", [grant])
+    assert '"TASK_AFTER_RUN":"fetch#1"' in grant["runVariables"]

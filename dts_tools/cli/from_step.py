@@ -1,0 +1,102 @@
+"""`dts retry RUN --from STEP`: new runs that reuse the results of the other steps. Internal."""
+
+import sys
+from collections.abc import Mapping, Sequence
+from typing import Any
+from uuid import uuid4
+
+import click
+
+from common.domain.errors import InvalidWorkflow
+from dts_client import http
+from dts_client.resources import item_path
+from dts_client.workflows import PATH
+from dts_tools.cli.approval_notes import ApprovalNotes
+from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.errors import print_error
+from dts_tools.cli.following import follow_run
+from dts_tools.cli.revision_notes import retry_warnings
+from dts_tools.cli.run_names import FoundRun, run_to_change
+from dts_tools.cli.task_actions import first_names
+from dts_tools.output.console import print_json, print_line, print_note
+from dts_tools.output.exit_codes import ExitCode
+
+Document = Mapping[str, Any]
+
+
+class _Refusal(Exception):
+    """The server does not start this run, for the reason in the text."""
+
+
+def run_from_steps(connection: TaskConnection, names: Sequence[str], options: Document, *, wait: bool) -> int:
+    """Show the plans, start the runs in the order of their planned times, and return the exit code.
+
+    Nothing starts unless all plans are accepted. With `wait`, each run starts after the success of the one before.
+    """
+    started: list[Document] = []
+    try:
+        plans = _read_plans(connection, names, options["from_steps"])
+        _show(list(plans.values()), may_ask=not (options["yes"] or options["as_json"]))
+        for run_id, plan in plans.items():
+            body = {"steps": options["from_steps"], "revision": plan["revision"], "requestId": uuid4().hex}
+            started.append(_ask(connection, run_id, "reruns", body))
+            if code := _report(connection, started[-1]["workflowId"], wait=wait, as_json=options["as_json"]):
+                if left := [later["name"] for later in plans.values()][len(started) :]:
+                    print_note(f"Not started, because the run before did not succeed: {first_names(left)}.")
+                return code
+    except _Refusal as refusal:
+        print_error(f"{'no further run' if started else 'nothing'} was started: {refusal}")
+        return ExitCode.REFUSED
+    finally:
+        if options["as_json"] and not wait:
+            print_json(started)
+    return ExitCode.OK
+
+
+def _read_plans(connection: TaskConnection, names: Sequence[str], steps: Sequence[str]) -> dict[str, Document]:
+    plans = {}
+    for name in names:
+        run = run_to_change(connection, name)
+        if not run.is_workflow:
+            raise _Refusal(f"{name} is a single task or step; --from needs a whole run with steps")
+        plans[run.id] = _ask(connection, run.id, "reruns/plan", {"steps": steps})
+    return dict(sorted(plans.items(), key=lambda pair: pair[1]["plannedAt"]))
+
+
+def _ask(connection: TaskConnection, run_id: str, path: str, body: dict[str, Any]) -> Document:
+    try:
+        return connection.http.ask("POST", f"{item_path(PATH, run_id)}/{path}", body)
+    except InvalidWorkflow as error:
+        raise _Refusal(str(error)) from None
+    except http.Refused as error:
+        if error.status in (404, 405):
+            # The run was found a moment ago, so it is the route that is missing.
+            raise _Refusal("--from needs `dts server` 0.21.0 or newer; upgrade the server") from None
+        if error.code == "INVALID_WORKFLOW":
+            raise _Refusal(str(error)) from None
+        raise
+
+
+def _show(plans: Sequence[Document], *, may_ask: bool) -> None:
+    """Print the plans. If one has a warning, a person at a terminal must agree."""
+    for plan in plans:
+        reused = f", and reuses {first_names(plan['reused'])}" if plan["reused"] else ""
+        print_note(
+            f"{plan['name']}: a new run of revision {plan['revision']} runs {first_names(plan['runs'])}{reused}."
+        )
+        for warning in plan["warnings"]:
+            print_note(f"Warning: {warning}.")
+    must_ask = may_ask and sys.stdin.isatty() and any(plan["warnings"] for plan in plans)
+    if must_ask and not click.confirm("Start?", err=True):
+        raise click.UsageError("Nothing was started.")
+
+
+def _report(connection: TaskConnection, run_id: str, *, wait: bool, as_json: bool) -> int:
+    for note in retry_warnings(connection, workflow_id=run_id):
+        print_note(note)
+    if wait:
+        return follow_run(connection, FoundRun(run_id, is_workflow=True), as_json=as_json)
+    ApprovalNotes(connection).of_retry(run_id)
+    if not as_json:
+        print_line(run_id)
+    return ExitCode.OK

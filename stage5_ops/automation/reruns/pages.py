@@ -1,0 +1,92 @@
+"""The page that shows a rerun before it starts, and the advice on the page of a failed run. Internal."""
+
+from contextlib import suppress
+from uuid import uuid4
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, Rejected
+from common.features.operations.declarations import retry_once, role_of
+from common.features.queries.answers import TaskDocument
+from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.steps import first_failure, step_name
+from stage4_api.api.requests import parse_path
+from stage4_api.api.workflow_models import StepListing
+from stage4_api.api.workflows import read_steps
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.reruns.operations import Reruns
+from stage5_ops.base.runs import Run
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+
+
+def show_rerun(visit: PageRequest) -> Response:
+    """Show what a run from the steps in `?from=` would do, or why it is refused."""
+    return _page(visit, request.args.getlist("from"))
+
+
+def start_rerun(visit: PageRequest) -> Response:
+    """Start the run that was shown. A second click sends the same request, and leads to the same run."""
+    steps = request.form.getlist("from")
+    request_id = request.form.get("request", "")[:200] or uuid4().hex
+    revision = request.form.get("revision", 0, type=int)
+    reruns = Reruns.on(visit.context.service)
+    try:
+        started = retry_once(lambda: reruns.rerun(_run_id(visit), steps, visit.by, request_id, revision))
+    except Rejected as error:
+        return _page(visit, steps, str(error))
+    if started is None:
+        return _page(visit, steps)
+    return visit.then(f"/workflows/{started['workflowId']}", FlashMessage("rerun.started"))
+
+
+def recommended_way(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> str:
+    """Return `retry`, `again` or `step` for a failed run of a job, or '' if none is advisable."""
+    origin = run.get("job")
+    if not origin or origin.get("doneBy"):
+        return ""
+    with suppress(DtsError):
+        job = StoreJobs.on(visit.context.service).job(origin["jobId"])
+        # A retry would not get the change, which is probably the fix.
+        if job and job["revision"] != origin["revision"]:
+            return "step" if "steps" in run and not run.get("each") else "again"
+    return "retry"
+
+
+def failed_steps(run: WorkflowDocument) -> list[str]:
+    """Return the steps that have failed."""
+    return [step_name(step["name"]) for step in run["steps"] if first_failure([step])]
+
+
+def _page(visit: PageRequest, steps: list[str], refusal: str = "") -> Response:
+    service = visit.context.service
+    run = read_steps(visit.context, _run_id(visit), StepListing())
+    summary = Run.of(run)
+    status = 409 if refusal else 200
+    plan = None
+    try:
+        plan = Reruns.on(service).plan_rerun(summary.ref.id, steps) if steps else None
+    except Rejected as error:
+        refusal = str(error)
+    job = StoreJobs.on(service).job(summary.job_id) if summary.job_id else None
+    return visit.page(
+        "rerun.html",
+        status,
+        summary=summary,
+        names=list(job["workflow"]["tasks"]) if job and job["workflow"] else [],
+        earlier={step["name"]: step for step in run["steps"]},
+        chosen=steps,
+        plan=plan,
+        refusal=refusal,
+        request_id=uuid4().hex,
+    )
+
+
+def _run_id(visit: PageRequest) -> str:
+    return parse_path({"workflowId": visit.path["workflow_id"]})["workflowId"]
+
+
+PAGES = [
+    PageRoute("GET", "/workflows/<workflow_id>/rerun", role_of(Reruns.plan_rerun), show_rerun),
+    PageRoute("POST", "/workflows/<workflow_id>/rerun", role_of(Reruns.rerun), start_rerun),
+]
+TEMPLATE_GLOBALS = {"recommended_way": recommended_way, "failed_steps": failed_steps}
