@@ -53,12 +53,13 @@ def _needed(store: TaskStore, run: StoredWorkflow, needs: set[str]) -> list[Step
     """Return the needed tasks that have run, failures first. The output of a step is in its items and child runs."""
     left = [task for task in _ended(store, run) if {task["taskId"], task["taskId"].rpartition(".")[0]} & needs]
     found, runs_read = [], 0
+    reused = run.job.rerun_of["reused"] if run.job and run.job.rerun_of else []
     while left:
         task = left.pop(0)
         if "child" in task and runs_read < MOST_RUNS and (child := store.workflows([task["child"]])[0]):
             left += _ended(store, child, f"{task['name']}/")
             runs_read += 1
-        elif task["agent"] or "child" in task:
+        elif task["agent"] or "child" in task or task["name"].partition(".")[0] in reused:
             found.append(task)
     return sorted(found, key=lambda task: ("child" in task, task["status"] is Status.SUCCESS))
 

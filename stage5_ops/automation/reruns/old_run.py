@@ -54,6 +54,7 @@ class OldRun:
         if stored.parent:
             english = "{} is a child run; start from its step in the outer run, {}"
             raise InvalidWorkflow(phrase("rerun.child", english, self.name, stored.parent))
+        self._origin = stored.job.rerun_of
         self.params = stored.job.params
         self.first_created_at = stored.first_created_at or stored.created_at
         self.steps = stored.workflow.tasks
@@ -83,8 +84,15 @@ class OldRun:
             elif task.is_waived:
                 found.waived = True
             elif not was_needless(task):
+                self._check_not_reused(step)
                 found.undone = True
         return found
+
+    def _check_not_reused(self, step: str) -> None:
+        """Waiving a step whose copy was not made would drop a result that exists."""
+        if self._origin and step in self._origin["reused"]:
+            english = "{} ended before it had reused {}; start from a step of {} instead"
+            raise InvalidWorkflow(phrase("rerun.not-copied", english, self.name, step, self._origin["name"]))
 
     def _is_complete(self, task: StoredTask) -> bool:
         """Check the ends of the output and the artifacts. If another part is missing, the step fails later."""

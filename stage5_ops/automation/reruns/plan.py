@@ -4,6 +4,7 @@ from collections.abc import Collection, Sequence
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.tracing import caller
+from common.features.schedules.runs import SCHEDULED_AT
 from common.features.stage5.teams.names import Names
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.store.tasks import TaskStore
@@ -111,7 +112,7 @@ class Rerun:
         step = self.workflow.tasks[name]
         earlier = self.old.steps[name]
         if not step.job:
-            return step.model_dump(mode="json") != earlier.model_dump(mode="json")
+            return _definition(step) != _definition(earlier)
         # Such a step is stored with the values of its run.
         has_same_values = filled_in(step.params, self.old.params) == earlier.params
         return self.kept[name].names_changed_job or not has_same_values or step.only_if != earlier.only_if
@@ -175,6 +176,11 @@ def _request(old: OldRun) -> RunRequest:
     zone = old.scheduled.timezone if old.scheduled else ""
     params = {name: value for name, value in old.params.items() if value is not None}
     return RunRequest("", "", time, params, zone, stored=params)
+
+
+def _definition(step: WorkflowTaskSpec) -> object:
+    """Leave out what a schedule adds."""
+    return step.model_dump(mode="json", exclude={"env": {SCHEDULED_AT}, "tags": True})
 
 
 def _shape(step: WorkflowTaskSpec) -> object:

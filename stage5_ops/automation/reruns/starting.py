@@ -26,6 +26,8 @@ def start_rerun(store: TaskStore, rerun: Rerun, run_id: str, by: str, digest: st
     fields = [StoredRun.first_created_at.name, old.first_created_at]
     if old.stored.planned_at:
         fields += [StoredRun.planned_at.name, old.stored.planned_at]
+    if follows := old.stored.due_start or old.stored.first_due_start:
+        fields += [StoredRun.first_due_start.name, follows, StoredRun.followed_name.name, old.stored.followed_name]
     if rerun.waived:
         # Older processes can show only the `message`.
         waiver = {"kind": WAIVED, "run": old.name, "by": by, "message": f"{by} has waived a step"}

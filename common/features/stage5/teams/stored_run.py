@@ -47,6 +47,8 @@ class StoredRun:
     """In a rerun: the creation of the first run, whose day `today` means."""
     due_start = text_field("follows")
     """In a follower: the member of after:due that started it."""
+    first_due_start = text_field("firstFollows")
+    """In the rerun of a follower: the `due_start` of the first run."""
     planned_at = text_field("plannedAt")
     """In a follower: the scheduled time of the run that it follows."""
     followed_name = text_field("followsName")

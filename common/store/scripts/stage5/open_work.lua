@@ -163,6 +163,10 @@ end
 local function record_failure(run)
   local job = run.owner.id
   local schedule = not run.job and job or string.match(run.jobStartedBy or '', '^schedule:(.+)')
+  if not schedule and hmget(run.key, 'rerunOf') then
+    -- It takes the place of the failed run, whose retry would repeat the steps that this one has done or waived.
+    schedule = (WorkRecords.read(job, 'open', run.work) or {}).schedule
+  end
   if not schedule or run.workflow or run.parent or state(job, run.work, run).done then
     return
   end

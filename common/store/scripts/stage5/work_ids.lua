@@ -107,7 +107,7 @@ end
 -- Returns the schedule and the time in a run's name, like `task:sync.20270101T020000Z`; nothing for other names.
 local function schedule_and_time(name)
   -- A run from a step has the name of the first run with a number, and does the work of that time.
-  local first = string.match(name, '^(.*)%-%d+$')
+  local first = string.match(name, '^(.-)%-[%d%-]+$')
   local plain = string.gsub(first and hmget(space .. name, 'rerunOf') and first or name, '%.run$', '')
   local schedule, time = string.match(plain, '^%l+:(.+)%.(%d+T%d+Z)$')
   local written = string.gsub(time or '', '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z$', '%1-%2-%3T%4:%5:%6.000Z')

@@ -17,7 +17,7 @@ from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 _FIELDS = (
-    *(StoredWorkflow.workflow_id, StoredWorkflow.parent),
+    *(StoredWorkflow.workflow_id, StoredWorkflow.parent, StoredWorkflow.first_due_start),
     *(StoredRun.job_id, StoredRun.job_number_text, StoredRun.due_start, StoredRun.followed_name),
 )
 
@@ -32,7 +32,7 @@ def add_run_variables(store: TaskStore, console_url: str, hashes: Sequence[dict[
         ref = RunRef("workflow", run.workflow_id) if run.workflow_id else RunRef("task", task.task_id)
         name = f"{run.job_id}#{run.job_number_text}" if run.job_number_text else ""
         variables = _variables("TASK_RUN", ref, name, console_url)
-        match run.due_start.split():
+        match (run.due_start or run.first_due_start).split():
             case [_, followed, _]:
                 variables |= _variables("TASK_AFTER_RUN", RunRef.parse(followed), run.followed_name, console_url)
         if task.task_id in untyped:

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from stage5_ops.automation.approvals.run_context import run_context
 from tests.stage5.access.trust.office import MENDED, SHIP
 from tests.stage5.automation.reruns.conftest import ETL, Pipelines
 
@@ -35,6 +36,15 @@ def test_some_steps_can_not_be_reused(office: Pipelines, change: dict[str, Any],
     office.flow("etl", ETL | {"convert": ETL["convert"] | change})
     assert why in office.why_not(old, "load")
     assert office.again(old, "load", "convert")
+
+
+def test_an_approver_sees_the_reused_output(office: Pipelines) -> None:
+    old = office.ended(ETL)
+    office.flow("etl", ETL | {"load": ETL["load"] | {"approval": True}})
+    new = office.again(old, "load")
+    assert office.play(new) == []
+    context = run_context(office.store, [office.backend.task(f"{new}.load")])
+    assert [output["name"] for output in context["outputs"]] == ["convert"]
 
 
 def test_a_child_job_does_not_hide_an_approval(office: Pipelines) -> None:

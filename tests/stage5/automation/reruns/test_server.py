@@ -1,6 +1,5 @@
 """`dts retry --from` with a real server and agent."""
 
-
 import pytest
 
 from tests.stage5.agents.joined.servers import Site
