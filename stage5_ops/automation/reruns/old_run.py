@@ -99,7 +99,7 @@ class OldRun:
         try:
             self._store.read_log(task.task_id, task.attempt, -4, 4)
             files = self._artifacts.task(task.task_id)
-            if files is None or task.attempt not in files.uploads:
+            if files is None or task.attempt not in files.uploads or files.uploads[task.attempt].state == "uploading":
                 return True
             parts = list(artifact_parts(files))
             for part in (parts[0], parts[-1]):

@@ -64,23 +64,29 @@ class Reuse:
         if not has_result(old, allows_failure=step.stored.allows_failure):
             return _without_result(step, run, old)
         try:
-            if unfinished := self._copy_artifacts(step, old):
+            if unfinished := self._copy_artifacts(step, run, old):
                 return unfinished
             self._copy_output(step, old)
         except (MissingObject, DamagedObject):
             raise result_is_gone(run, name) from None
         # The log of a task that was deleted meanwhile would have looked empty.
-        read_result(self._store, run, name)
+        old = read_result(self._store, run, name)
         origin = old.reused_from or run["name"]
         fields = result_fields(old, step.stored.attempt) | {StoredTask.reused_from.name: origin}
         note = phrase("rerun.reused", "reused from {}", origin)
         return End(Status(old.status), note, fields=fields, reason=Reason(old.reason) if old.reason else None)
 
-    def _copy_artifacts(self, step: Step, old: StoredTask) -> Wait | None:
+    def _copy_artifacts(self, step: Step, run: ReusedRun, old: StoredTask) -> Wait | None:
         """Copy the next objects. Returns None when all are there."""
         source = self._artifacts.task(old.task_id)
-        if source is None:
+        upload = source.uploads.get(old.attempt) if source else None
+        if not (source and upload):
             return None
+        why = phrase("rerun.copying", "its artifacts are being copied from the earlier run")
+        if upload.state == "uploading":
+            return Wait(why, interrupted=True)
+        if upload.state != "complete":
+            raise result_is_gone(run, name_of(step.task_id, step.workflow_id))
         target = replace(source, task_id=step.task_id, created_at=step.stored.created_at)
         attempt = step.stored.attempt
         noted_attempt, _, count = step.stored.copied.partition(" ")
@@ -92,7 +98,6 @@ class Reuse:
             self._artifacts.objects.put(target.object_name(attempt, part), data)
         if end >= len(parts):
             return None
-        why = phrase("rerun.copying", "its artifacts are being copied from the earlier run")
         return Wait(why, {StoredTask.copied.name: f"{attempt} {end}"}, again=True)
 
     def _copy_output(self, step: Step, old: StoredTask) -> None:

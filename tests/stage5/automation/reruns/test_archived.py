@@ -34,7 +34,12 @@ def test_results_come_from_the_archive_and_outlast_the_old_run(
         assert files
         objects = {files.object_name(1, "list"): FileList().model_dump_json().encode(), files.object_name(1, 0): b"csv"}
         local_archive.objects.put_many(objects)
+        artifacts.note(files, 1, size=3, stored=0)
+        early = office.again(old, "load")
+        assert office.play(early) == []
         artifacts.note(files, 1, size=3, stored=3)
+        redis.zadd(office.store.keys.delayed, {f"{early}.extract": 0})
+        assert office.play(early) == ["load"]
         mover.settle()
         assert not redis.hexists(f"workflow:{old}", "spec")
 
@@ -50,4 +55,4 @@ def test_results_come_from_the_archive_and_outlast_the_old_run(
         assert copy
         assert artifacts.read(copy, 1, 0, 3) == b"csv"
         assert "the result of extract in etl#1 is gone" in office.why_not(old, "load")
-        assert [run.get("fromStep") for run in office.get("jobs/etl/runs")["runs"]] == [True, True, None]
+        assert [run.get("fromStep") for run in office.get("jobs/etl/runs")["runs"]] == [True, True, True, None]

@@ -20,7 +20,7 @@ def test_days_run_again_in_order_with_the_same_output_value_and_artifacts(site: 
     with site.client() as client:
         for day in ("2027-01-01", "2027-01-02"):
             run = site.request("POST", "/api/v1/jobs/redo/runs", {"params": {"day": day}}).json()["workflowId"]
-            client.wait(f"{run}.convert", 60)
+            assert client.wait(f"{run}.convert", 60).status == "SUCCESS", client.task(f"{run}.factor").result
         refused = site.dts("retry", "redo#1", "--from", "konvert")
         assert (refused.returncode, "has no step 'konvert'" in refused.stderr) == (4, True)
 
