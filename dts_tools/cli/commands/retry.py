@@ -38,7 +38,7 @@ def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[
 @click.argument("task_ids", metavar="RUN...", nargs=-1, type=RUN)
 @click.option("--open", is_flag=True, help="Repair all open work, or that of the jobs named instead of runs.")
 @click.option("--one-at-a-time", is_flag=True, help="With --open: start each run after the end of the one before.")
-@click.option("--yes", "-y", is_flag=True, help="With --open: don't ask.")
+@click.option("--yes", "-y", is_flag=True, help="With --open or --from: don't ask.")
 @wait_option
 @click.option("--all", "everything", is_flag=True, help="Submit all its steps again, and print the new run's id.")
 @click.option(
@@ -55,7 +55,6 @@ def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[
     multiple=True,
     help="Start a new run of the job's newest revision from this step, with the results of the others (dts server).",
 )
-@click.option("--yes", is_flag=True, help="Don't ask.")
 @include_option
 @json_option
 @tasks_option
@@ -130,7 +129,7 @@ def _repair_if_asked(ctx: click.Context, names: Sequence[str], options: Mapping[
     from dts_tools.cli.open_retry import retry_open
 
     given = {name for name, value in options.items() if value not in (None, False, ())} - {"as_json", "redis_url"}
-    own = {"open", "one_at_a_time", "yes"}
+    own = {"open", "one_at_a_time"} if options["from_steps"] else {"open", "one_at_a_time", "yes"}
     if given & own and (given - own or "open" not in given):
         raise click.UsageError(
             "--one-at-a-time and --yes need --open, which can't be combined with other ways to retry."

@@ -13,8 +13,11 @@ def test_days_run_again_in_order_with_the_same_output_value_and_artifacts(site: 
     convert = 'echo "$PARAM_DAY $PARAM_ROWS $PARAM_FACTOR"; cd "$TASK_NEEDS"; find . -type f | sort | xargs cksum'
     steps = {
         "extract": {"content": EXTRACT, "returns": "json"},
-        "factor": {"type": "CALL", "content": "decimal:Decimal", "args": ["1.5"]},
-        "convert": {"content": convert, "params": {"rows": {"task": "extract"}, "factor": {"task": "factor"}}},
+        "factor": {"type": "CALL", "content": "builtins:dict", "kwargs": {"n": 1.5}},
+        "convert": {
+            "content": convert,
+            "params": {"rows": {"task": "extract"}, "factor": {"task": "factor", "at": "/n"}},
+        },
     }
     site.request("PUT", "/api/v1/jobs/redo", {"params": {"day": {"type": "date"}}, "workflow": {"tasks": steps}})
     with site.client() as client:
@@ -24,7 +27,7 @@ def test_days_run_again_in_order_with_the_same_output_value_and_artifacts(site: 
         refused = site.dts("retry", "redo#1", "--from", "konvert")
         assert (refused.returncode, "has no step 'konvert'" in refused.stderr) == (4, True)
 
-        done = site.dts("retry", "redo#2", "redo#1", "--from", "convert")
+        done = site.dts("retry", "redo#2", "redo#1", "--from", "convert", "--yes")
 
         assert "redo#1: a new run of revision 1 runs convert, and reuses extract, factor." in done.stderr
         for day, new in zip(("2027-01-01", "2027-01-02"), done.stdout.split(), strict=True):
@@ -35,3 +38,5 @@ def test_days_run_again_in_order_with_the_same_output_value_and_artifacts(site: 
             assert again.output == first.output
             assert again.output.startswith(f"{day} 7 1.5\n")
             assert " 3000000 " in again.output
+        waited = site.dts("retry", "redo#3", "--from", "convert", "--wait", "--json")
+        assert (waited.returncode, "reused from redo#1" in waited.stdout) == (0, True), waited.stderr
