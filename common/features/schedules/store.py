@@ -43,6 +43,7 @@ class StoredSchedule:
     """The schedule's next time; '' if it has none."""
     paused = Field[bool | str]("paused", lambda paused: json.loads(paused or "false"))
     """Whether it is paused, or until when."""
+    overlap = text_field("overlap")
     owned_by_job = mark_field("ownedByJob")
     """Whether it is the `schedule` of the job with the same id."""
     runs = Field("runs", lambda runs: (runs or "").split())

@@ -1,31 +1,24 @@
 """Finds out what a repair would run, and what it would leave out. It writes nothing. Internal."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
-from typing import Any
 
-from common.domain.errors import CorruptTask, InvalidJob, Rejected
+from common.domain.errors import InvalidJob
 from common.domain.tracing import caller
-from common.features.admission.admit import admit_retry
-from common.features.admission.work import Way
-from common.features.queries.documents import task_document
-from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.scope import in_scope, scope
-from common.features.workflows.admission import admit_run
-from common.features.workflows.operations import StoreWorkflows
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.open_work.model import OpenWork, WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
-from stage5_ops.automation.repairs.chains import Chains
+from stage5_ops.automation.repairs.chains import Chains, Params
 from stage5_ops.automation.repairs.documents import LeftOutWork, PlannedWork, RepairPlan, RepairReason, RepairWork
+from stage5_ops.automation.repairs.methods import Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
-from stage5_ops.automation.repairs.starting import new_run, retried_ids
 from stage5_ops.automation.repairs.store import Item, RepairStore
 from stage5_ops.base.runs import RunRef
-from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 
 MOST_ITEMS = 1000
 
@@ -41,6 +34,8 @@ class Planner:
         self._work = OpenWorkStore(store, scope())
         self._chains = Chains(store)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
+        self._follower_states: dict[str, dict[WorkKey, WorkState]] = {}
+        """By the following job, and by the work that leads to it."""
         self._started_by: dict[WorkKey, str] = {}
         """Work that will start as a follower, with the job whose repair leads to it."""
 
@@ -54,13 +49,12 @@ class Planner:
         plan = RepairPlan(runs=[], leftOut=list(self._choose_runs(runs, chosen)), more=0)
         items = sorted(map(self._item, chosen.values()), key=lambda item: item.order)
         plan["more"] = len(items[MOST_ITEMS:])
+        items = items[:MOST_ITEMS]
+        methods = Methods(self._store, self._chains, items)
+        self._read_followers(items)
         # Leaders are judged first, because they can start the work of their followers.
-        for item in sorted(items[:MOST_ITEMS], key=lambda item: len(item.leaders)):
-            try:
-                why = self._add(item, chosen[item.job_id, item.work_id], plan["runs"])
-            except (Rejected, CorruptTask, ArchiveUnavailable) as error:
-                why = reason("refused", str(error))
-            if why:
+        for item in sorted(items, key=lambda item: len(item.leaders)):
+            if why := self._add(item, chosen[item.job_id, item.work_id], methods, plan["runs"]):
                 plan["leftOut"].append({**work_document(item), "reason": why})
         plan["runs"].sort(key=lambda work: work["plannedAt"] or "")
         return plan
@@ -73,13 +67,15 @@ class Planner:
         for key, item in {(item.job_id, item.work_id): item for item in shown}.items():
             if work := open_work.get(key):
                 now = self._item(work)
-                now = replace(now, failed_at=item.failed_at, revision=item.revision, as_new_run=item.as_new_run)
-                known = filter(None, self._followers(now).values())
-                days = {state["jobId"]: state["workId"] for state in known if state["dated"]}
-                items.append(replace(now, follower_days=days))
+                items.append(replace(now, failed_at=item.failed_at, revision=item.revision, as_new_run=item.as_new_run))
             elif in_scope(project := names.project(item.job_id)):
                 items.append(replace(item, project=project))
-        return sorted(items, key=lambda item: item.order)
+        self._read_followers(items)
+        return sorted(map(self._with_follower_days, items), key=lambda item: item.order)
+
+    def _with_follower_days(self, item: Item) -> Item:
+        known = filter(None, self._followers(item).values())
+        return replace(item, follower_days={state["jobId"]: state["workId"] for state in known if state["dated"]})
 
     def _open_work(self, job_ids: Sequence[str]) -> dict[WorkKey, OpenWork]:
         rows = self._work.of_jobs(sorted(set(job_ids)))
@@ -89,6 +85,8 @@ class Planner:
         """Add the open work of these runs to `chosen`, and yield those that will not run themselves."""
         states = self._work.of_runs(runs)
         open_work = self._open_work([state["jobId"] for state in states.values() if state["open"]])
+        # A run without a state may belong to another project.
+        job_runs = read_job_runs(self._store, list(states))
         for ref in dict.fromkeys(runs):
             state = states.get(ref)
             work = open_work.get((state["jobId"], state["workId"])) if state and state["open"] else None
@@ -98,15 +96,13 @@ class Planner:
                 if f"{ref.id}.".startswith(f"{RunRef.of(newest).id}."):
                     continue
                 why = reason("same", newest["name"])
-            # A run without a state may belong to another project.
-            run = self._read_run(ref) if state else None
-            job = (run or {}).get("job") or {}
+            job = job_runs.get(ref)
             yield LeftOutWork(
                 jobId=state["jobId"] if state else ref.id,
-                params=job.get("params", {}),
+                params=dict(job.params) if job else {},
                 plannedAt=None,
                 run=ref.document(),
-                number=job.get("number"),
+                number=job.number if job else None,
                 reason=why,
             )
 
@@ -126,37 +122,31 @@ class Planner:
             params=work["params"],
             planned_at=work["plannedAt"],
             schedule=work["schedule"],
-            may_overlap=bool(schedule and schedule.schedule.overlap == "allow"),
+            may_overlap=bool(schedule and schedule.overlap == "allow"),
             run=RunRef.of(run).member if run else "",
             number=(run["number"] or 0) if run else 0,
             leaders=self._chains.leaders(job_id) if job else (),
             followers=[follower for follower, _ in self._chains.followers([job_id], None)] if job else (),
         )
 
-    def _add(self, item: Item, work: OpenWork, planned: list[PlannedWork]) -> RepairReason | None:
-        """Add it to `planned`, or return why it is left out. Raises Rejected if the caller may not run it."""
+    def _add(self, item: Item, work: OpenWork, methods: Methods, planned: list[PlannedWork]) -> RepairReason | None:
+        """Add it to `planned`, or return why it is left out."""
         if running := work["running"]:
             return reason("running", running["name"])
         if repair_id := self._in_repairs.get((item.job_id, item.work_id)):
             return reason("in-repair", repair_id)
         if leader := self._started_by.get((item.job_id, item.work_id)):
             return reason("follows", leader)
-        failed = self._read_run(RunRef.parse(item.run)) if item.run else None
-        notes = self._revision_notes(failed) if failed else []
-        if (notes or not failed) and (run := new_run(self._store, item)):
-            admit_run(self._store, run, Way.RUN)
-            item = replace(item, as_new_run=True)
-            notes = [phrase("repairs.new-run", "It starts as a new run of the newest revision, {}.", item.revision)]
-        elif task_ids := retried_ids(self._store, item):
-            admit_retry(self._store, task_ids)
-        else:
-            return reason("gone")
+        method = methods.of(item, work["cause"])
+        if method.refusal:
+            return method.refusal
+        item = replace(item, as_new_run=method.as_new_run)
         followers = self._followers(item)
         known = list(filter(None, followers.values()))
         if other := self._repeated(known):
             return reason("repeats", other)
         self._started_by |= {(state["jobId"], state["workId"]): item.job_id for state in known}
-        notes += self._other_notes(item)
+        notes = [*method.notes, *self._other_notes(item)]
         planned.append({**work_document(item), "key": item.key, "followers": list(followers), "notes": notes})
         return None
 
@@ -188,35 +178,31 @@ class Planner:
         A retried run does not get the followers that were added later.
         """
         followers: dict[str, WorkState | None] = {}
-        for job_id, params in self._chains.followers([item.job_id], item.params) if item.followers else ():
+        for job_id in item.followers:
             job = self._chains.job(job_id)
             leader = self._chains.leaders(job_id)[0]
             is_newer = job and not item.as_new_run and job.created_at > item.failed_at
             if leader in followers or (leader == item.job_id and not is_newer):
-                followers[job_id] = None if params is None else self._work.of_planned(job_id, [(params, 0)])[0]
+                followers[job_id] = self._follower_states.get(job_id, {}).get((item.job_id, item.work_id))
         return followers
 
-    def _read_run(self, ref: RunRef) -> Mapping[str, Any] | None:
-        return self._read_task(ref.id) if ref.kind == "task" else StoreWorkflows(self._store).workflow_steps(ref.id)
-
-    def _read_task(self, task_id: str) -> Mapping[str, Any] | None:
-        task = self._store.get(task_id)
-        return task_document(task) if task else None
-
-    def _revision_notes(self, run: Mapping[str, Any]) -> list[str]:
-        def read_job(job_id: str) -> Mapping[str, Any] | None:
-            job = self._chains.job(job_id)
-            return {**job.summary, "revision": job.revision} if job else None
-
-        parts = retried_runs(run, self._read_task, StoreWorkflows(self._store).workflow_steps)
-        return older_revision_notes(parts, read_job)
+    def _read_followers(self, items: Sequence[Item]) -> None:
+        """Read the state of the work that their followers would do, with one request for each following job."""
+        wanted: dict[str, dict[WorkKey, Params]] = defaultdict(dict)
+        for item in filter(lambda item: item.followers, items):
+            for job_id, params in self._chains.followers([item.job_id], item.params):
+                if params is not None:
+                    wanted[job_id][item.job_id, item.work_id] = params
+        for job_id, values in wanted.items():
+            states = self._work.of_planned(job_id, [(params, 0) for params in values.values()])
+            self._follower_states[job_id] = dict(zip(values, states, strict=True))
 
     def _other_notes(self, item: Item) -> Iterator[str]:
         job = self._chains.job(item.job_id)
         if job and job.summary.get("approval"):
             yield phrase("repairs.approval", "Its job has an approval, so it may wait for one.")
         schedule = self._schedule(item.schedule)
-        if schedule and schedule.schedule.paused:
+        if schedule and schedule.paused:
             yield phrase("repairs.paused", "It runs although the schedule {} is paused.", item.schedule)
         if schedule and not item.revision and schedule.updated_at > item.failed_at:
             yield phrase("repairs.old-schedule", "Its schedule was changed since, but a retry runs the old command.")

@@ -8,6 +8,7 @@ def reason(code: str, subject: str = "") -> RepairReason:
     """Return the reason with this code. `subject` is the run, job or repair that it is about, or a refusal's text."""
     texts = {
         "refused": subject,
+        "refused-alike": phrase("repairs.refused-alike", "refused for the same reason as earlier work of this job"),
         "busy": phrase("repairs.busy", "waits for the end of {}", subject),
         "follower": phrase("repairs.follower", "waits for its follower {}", subject),
         "full": phrase("flow.full", "too many tasks wait"),

@@ -76,8 +76,9 @@ class Progress:
     @classmethod
     def decode(cls, text: str) -> Self:
         values = json.loads(text)
-        phrases = decode_phrases(values.pop("phrases", ""))
-        return cls(**with_phrases(values, phrases))
+        if phrases := values.pop("phrases", ""):
+            values = with_phrases(values, decode_phrases(phrases))
+        return cls(**values)
 
 
 @dataclass(frozen=True, slots=True)

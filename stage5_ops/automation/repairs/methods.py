@@ -1,0 +1,97 @@
+"""Decides how a plan runs its work: as a retry or as a new run. Internal."""
+
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from common.domain.errors import CorruptTask, Rejected
+from common.domain.task import Task
+from common.features.admission.admit import admit_retry
+from common.features.admission.work import Way
+from common.features.queries.documents import task_document
+from common.features.stage5.jobs.job_run import JobRun
+from common.features.stage5.jobs.revisions import older_revision_notes, retried_runs
+from common.features.workflows.admission import admit_run
+from common.features.workflows.operations import StoreWorkflows
+from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from stage5_ops.automation.open_work.model import WorkCause
+from stage5_ops.automation.repairs.chains import Chains
+from stage5_ops.automation.repairs.documents import RepairReason
+from stage5_ops.automation.repairs.reasons import reason
+from stage5_ops.automation.repairs.starting import new_run, retried_ids
+from stage5_ops.automation.repairs.store import Item
+from stage5_ops.base.runs import RunRef
+from stage5_ops.base.work import Work
+
+
+class Method(NamedTuple):
+    """How work runs and what the person should know first, or why it can't run."""
+
+    as_new_run: bool = False
+    notes: Sequence[str] = ()
+    refusal: RepairReason | None = None
+
+
+class Methods:
+    """For one plan of the current caller. Raises Unavailable.
+
+    Of failures that differ only in their dates, it examines the first, because hundreds would take too long for a
+    request. Each one passes the admission at its turn.
+    """
+
+    def __init__(self, store: TaskStore, chains: Chains, items: Sequence[Item]) -> None:
+        self._store = store
+        self._chains = chains
+        self._runs = read_job_runs(store, [RunRef.parse(item.run) for item in items if item.run])
+        self._known: dict[Hashable, Method] = {}
+
+    def of(self, item: Item, cause: WorkCause | None) -> Method:
+        ref = RunRef.parse(item.run)
+        run = self._runs.get(ref)
+        step = cause["taskId"].removeprefix(ref.id) if cause else ""
+        values = frozenset(Work.without_dates(item.params).digests.items())
+        alike = (item.job_id, item.schedule, ref.kind, ref in self._runs, run and run.revision, step, values)
+        if alike not in self._known:
+            try:
+                self._known[alike] = self._examine(item, ref)
+            except (Rejected, CorruptTask) as error:
+                self._known[alike] = Method(refusal=reason("refused", str(error)))
+            return self._known[alike]
+        method = self._known[alike]
+        if method.refusal and method.refusal["code"] == "refused":
+            # The text can name the other run in a command.
+            return Method(refusal=reason("refused-alike"))
+        return method
+
+    def _examine(self, item: Item, ref: RunRef) -> Method:
+        exists = ref in self._runs
+        notes = self._revision_notes(ref) if exists else []
+        if (notes or not exists) and (run := new_run(self._store, item)):
+            admit_run(self._store, run, Way.RUN)
+            note = phrase("repairs.new-run", "It starts as a new run of the newest revision, {}.", item.revision)
+            return Method(as_new_run=True, notes=[note])
+        if task_ids := retried_ids(self._store, item):
+            admit_retry(self._store, task_ids)
+            return Method(notes=notes)
+        return Method(refusal=reason("gone"))
+
+    def _revision_notes(self, ref: RunRef) -> list[str]:
+        read_steps = StoreWorkflows(self._store).workflow_steps
+        run = self._read_task(ref.id) if ref.kind == "task" else read_steps(ref.id)
+        return older_revision_notes(retried_runs(run, self._read_task, read_steps), self._read_job) if run else []
+
+    def _read_task(self, task_id: str) -> Mapping[str, Any] | None:
+        task = self._store.get(task_id)
+        return task_document(task) if task else None
+
+    def _read_job(self, job_id: str) -> Mapping[str, Any] | None:
+        job = self._chains.job(job_id)
+        return {**job.summary, "revision": job.revision} if job else None
+
+
+def read_job_runs(store: TaskStore, refs: Sequence[RunRef]) -> dict[RunRef, JobRun | None]:
+    """Return the job of each of these runs that still exists; None for that of a schedule without a job."""
+    tasks = store.each([ref.id for ref in refs if ref.kind == "task"])
+    workflows = store.workflows([ref.id for ref in refs if ref.kind == "workflow"])
+    found = {RunRef("task", task.task_id): task.job for task in tasks if isinstance(task, Task)}
+    return found | {RunRef("workflow", run.workflow_id): run.job for run in workflows if run}
