@@ -36,6 +36,7 @@ BUILT_IN = (
     "stage5_ops.access.login",
     "stage5_ops.automation.notifications",
     "stage5_ops.automation.open_work",
+    "stage5_ops.automation.open_work.console",
     "stage5_ops.agents.ownership",
     "stage5_ops.agents.presence",
     "stage5_ops.system.problems",

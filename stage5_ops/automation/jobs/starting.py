@@ -127,6 +127,12 @@ class JobStarter:
                 return self._earlier(start.job_id, request) or outcome
         raise Unavailable(f"the job {start.job_id!r} was changed {TRIES} times while its run was started")
 
+    def has_started(self, start: Start) -> bool:
+        """Return whether a run has this `request_id`, so that the request would start no other."""
+        run_id = self._requested_id(start, self._project(start.job_id))
+        runs = read_runs(self._store, [RunRef(kind, run_id) for kind in KINDS], StoredRun.created_at)
+        return any(run.created_at for run in runs)
+
     def start_caused(self, start: Start, cause: Cause) -> Answer:
         """Start a child run or a follower, at most once for its cause. Raises Rejected if it may not run.
 

@@ -88,6 +88,8 @@ class WorkState(TypedDict):
     doneBy: WorkRun | None
     running: WorkRun | None
     closed: Closing | None
+    run: str
+    """The `RunRef.member` of the run that was asked about, or of a step's workflow. Empty for a planned run."""
 
 
 class ClosedWork(TypedDict):

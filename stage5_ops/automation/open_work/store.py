@@ -126,7 +126,7 @@ class OpenWorkStore:
         found = []
         for first in range(0, len(questions), BATCH):
             found += json.loads(self._reads.call("work_states", "", [], [json.dumps(questions[first : first + BATCH])]))
-        return [_decode_state(asked["owner"]["id"], state) for asked, state in zip(questions, found, strict=True)]
+        return [_decode_state(asked, state) for asked, state in zip(questions, found, strict=True)]
 
     def _decode_work(self, job_id: str, state: _Json) -> OpenWork:
         record = state["open"]
@@ -154,7 +154,8 @@ def _is_dated(work_id: str) -> bool:
     return work_id.startswith("d")
 
 
-def _decode_state(job_id: str, state: _Json) -> WorkState:
+def _decode_state(asked: _Json, state: _Json) -> WorkState:
+    job_id = asked["owner"]["id"]
     return WorkState(
         jobId=job_id,
         workId=state["id"],
@@ -163,6 +164,7 @@ def _decode_state(job_id: str, state: _Json) -> WorkState:
         doneBy=_decode_run(job_id, state.get("done", {})),
         running=_decode_run(job_id, state.get("running", {})),
         closed=state.get("closed"),
+        run=asked.get("run", ""),
     )
 
 

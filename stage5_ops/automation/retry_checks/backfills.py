@@ -13,6 +13,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.runs import RunRequest, build_run
+from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.base.runs import KINDS, RunRef
 
@@ -51,6 +52,14 @@ def _settled(store: TaskStore, run_ids: Sequence[str]) -> set[str]:
 
 def _other_runs(store: TaskStore, record: StoredSchedule, turns: Sequence[PendingRun]) -> dict[PendingRun, str]:
     """Return the name of the run that has done or is doing the dated work of each time, if there is one."""
+    states = needless_turns(store, record, turns)
+    return {turn: other["name"] for turn, state in states.items() if (other := state["doneBy"] or state["running"])}
+
+
+def needless_turns(
+    store: TaskStore, record: StoredSchedule, turns: Sequence[PendingRun]
+) -> dict[PendingRun, WorkState]:
+    """Return the times whose dated work is done, under way or closed."""
     schedule = record.schedule
     planned = {}
     try:
@@ -66,9 +75,9 @@ def _other_runs(store: TaskStore, record: StoredSchedule, turns: Sequence[Pendin
         return {}
     states = OpenWorkStore(store, scope()).of_planned(schedule.job, list(planned.values()))
     return {
-        turn: other["name"]
+        turn: state
         for turn, state in zip(planned, states, strict=True)
-        if state["dated"] and (other := state["doneBy"] or state["running"])
+        if state["dated"] and (state["doneBy"] or state["running"] or state["closed"])
     }
 
 

@@ -4,12 +4,15 @@ from collections.abc import Sequence
 
 from common.domain.task import Task
 from common.features.operations.declarations import From, Operations, reads
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.timing import parse_time
 from common.features.stage5.jobs.answers import RetryCheck
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.retry_checks.backfills import needless_turns
 from stage5_ops.automation.retry_checks.obstacles import Obstacles
 from stage5_ops.automation.retry_checks.order import workflow_order
 from stage5_ops.base.runs import RunRef
@@ -52,6 +55,15 @@ class StoreRetryChecks(Operations):
                 check["obstacle"] = obstacles.of_workflow(run)
             checks.append(check)
         return checks
+
+    @reads(Role.OPERATOR, project=From.NAME)
+    def needless_times(self, schedule_id: str, times: Sequence[str]) -> dict[str, WorkState] | None:
+        """Return those of a schedule's times whose dated work is done, under way or closed."""
+        (record,) = self._store.schedules([schedule_id])
+        if record is None:
+            return None
+        turns = {PendingRun(parse_time(time)): time for time in times}
+        return {turns[turn]: state for turn, state in needless_turns(self._store, record, list(turns)).items()}
 
 
 def _check(checked_id: str, run: RunRef, job: JobRun | None, state: WorkState | None) -> RetryCheck:

@@ -51,26 +51,31 @@ class RecentTask(NamedTuple):
     """The id of the task that failed first in its child run, at any depth."""
 
 
-class Failure(TypedDict):
-    """The first failed task in the newest failed run of an owner."""
+class Cause(TypedDict):
+    """How a task has failed."""
 
     taskId: str
-    title: str
-    step: str
     agent: str
-    others: int
-    """How many more tasks of this run have failed on an agent."""
-    runs: int
-    """How many runs of the owner have failed."""
     reason: str | None
     exitCode: int | None
     result: str
     error: str
     """Why its command could not be started."""
+    recovered: bool
+
+
+class Failure(Cause):
+    """The first failed task in the newest failed run of an owner."""
+
+    title: str
+    step: str
+    others: int
+    """How many more tasks of this run have failed on an agent."""
+    runs: int
+    """How many runs of the owner have failed."""
     at: str
     owner: str
     kind: str
-    recovered: bool
 
 
 def recent_tasks(

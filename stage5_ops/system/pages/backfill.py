@@ -2,8 +2,9 @@
 
 import hashlib
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
+from itertools import groupby
 from urllib.parse import urlencode
 
 from flask import Response, request
@@ -12,9 +13,10 @@ from common.domain.errors import Rejected, Unanswered
 from common.features.operations.declarations import role_of
 from common.features.schedules.schedule import load_zone, to_utc
 from common.service.store_service import StoreService
+from stage5_ops.automation.open_work.console.questions import is_confirmed
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.zones import with_zone
-from stage5_ops.system.pages.schedules import id_of, unknown
+from stage5_ops.system.pages.schedules import id_of, needless_times, unknown
 
 ENDS = {"from": "T00:00", "until": "T23:59"}
 Times = Sequence[Mapping[str, str]]
@@ -38,7 +40,9 @@ def show_backfill(visit: PageRequest) -> Response:
         times = _missing(visit, first, last)
     except Rejected as error:
         return visit.page("backfill.html", 400, period=period, wrong=str(error), **shown)
-    return visit.page("backfill.html", period=period, times=times, listed=_digest(times), **shown)
+    needless = needless_times(visit, [time["utc"] for time in times])
+    listed = _digest(times, needless)
+    return visit.page("backfill.html", period=period, times=times, needless=needless, listed=listed, **shown)
 
 
 def backfill(visit: PageRequest) -> Response:
@@ -50,17 +54,27 @@ def backfill(visit: PageRequest) -> Response:
         return visit.then(listing)
     first = to_utc(form.get("first", ""))
     last = to_utc(form.get("last", ""))
-    if _digest(_missing(visit, first, last)) != form["listed"]:
+    times = _missing(visit, first, last)
+    needless = needless_times(visit, [time["utc"] for time in times])
+    if _digest(times, needless) != form["listed"]:
         return visit.then(listing, FlashMessage("backfill.changed", "note"))
-    try:
-        filled = visit.context.service.backfill_schedule(schedule_id, first, last, visit.by).document
-    except Unanswered:
-        return visit.then(listing, FlashMessage("backfill.unanswered", "note"))
-    if filled is None:
-        return visit.then(listing, FlashMessage("backfill.changed", "note"))
-    count = len(filled.get("taskIds") or filled.get("workflowIds") or ())
+    count = 0
+    for stretch in _stretches(times, left_out=() if is_confirmed() else needless):
+        try:
+            filled = visit.context.service.backfill_schedule(schedule_id, stretch[0], stretch[-1], visit.by).document
+        except Unanswered:
+            return visit.then(listing, FlashMessage("backfill.unanswered", "note"))
+        if filled is None:
+            return visit.then(listing, FlashMessage("backfill.changed", "note"))
+        count += len(filled.get("taskIds") or filled.get("workflowIds") or ())
     done = FlashMessage("backfill.OK", "good" if count else "note", {"n": count})
     return visit.then(f"/schedules/{schedule_id}", done)
+
+
+def _stretches(times: Times, left_out: Collection[str]) -> list[list[str]]:
+    """Split the times at those that are left out, because a backfill takes a whole period."""
+    groups = groupby((time["utc"] for time in times), key=lambda time: time in left_out)
+    return [list(stretch) for is_left_out, stretch in groups if not is_left_out]
 
 
 def _period(fields: Mapping[str, str]) -> dict[str, str]:
@@ -89,8 +103,9 @@ def _missing(visit: PageRequest, first: str, last: str) -> Times:
     return times
 
 
-def _digest(times: Times) -> str:
-    return hashlib.blake2b(" ".join(time["local"] for time in times).encode(), digest_size=8).hexdigest()
+def _digest(times: Times, needless: Collection[str]) -> str:
+    shown = [*(time["local"] for time in times), *needless]
+    return hashlib.blake2b(" ".join(shown).encode(), digest_size=8).hexdigest()
 
 
 PAGES = [

@@ -14,13 +14,16 @@ from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.approvals.pages import SHOWN
 from stage5_ops.automation.jobs.console.job_list import find_jobs, list_jobs
 from stage5_ops.automation.jobs.console.operations import StoreJobYear
+from stage5_ops.automation.open_work.console.operations import FailedJob, OpenCauses, StoreWorkPages
+from stage5_ops.automation.repairs.pages import recent_repairs
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
 from stage5_ops.console.task_summary import task_error_line
+from stage5_ops.history.runs.causes import by_cause, cause_key
 from stage5_ops.history.runs.day import ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
+from stage5_ops.history.runs.recent import Failure
 from stage5_ops.system.pages.agenda import Agenda, agenda_of
-from stage5_ops.system.pages.causes import by_cause, cause_key
 
 _OF_THE_LIST = {"name", "search", "failing", "cursor"}
 """The list of jobs was at this address, and its links still work."""
@@ -75,15 +78,23 @@ def overview(visit: PageRequest) -> Response:
     seen = visit.overview() if visit.may("viewer") else None
     approvals = _approvals(visit)
     day = _day(visit, int(page))
+    owed = _open_work(visit)
+    open_jobs = {job["jobId"]: job for jobs in owed["groups"].values() for job in jobs} if owed else {}
+    failures = day["failures"] if day else []
+    others = [failure for failure in failures if not _is_listed(failure, open_jobs.get(failure["owner"]))]
     response = visit.page(
         "overview.html",
         live=True,
         seen=seen,
         day=day,
-        causes=by_cause(day["failures"])[:CAUSES_SHOWN] if day else [],
+        owed=owed,
+        open_jobs=open_jobs,
+        open_runs=sum(failure["runs"] for failure in failures) - sum(failure["runs"] for failure in others),
+        causes=by_cause(others)[:CAUSES_SHOWN],
         failing=find_jobs(visit, "", "", failing=True, limit=2 * CAUSES_SHOWN)[0],
         agenda=_agenda(visit),
         usual_seconds=_usual_seconds(visit, day),
+        repairs=recent_repairs(visit),
         cause_key=cause_key,
         approvals=approvals,
         page=int(page),
@@ -102,6 +113,21 @@ def _day(visit: PageRequest, page: int) -> Day | None:
     with suppress(Rejected):
         return StoreRuns.on(visit.context.service).runs_of_day(page)
     return None
+
+
+def _open_work(visit: PageRequest) -> OpenCauses | None:
+    # Without it, the page says that the state is not fully known.
+    with suppress(DtsError):
+        return StoreWorkPages.on(visit.context.service).open_causes()
+    return None
+
+
+def _is_listed(failure: Failure, job: FailedJob | None) -> bool:
+    """Return whether the job's row of open work stands for a failure. A later one with another error keeps its row."""
+    if job is None or job["kind"] != failure["kind"]:
+        return False
+    is_later = job["count"] == len(job["work"]) and all(failure["at"] > work["failedAt"] for work in job["work"])
+    return failure["recovered"] or not is_later or cause_key(failure) == cause_key(job["cause"])
 
 
 def _agenda(visit: PageRequest) -> Agenda | None:

@@ -5,10 +5,11 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import Rejected
+from common.domain.errors import Rejected, UnknownMethod
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
+from common.features.schedules.timing import format_time
 from common.features.schedules.unfinished import schedule_stop_warnings
 from common.service.store_service import StoreService
 from common.text.phrases import phrase
@@ -17,6 +18,9 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.job import MARKS
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.open_work.console.questions import ask_before_work
+from stage5_ops.automation.open_work.model import WorkState
+from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.sources import refuse_if_applied
@@ -59,6 +63,9 @@ def resume(visit: PageRequest) -> Response:
 def run(visit: PageRequest) -> Response:
     """Start a run now and show its task. If it waits for another run, stay on this page."""
     schedule_id, at = id_of(visit), visit.context.clock.time()
+    now = format_time(int(at))
+    if question := ask_before_work(visit, needless_times(visit, [now]).get(now), f"/schedules/{schedule_id}"):
+        return question
     changed = retry_once(lambda: visit.context.service.run_schedule(schedule_id, visit.by, at))
     if changed.answer is Answer.OK and changed.document and not changed.document["waits"]:
         return visit.then(RunRef.of(changed.document).page, FlashMessage("run.OK"))
@@ -74,6 +81,13 @@ def delete(visit: PageRequest) -> Response:
         raise unknown(schedule_id)
     warnings = visit.warnings(schedule_stop_warnings(before))
     return visit.then("/jobs", FlashMessage("delete.OK", values={"id": schedule_id}), *warnings)
+
+
+def needless_times(visit: PageRequest, times: list[str]) -> dict[str, WorkState]:
+    """Return those times of the schedule whose work is done, under way or closed."""
+    with suppress(UnknownMethod):
+        return StoreRetryChecks.on(visit.context.service).needless_times(id_of(visit), times) or {}
+    return {}
 
 
 def id_of(visit: PageRequest) -> str:

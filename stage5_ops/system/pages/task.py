@@ -10,6 +10,8 @@ from stage4_api.api import output, requests
 from stage4_api.api.problems import task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.routes import Request, retry_once
+from stage5_ops.automation.open_work.console.questions import ask_before_retry
+from stage5_ops.base.runs import RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.output_html import LiveOutputRenderer
 from stage5_ops.system.pages.output_pieces import PIECE, as_piece, stored_events
@@ -32,6 +34,8 @@ def cancel(visit: PageRequest) -> Response:
 def retry(visit: PageRequest) -> Response:
     """Run the task again."""
     task_id = _id(visit)
+    if question := ask_before_retry(visit, RunRef("task", task_id)):
+        return question
     (answer,) = visit.context.service.retry([task_id], visit.by)
     return _done(visit, "retry", task_id, answer)
 

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
+from itertools import islice
 from urllib.parse import parse_qsl, urlencode
 
 from flask import Response, request
@@ -23,6 +24,8 @@ from stage4_api.api.requests import parse_query
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.lookup import jobs_titled
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.open_work.console.questions import ask_before_retry
+from stage5_ops.automation.repairs.pages import show_plan_of_runs
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute
@@ -31,6 +34,7 @@ from stage5_ops.console.task_summary import reason, task_error_line
 from stage5_ops.console.zones import named_zone, with_zone
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
+from stage5_ops.system.pages.bulk_retry import Action, BulkRetry
 from stage5_ops.system.pages.pairs import parse_pairs
 from stage5_ops.system.pages.run_list import Row, RunList
 
@@ -39,13 +43,12 @@ RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 """The time ranges to choose from, in seconds."""
 STATUSES = (Status.FAILED, Status.RUNNING, Status.PENDING, Status.SUCCESS, Status.CANCELLED)
 """The statuses to choose from. The others last a moment, and are offered with the steps."""
-FILTERS = ("status", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
+FILTERS = ("status", "retried", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
 FIELDS = (*FILTERS, "zone", "steps", "quick", "order", "limit", "cursor", "trail")
 WAY_BACK = 10
 """How many previous pages can be opened again."""
 WORKS_FOR = 1.0
 """For how many seconds a request changes all tasks that match a filter."""
-Action = Callable[[Sequence[RunRef]], Sequence[Answer]]
 
 
 def list_tasks(visit: PageRequest) -> Response:
@@ -66,6 +69,7 @@ def list_tasks(visit: PageRequest) -> Response:
     # Without a total, the page doesn't offer to change all tasks that match. That action knows only the other filters.
     others, searched = asked.copy(), MatchPage()
     text, quick = others.pop("grep", ""), others.pop("quick", "") == "true"
+    retried = others.pop("retried", "") == "true"
     try:
         listing = _listing(others, visit.context.clock.time())
         limit = listing.limit if "limit" in asked else AT_ONCE
@@ -78,8 +82,9 @@ def list_tasks(visit: PageRequest) -> Response:
             workflows, cursor = visit.context.service.workflows(limit, listing.cursor)
             rows = [Row.of_workflow(workflow) for workflow in workflows]
         else:
-            rows, cursor = _page(visit, listing.query(), limit, here, steps=steps)
-            if (cursor or here) and visit.may("operator"):
+            read_page = _page_with_retried if retried else _page
+            rows, cursor = read_page(visit, listing.query(), limit, here, steps=steps)
+            if (cursor or here) and not retried and visit.may("operator"):
                 total = _count(visit, listing) if steps else (len(rows), False)
     except (InvalidTask, Problem) as error:
         wrong = str(error)
@@ -141,6 +146,19 @@ def _page(visit: PageRequest, query: Query, limit: int, cursor: str, *, steps: b
     return [Row.of_task(task) for task in found.tasks], found.next_cursor
 
 
+def _page_with_retried(
+    visit: PageRequest, query: Query, limit: int, cursor: str, *, steps: bool
+) -> tuple[list[Row], str]:
+    """Return the runs that were retried or have one of the query's statuses. No index has the retried ones."""
+    found: list[Row] = []
+    until = visit.context.clock.monotonic() + WORKS_FOR / 2
+    while True:
+        rows, cursor = _page(visit, replace(query, statuses=()), limit, cursor, steps=steps)
+        found += [row for row in rows if row.run.retried or row.run.status in query.statuses]
+        if not cursor or len(found) >= limit or visit.context.clock.monotonic() > until:
+            return found, cursor
+
+
 def _listing(asked: MultiDict[str, str], now: float) -> requests.Listing:
     """Read the filter. Raises Problem."""
     given = MultiDict(
@@ -173,18 +191,33 @@ def cancel_tasks(visit: PageRequest) -> Response:
         lambda ids: retry_once(lambda: service.cancel(ids, visit.by)),
         lambda workflow_id: retry_once(lambda: service.cancel_workflow(workflow_id, visit.by)),
     )
-    return _each(visit, act, "cancel")
+    return _back_to_list(visit, _each(visit, act, "cancel"))
 
 
 def retry_tasks(visit: PageRequest) -> Response:
-    """Run the selected runs again."""
+    """Run the selected runs again, or first show what that would do."""
     service = visit.context.service
     alone = len(_selected()) == 1 and not request.form.get("all")
     retry_workflow = service.retry_workflow if alone else service.retry_workflow_if_room
     act = _action(lambda ids: service.retry(ids, visit.by), lambda workflow_id: retry_workflow(workflow_id, visit.by))
+    if alone and (question := ask_before_retry(visit, _selected()[0])):
+        return question
+    bulk = BulkRetry(visit, act)
     # A filter names no run, even if it finds only one (docs/security.md).
     with acting_as(admin=visit.may("admin") and alone):
-        return _each(visit, act, "retry")
+        messages = _each(visit, act if alone else bulk, "retry")
+    if not bulk.held:
+        return _back_to_list(visit, messages)
+    visit.messages = messages
+    return show_plan_of_runs(visit, dict(islice(bulk.held.items(), requests.LARGEST_BULK)), _list_path())
+
+
+def _list_path() -> str:
+    return safe_return_path(request.form.get("back", "/runs"))
+
+
+def _back_to_list(visit: PageRequest, messages: Sequence[FlashMessage]) -> Response:
+    return visit.then(_list_path(), *(messages or [FlashMessage("tasks.none-so", "note")]))
 
 
 def _action(on_tasks: Callable[[Sequence[str]], Sequence[Answer]], on_workflow: Callable[[str], Answer]) -> Action:
@@ -200,13 +233,12 @@ def _action(on_tasks: Callable[[Sequence[str]], Sequence[Answer]], on_workflow: 
     return act
 
 
-def _each(visit: PageRequest, act: Action, verb: str) -> Response:
-    back = safe_return_path(request.form.get("back", "/runs"))
+def _each(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashMessage]:
     if request.form.get("all"):
-        return visit.then(back, *_all_matching(visit, act, verb))
+        return _all_matching(visit, act, verb)
     if not (runs := _selected()):
-        return visit.then(back, FlashMessage("tasks.none-ticked", "note"))
-    return visit.then(back, *messages_for(verb, Counter(act(runs))))
+        return [FlashMessage("tasks.none-ticked", "note")]
+    return messages_for(verb, Counter(act(runs)))
 
 
 def _selected() -> list[RunRef]:
@@ -226,7 +258,7 @@ def _all_matching(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashM
         answers.update(act([row.ref for row in rows if row.ref not in changed]))
         changed.update(row.ref for row in rows)
         if not cursor:
-            return messages_for(verb, answers) or [FlashMessage("tasks.none-so", "note")]
+            return messages_for(verb, answers)
     return [*messages_for(verb, answers), FlashMessage("tasks.go-on-all", "note")]
 
 

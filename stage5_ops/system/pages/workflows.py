@@ -14,6 +14,8 @@ from stage4_api.api.routes import retry_once
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
+from stage5_ops.automation.open_work.console.questions import ask_before_retry
+from stage5_ops.base.runs import RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.run import show_workflow as show
 from stage5_ops.system.pages.tasks import list_tasks as list_workflows
@@ -30,6 +32,8 @@ def cancel(visit: PageRequest) -> Response:
 def retry(visit: PageRequest) -> Response:
     """Run again what failed."""
     workflow_id = _id(visit)
+    if question := ask_before_retry(visit, RunRef("workflow", workflow_id)):
+        return question
     answer = visit.context.service.retry_workflow(workflow_id, visit.by)
     if answer is Answer.NOT_FOUND:
         raise _unknown(workflow_id)

@@ -28,10 +28,12 @@ from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.answers import WorkflowDocument
 from common.service.tasks import ServiceProxy, TaskService
 from stage5_ops.automation.approvals.operations import StoreApprovals
+from stage5_ops.automation.jobs.console.form_work import StoreFormWork
 from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
 from stage5_ops.history.runs.children import ChildSteps
@@ -47,7 +49,7 @@ _UNCHANGED = frozenset({
     "job_titles",
     "artifacts", "artifacts_of", "artifact", "artifact_data",
     "planned_runs",
-    "open_work", "done_by",
+    "open_work", "done_by", "open_causes",
 })  # fmt: skip
 """The operations whose answers a runner gets as they are."""
 
@@ -111,12 +113,16 @@ class RunnerService(ServiceProxy):
         return found | {"run": views.run_view(found["run"])}
 
     def run_job(self, job_id: str, params: Mapping[str, Any], by: str, request_id: str, run_id: str) -> Started:
-        # Each runner has its own request ids, so it can't take the one that somebody else will use for this job.
-        if request_id:
-            request_id = hashlib.sha256(f"runner\n{self._name}\n{request_id}".encode()).hexdigest()
         with self._without_reasons(job_id):
-            started = self._jobs.run_job(job_id, dict(params), by, request_id, run_id)
+            started = self._jobs.run_job(job_id, dict(params), by, self._own_request(request_id), run_id)
             return views.start_view(started)
+
+    def work_of_values(self, job_id: str, params: Mapping[str, object], request_id: str) -> WorkState | None:
+        return StoreFormWork.on(self._service).work_of_values(job_id, params, self._own_request(request_id))
+
+    def _own_request(self, request_id: str) -> str:
+        # Each runner has its own request ids, so it can't take the one that somebody else will use for this job.
+        return request_id and hashlib.sha256(f"runner\n{self._name}\n{request_id}".encode()).hexdigest()
 
     def find(self, query: Query, limit: int, cursor: str = "") -> Page:
         page = self._runs.find_runs(_without_definition(query), self._patterns, limit, cursor)

@@ -25,7 +25,7 @@ HOURLY = PLAIN | {"schedule": {"every": "1h"}}
 
 def card(page: str, name: str) -> str:
     """Return the text of a section, or '' if it is missing."""
-    found = re.search(rf'<section class="card" aria-labelledby="{name}"[^>]*>(.*?)</section>', page, re.DOTALL)
+    found = re.search(rf'<section class="card[^"]*" aria-labelledby="{name}"[^>]*>(.*?)</section>', page, re.DOTALL)
     return " ".join(re.sub("<[^>]*>", " ", found[1]).split()) if found else ""
 
 
@@ -119,8 +119,8 @@ def test_a_failed_backup_is_shown_beside_a_job_that_fails_all_the_time(
         backend.ends(backend.run(backend.submit(f"poll-{number}", name="poll")), failed(7, "no route to host"))
     page = browser.get("/").text
     assert "poll on agent-1 30 times exit code 7 no route to host" in card(page, "failures")
-    assert "backup-database on agent-1 exit code 1 gzip: stdout: No space left on device" in card(page, "failures")
-    assert "nightly-etl extract on agent-1 exit code 2" in card(page, "failures")
+    assert re.search("backup-database .* on agent-1 exit code 1 gzip: stdout: No space left", card(page, "open-work"))
+    assert re.search("nightly-etl .* extract on agent-1 exit code 2", card(page, "open-work"))
     assert 'id="count-FAILED">32<' in page
     assert "backup-files · Success" in card(page, "timeline")
     assert "clean-tmp" not in page
@@ -136,7 +136,9 @@ def test_what_failed_last_is_shown_after_its_failure_is_a_day_old(browser: Brows
     page = browser.get("/").text
     assert "Something needs attention" in page
     assert not card(page, "failures")
-    assert re.search("backup-database Failed exit code 1.*prices Failed", card(page, "failing"))
+    assert "backup-database" in card(page, "open-work")
+    assert "backup-database" not in card(page, "failing")
+    assert "prices Failed" in card(page, "failing")
     assert "backup-files" not in card(page, "failing")
 
 

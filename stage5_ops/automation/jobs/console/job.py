@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.errors import DtsError, Rejected, Unavailable, UnknownMethod
 from common.domain.query import Query
 from common.domain.status import Answer, Status
 from common.features.queries.answers import TaskDocument
@@ -25,12 +25,14 @@ from stage4_api.api.problems import BAD_QUERY, NOT_FOUND, REFUSED, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.form import RunForm, filled_fields, relative_dates, sent_fields
+from stage5_ops.automation.jobs.console.form_work import StoreFormWork
 from stage5_ops.automation.jobs.console.lookup import find_job, id_of, is_editable, jobs_of, unknown
 from stage5_ops.automation.jobs.console.operations import JobYear, StoreJobYear, cursor_before, start_of
 from stage5_ops.automation.jobs.console.run_statistics import statistics_of
 from stage5_ops.automation.jobs.console.schedule import schedule_of, still_starting
 from stage5_ops.automation.jobs.console.year import chart_of, months_of
 from stage5_ops.automation.jobs.documents import JobDocument, Started
+from stage5_ops.automation.open_work.console.questions import ask_before_work
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.task_summary import task_error_line
@@ -62,6 +64,8 @@ def run_job(visit: PageRequest) -> Response:
         return _show(visit, job, form, 422)
     request_id = _request_id(visit, form)
     try:
+        if question := _ask_first(visit, job["jobId"], form, request_id):
+            return question
         started = retry_once(lambda: jobs_of(visit).run_job(job["jobId"], form.values, visit.by, request_id))
     except Unavailable as error:
         again = replace(form, note="jobs.unanswered") if error.may_have_happened else replace(form, error=str(error))
@@ -69,6 +73,14 @@ def run_job(visit: PageRequest) -> Response:
     except Rejected as error:
         return _show(visit, job, replace(form, error=str(error)), 422)
     return _after_start(visit, job, form, started)
+
+
+def _ask_first(visit: PageRequest, job_id: str, form: RunForm, request_id: str) -> Response | None:
+    state = None
+    # Task-managers of an earlier version know no work.
+    with suppress(UnknownMethod):
+        state = StoreFormWork.on(visit.context.service).work_of_values(job_id, form.values, request_id)
+    return ask_before_work(visit, state, f"/jobs/{job_id}")
 
 
 def _request_id(visit: PageRequest, form: RunForm) -> str:

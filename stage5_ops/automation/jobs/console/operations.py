@@ -16,6 +16,7 @@ from common.features.schedules.schedule import load_zone
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.text.timestamps import to_seconds
+from stage5_ops.automation.jobs.console.form_work import StoreFormWork
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.console.schedule_runs import runs_in_history
 from stage5_ops.automation.jobs.console.usual import COMPARED, duration_of, times_usual, usual_duration
@@ -184,4 +185,4 @@ def _last_run(runs: Sequence[Run]) -> JobLastRun | None:
     return None
 
 
-OPERATIONS = [StoreJobYear, StoreJobListing]
+OPERATIONS = [StoreFormWork, StoreJobYear, StoreJobListing]

@@ -72,6 +72,7 @@ def arguments(ids: dict[str, list[str]]) -> dict[str, list[Any]]:
         "change": [{"labels": {"a": "b"}}],
         "problem_id": [f"schedule-no-agent:{MARK}-nightly"],
         "schedule": [schedule],
+        "times": [["2099-01-01T00:00:00Z"]],
         "schedules": [[(THING, schedule)]],
         "job": [Job.of({"task": TASK})],
         "workflow": [Workflow.of({"tasks": {"a": TASK}})],

@@ -5,7 +5,7 @@ import re
 from collections.abc import Hashable, Sequence
 
 from common.domain.result import Reason
-from stage5_ops.history.runs.recent import Failure
+from stage5_ops.history.runs.recent import Cause, Failure
 
 _VARYING = re.compile(
     r"""
@@ -28,12 +28,12 @@ def by_cause(failures: Sequence[Failure]) -> list[list[Failure]]:
     return list(groups.values())
 
 
-def cause_key(failure: Failure) -> str:
+def cause_key(failure: Cause) -> str:
     """Return the name of a failure's group. By this name, an open group stays open while the page updates itself."""
     return hashlib.sha256(ascii((failure.get("recovered"), _cause(failure))).encode()).hexdigest()[:16]
 
 
-def _cause(failure: Failure) -> Hashable:
+def _cause(failure: Cause) -> Hashable:
     if failure["reason"] in _OF_THE_MACHINE:
         return failure["reason"], failure["agent"]
     if failure["reason"] == Reason.EXPIRED:

@@ -1,0 +1,66 @@
+"""What only the console asks about open work. Internal."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import TypedDict
+
+from common.domain.result import Reason
+from common.domain.task import Task
+from common.features.operations.declarations import From, Operations, reads
+from common.process.tokens import Role
+from common.text.error_line import error_line
+from stage5_ops.automation.open_work.model import JobWork
+from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.runs.causes import cause_key
+from stage5_ops.history.runs.recent import Cause
+
+JOBS_READ = 100
+WORK_PER_JOB = 4
+
+
+class FailedJob(JobWork):
+    """The open work of a job, and why the last of the listed work has failed."""
+
+    cause: Cause
+
+
+class OpenCauses(TypedDict):
+    """Jobs with open work, by the keys of their causes. `total` also counts the jobs that were not read."""
+
+    groups: dict[str, list[FailedJob]]
+    total: int
+
+
+class StoreWorkPages(Operations):
+    """`patterns` are those of a runner's jobs."""
+
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
+    def open_causes(self, patterns: Sequence[str] | None = None) -> OpenCauses:
+        """Group the jobs that have open work by their errors, with the largest group first."""
+        found = StoreOpenWork(self._store).open_work("", JOBS_READ, WORK_PER_JOB, patterns)
+        jobs = [FailedJob(**job, cause=_recorded_cause(job)) for job in found["jobs"]]
+        with suppress(ArchiveUnavailable):
+            self._add_errors([job for job in jobs if job["work"][-1]["cause"]], for_runner=patterns is not None)
+        groups: dict[str, list[FailedJob]] = {}
+        for job in sorted(jobs, key=lambda job: job["work"][0]["plannedAt"]):
+            groups.setdefault(cause_key(job["cause"]), []).append(job)
+        return OpenCauses(groups=dict(sorted(groups.items(), key=lambda group: -len(group[1]))), total=found["total"])
+
+    def _add_errors(self, jobs: Sequence[FailedJob], *, for_runner: bool) -> None:
+        for job, task in zip(jobs, self._store.each([job["cause"]["taskId"] for job in jobs]), strict=True):
+            # After its retention, somebody else may have reused the id.
+            if not isinstance(task, Task) or task.created_at > job["work"][-1]["failedAt"] or not task.result:
+                continue
+            job["cause"]["agent"] = task.agent
+            job["cause"]["result"] = error_line(task.result.output)
+            if task.result.reason is Reason.SPAWN_ERROR and not for_runner:
+                job["cause"]["error"] = task.result.error
+
+
+def _recorded_cause(job: JobWork) -> Cause:
+    recorded = job["work"][-1]["cause"] or {"taskId": job["jobId"], "reason": None, "exitCode": None}
+    return Cause(**recorded, agent="", result="", error="", recovered=False)
+
+
+OPERATIONS = [StoreWorkPages]

@@ -1,0 +1,68 @@
+"""The page on which a person closes open work, and what other pages show of it. Internal."""
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from flask import Response, request
+
+from common.domain.errors import DtsError
+from common.domain.status import Status
+from common.features.operations.declarations import role_of
+from stage5_ops.automation.open_work.console.questions import work_of_runs
+from stage5_ops.automation.open_work.model import LONGEST_NOTE, MOST_OPEN, JobWork, WorkState, days_of
+from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+
+LISTED = 10
+
+
+def show_closing(visit: PageRequest, wrong: str = "") -> Response:
+    """List all open work of a job, with the form that closes it."""
+    job_id = visit.path["job_id"]
+    found = StoreOpenWork.on(visit.context.service).open_work(job_id, 1, MOST_OPEN)["jobs"]
+    return visit.page(
+        "work-closing.html",
+        422 if wrong else 200,
+        live=False,
+        owed=found[0] if found else None,
+        wrong=wrong,
+        ticked=request.form.getlist("work"),
+        note=request.form.get("note", ""),
+        longest=LONGEST_NOTE,
+    )
+
+
+def close(visit: PageRequest) -> Response:
+    """Close the ticked work."""
+    work_ids = request.form.getlist("work")[:MOST_OPEN]
+    note = request.form.get("note", "").strip()
+    if not work_ids:
+        return show_closing(visit, "work.none-ticked")
+    if not 0 < len(note) <= LONGEST_NOTE:
+        return show_closing(visit, "work.no-note")
+    answer = StoreOpenWork.on(visit.context.service).close_work(visit.path["job_id"], work_ids, note, visit.by)
+    if not (answer and answer["closed"]):
+        return visit.then("/", FlashMessage("work.not-open", "note"))
+    return visit.then("/", FlashMessage("work.closed-count", values={"n": len(answer["closed"])}))
+
+
+def open_work_of(visit: PageRequest, job_id: str) -> JobWork | None:
+    """Return the oldest open work of a job, or of a schedule without one. A page is useful without it."""
+    with suppress(DtsError):
+        return next(iter(StoreOpenWork.on(visit.context.service).open_work(job_id, 1, LISTED)["jobs"]), None)
+    return None
+
+
+def work_of_failures(visit: PageRequest, runs: Iterable[Run]) -> dict[RunRef, WorkState]:
+    """Return what has become of the work of the failed and cancelled runs among these."""
+    with suppress(DtsError):
+        return work_of_runs(visit, [run.ref for run in runs if run.status in (Status.FAILED, Status.CANCELLED)])
+    return {}
+
+
+TEMPLATE_GLOBALS = {"days_of": days_of, "open_work_of": open_work_of, "work_of_failures": work_of_failures}
+PAGES = [
+    PageRoute("GET", "/jobs/<job_id>/close", role_of(StoreOpenWork.close_work), show_closing),
+    PageRoute("POST", "/jobs/<job_id>/close", role_of(StoreOpenWork.close_work), close),
+]

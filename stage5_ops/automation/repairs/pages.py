@@ -1,0 +1,99 @@
+"""The pages of repairs: the plan, the progress, and the list of earlier ones. Internal."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from flask import Response, request
+
+from common.domain.errors import DtsError
+from common.features.operations.declarations import role_of
+from common.text.timestamps import to_seconds
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage5_ops.automation.open_work.console.operations import StoreWorkPages
+from stage5_ops.automation.open_work.console.questions import needs_no_retry
+from stage5_ops.automation.open_work.model import WorkState
+from stage5_ops.automation.repairs.documents import RepairPlan, RepairSummary
+from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.base.runs import RunRef
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+
+RECENT = 86_400
+"""For how many seconds the start page shows a repair that has ended."""
+_NOTHING = RepairPlan(runs=[], leftOut=[], more=0)
+
+
+def show_plan(visit: PageRequest) -> Response:
+    """Show what a repair would do: for a cause on the start page, for some jobs, or else for all open work."""
+    jobs = request.args.getlist("job")
+    if "cause" in request.args:
+        groups = StoreWorkPages.on(visit.context.service).open_causes()["groups"]
+        jobs = [job["jobId"] for job in groups.get(request.args["cause"], ())]
+        if not jobs:
+            return visit.then("/", FlashMessage("repairs.cause-gone", "note"))
+    return visit.page("repair-plan.html", live=False, plan=_repairs(visit).plan_repair(jobs), back="/")
+
+
+def show_plan_of_runs(visit: PageRequest, states: Mapping[RunRef, WorkState], back: str) -> Response:
+    """Show the plan for selected runs. Those that no repair takes, like runs by hand, get a form of their own."""
+    others = {run: state for run, state in states.items() if not (state["open"] or needs_no_retry(state))}
+    members = dict.fromkeys(state["run"] for run, state in states.items() if run not in others)
+    runs = [RunRef.parse(member).document() for member in members]
+    plan = _repairs(visit).plan_repair((), runs) if runs else _NOTHING
+    first_of_work: dict[tuple[str, str], str] = {}
+    for state in others.values():
+        first_of_work.setdefault((state["jobId"], state["workId"]), state["run"])
+    distinct = set(first_of_work.values())
+    return visit.page("repair-plan.html", live=False, plan=plan, others=others, distinct=distinct, back=back)
+
+
+def start(visit: PageRequest) -> Response:
+    """Start the work that the plan has shown, and lead to its progress."""
+    keys = request.form.get("keys", "").split()
+    if not keys:
+        return visit.then("/repairs/new")
+    repair = _repairs(visit).start_repair(keys, "one-at-a-time" in request.form, visit.by)
+    return visit.then(f"/repairs/{repair['repairId']}")
+
+
+def show(visit: PageRequest) -> Response:
+    """Show the progress of a repair."""
+    repair = _repairs(visit).repair(visit.path["repair_id"])
+    if repair is None:
+        raise Problem(NOT_FOUND, visit.words("repairs.unknown"))
+    return visit.page("repair.html", live=True, repair=repair)
+
+
+def stop(visit: PageRequest) -> Response:
+    """Let a repair start no further run."""
+    repair = _repairs(visit).stop_repair(visit.path["repair_id"], visit.by)
+    if repair is None:
+        raise Problem(NOT_FOUND, visit.words("repairs.unknown"))
+    return visit.then(f"/repairs/{repair['repairId']}")
+
+
+def list_repairs(visit: PageRequest) -> Response:
+    """List the repairs, newest first."""
+    return visit.page("repairs.html", live=True, repairs=_repairs(visit).repairs())
+
+
+def recent_repairs(visit: PageRequest) -> list[RepairSummary]:
+    """Return the repairs that are running, or else the newest one if it has ended lately."""
+    found: list[RepairSummary] = []
+    with suppress(DtsError):
+        found = _repairs(visit).repairs() if visit.may("viewer") else []
+    since = visit.context.clock.time() - RECENT
+    running = [repair for repair in found if repair["state"] == "running"]
+    return running or [new for new in found[:1] if to_seconds(new["finishedAt"] or new["createdAt"]) > since]
+
+
+def _repairs(visit: PageRequest) -> StoreRepairs:
+    return StoreRepairs.on(visit.context.service)
+
+
+PAGES = [
+    PageRoute("GET", "/repairs", role_of(StoreRepairs.repairs), list_repairs, menu="repairs"),
+    PageRoute("GET", "/repairs/new", role_of(StoreRepairs.start_repair), show_plan),
+    PageRoute("POST", "/repairs", role_of(StoreRepairs.start_repair), start, tall=True),
+    PageRoute("GET", "/repairs/<repair_id>", role_of(StoreRepairs.repair), show),
+    PageRoute("POST", "/repairs/<repair_id>/stop", role_of(StoreRepairs.stop_repair), stop),
+]

@@ -1,0 +1,151 @@
+"""The console lists open work once, repairs it, and asks before it does work twice."""
+
+import html
+import re
+
+import pytest
+from redis import Redis
+
+from stage5_ops.automation.repairs.services import Repairer
+from tests.stage5.automation.jobs.flows.stepped import workflow
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
+from tests.stage5.console.conftest import browser as browser  # noqa: PLC0414
+from tests.stage5.console.conftest import guarded as guarded  # noqa: PLC0414
+from tests.stage5.console.conftest import make_api as make_api  # noqa: PLC0414
+from tests.stage5.console.conftest import tokens as tokens  # noqa: PLC0414
+from tests.stage5.console.sample_schedules import failed
+
+WEDNESDAY = "2026-06-03"
+QUESTION = "Do this work again?"
+
+
+@pytest.fixture
+def nights(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> Nights:
+    monkeypatch.setattr("stage5_ops.console.caching_service.FRESH", {})
+    monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", 30)
+    nights = Nights(redis)
+    nights.nightly("pay", params=DAY, schedule=NIGHTLY | {"overlap": "skip"})
+    nights.nightly("sync")
+    return nights
+
+
+@pytest.fixture
+def backend(nights: Nights) -> ConsoleBackend:
+    return nights.backend
+
+
+def hidden(page: str) -> dict[str, str]:
+    fields = re.findall(r'type="hidden" name="([^"]+)" value="([^"]*)"', page)
+    return {name: html.unescape(value) for name, value in fields}
+
+
+def repair(nights: Nights, browser: Browser, plan: str) -> list[str]:
+    """Start a plan, one run at a time, and return what has run."""
+    started = browser.post("/repairs", **hidden(plan), **{"one-at-a-time": "on"})
+    ran: list[str] = []
+    for _ in range(6):
+        Repairer(nights.store).step()
+        assert len(nights.ready()) <= 1
+        ran += nights.ready()
+        nights.finish_all()
+    assert "Repair ended" in browser.followed(started).text
+    return ran
+
+
+def test_an_undone_day_needs_attention_until_it_is_closed(nights: Nights, browser: Browser) -> None:
+    monday = nights.fail("pay", MONDAY)
+    nights.finish(nights.fire("pay", TUESDAY))
+    page = browser.get("/").text
+    assert "Something needs attention" in page
+    assert f">{MONDAY}</a>" in page
+    assert "Recovered" not in page
+    work_id = nights.open()[0]["workId"]
+    assert "Write a note" in browser.post("/jobs/pay/close", work=work_id, note=" ").text
+    assert "Select the work" in browser.post("/jobs/pay/close", note="paid").text
+    page = browser.followed(browser.post("/jobs/pay/close", work=work_id, note="<b>by cheque")).text
+    assert "Something needs attention" not in page
+    assert "&lt;b&gt;by cheque" in browser.post(f"/tasks/{monday}/retry").text
+    assert nights.ready() == []
+
+
+def test_the_button_of_a_cause_repairs_only_its_jobs(nights: Nights, browser: Browser) -> None:
+    nights.nightly("other")
+    other = nights.fail("other", MONDAY)
+    runs = []
+    for job_id, day in (("pay", MONDAY), ("sync", TUESDAY), ("pay", WEDNESDAY)):
+        runs.append(nights.fire(job_id, day))
+        nights.backend.ends(nights.backend.run(runs[-1]), failed(2, "Error: db1 is down"))
+    page = browser.get("/").text
+    assert not re.search('id="(failures|failing)"', page)
+    (link,) = re.findall(r'href="([^"]+)">Retry these 3<', page)
+    assert repair(nights, browser, browser.get(link).text) == runs
+    assert "No open work has this error" in browser.followed(browser.get(link)).text
+    nights.finish(nights.run("sync"))
+    listed = re.findall('<tr data-key="([^"]+)"', browser.get("/runs?status=FAILED&retried=true").text)
+    assert sorted(listed) == sorted([other, *runs])
+
+
+@pytest.mark.parametrize("ticked", [True, False])
+def test_a_bulk_retry_runs_each_open_work_once(nights: Nights, browser: Browser, ticked: bool) -> None:
+    pays = [nights.fail("pay", day) for day in (MONDAY, TUESDAY)]
+    syncs = [nights.fail("sync", day) for day in (MONDAY, TUESDAY, WEDNESDAY)]
+    nights.finish(nights.run("pay", day=MONDAY))
+    chosen = {"task": pays + syncs} if ticked else {"all": "runs", "query": "status=FAILED"}
+    plan = browser.post("/tasks/retry", **chosen).text
+    assert nights.ready() == []
+    assert "Left out: 3" in plan
+    assert repair(nights, browser, plan) == [pays[1], syncs[2]]
+
+
+def test_a_bulk_retry_of_runs_by_hand_proposes_one_for_each_day(nights: Nights, browser: Browser) -> None:
+    runs = [nights.run("pay", day=day) for day in (MONDAY, MONDAY, TUESDAY)]
+    for run in runs:
+        nights.finish(run, ok=False)
+    proposed = re.findall('value="([^"]+)" checked', browser.post("/tasks/retry", task=runs).text)
+    assert nights.ready() == []
+    browser.post("/tasks/retry", task=proposed, confirmed="yes")
+    assert nights.ready() == sorted([runs[0], runs[2]])
+
+
+def test_each_way_to_repeat_a_day_asks_first(nights: Nights, browser: Browser) -> None:
+    nights.nightly("flow", params=DAY, workflow=workflow({"a": {}}))
+    run = nights.fire("flow", MONDAY)
+    nights.finish(f"{run}.a", ok=False)
+    nights.run("flow", day=MONDAY)
+    assert "Under way in #2" in browser.post(f"/workflows/{run}/retry").text
+    nights.run("flow")
+    nights.finish_all()
+    for path in (f"/workflows/{run}", "/jobs/flow", "/runs"):
+        assert "Done by #2" in browser.get(path).text
+    for path in (f"/workflows/{run}/retry", f"/tasks/{run}.a/retry", "/tasks/retry", "/schedules/flow/run"):
+        assert QUESTION in browser.post(path, workflow=run).text, path
+    question = browser.post("/jobs/flow/run", revision="1", **{"param-day": MONDAY}).text
+    assert QUESTION in question
+    assert nights.ready() == []
+    browser.post("/jobs/flow/run", **hidden(question), confirmed="yes")
+    browser.post(f"/workflows/{run}/retry", confirmed="yes")
+    assert len(nights.ready()) == 2
+
+
+def test_a_backfill_leaves_out_a_day_that_ran_by_hand(nights: Nights, browser: Browser) -> None:
+    path = "/schedules/pay/backfill"
+    listing = f"{path}?from={MONDAY}&until={WEDNESDAY}"
+    outdated = browser.get(listing).text
+    nights.finish(nights.run("pay", day=TUESDAY))
+    page = browser.followed(browser.post(path, **hidden(outdated))).text
+    assert "Done by #1" in page
+    assert "Runs created: 2." in browser.followed_to_end(browser.post(path, **hidden(page))).text
+    assert nights.ready() == ["pay.20260601T020000Z"]
+    anyway = browser.post(path, **hidden(browser.get(listing).text), confirmed="yes")
+    assert "Runs created: 1." in browser.followed_to_end(anyway).text
+
+
+def test_a_viewer_sees_open_work_without_its_buttons(nights: Nights, guarded: ConsoleApp, tokens: Tokens) -> None:
+    run = nights.fail("pay", MONDAY)
+    viewer = guarded.browser()
+    viewer.log_in(tokens.viewer)
+    for path in ("/", "/jobs/pay", f"/tasks/{run}"):
+        page = viewer.get(path).text
+        assert "Open work" in page
+        assert not re.search("/repairs/new|/close", page)
