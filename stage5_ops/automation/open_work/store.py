@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from common.domain.task import Task
-from common.features.stage5.teams.indexes import Projects
 from common.features.stage5.teams.names import Names
 from common.features.workflows.store import StoredWorkflow
 from common.store.scripts import Scripts
@@ -33,7 +32,7 @@ _Json = dict[str, Any]
 class OpenWorkStore:
     """Use it for one call. Its methods raise Unavailable."""
 
-    def __init__(self, store: TaskStore, projects: Projects = None) -> None:
+    def __init__(self, store: TaskStore, projects: frozenset[str] | None = None) -> None:
         self._store = store
         self._names = Names(store, projects)
         self._reads = Scripts(store.redis, store.keys, f"{__package__}.scripts", only_read=True)

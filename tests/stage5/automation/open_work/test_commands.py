@@ -34,9 +34,8 @@ def test_a_run_closes_its_day_and_a_job_all_days(dts: Dts, nights: Nights, name:
     assert dts("audit").stdout.count("job.close") == 2
 
 
-def test_the_status_names_open_days_after_a_later_success(
-    dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.usefixtures("nights")
+def test_the_status_names_open_days_after_a_later_success(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
     # No task-manager scans for problems here.
     monkeypatch.setattr("stage5_ops.system.problems.commands._read_problems", lambda *_: {"problems": []})
     result = dts("status")
