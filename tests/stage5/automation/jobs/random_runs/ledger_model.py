@@ -24,6 +24,9 @@ class Run:
     created: int
     began: int = 0
     state: str = "unfinished"
+    was_retried: bool = False
+    sources: list["Run"] = field(default_factory=list)
+    """Of a run from a step: the runs whose results it may reuse."""
     finished_steps: set[str] = field(default_factory=set)
 
     def __str__(self) -> str:
@@ -57,6 +60,7 @@ class Ledger:
         assert run.work in self.open, "a repair repeats work that is done or closed"
         running = [other.work for other in self.with_state("unfinished") if other is not run]
         assert run.work not in running, "a repair starts work that another run is doing"
+        run.was_retried = True
         run.state = "unfinished"
 
     def _is_done(self, work: Work, asked: int) -> bool:

@@ -106,6 +106,10 @@ class RepairStory(Story):
             pass
         self.ready = self.cluster.ready()
         self.enter_new_runs()
+        for run in self.ledger.with_state("unfinished"):
+            if any(old.was_retried for old in run.sources) and self.cluster.status(run.id).final:
+                assert "was retried" in self.cluster.error(f"{run.id}.read"), "a run from a step ends without a reason"
+                run.state = "refused"
         self.listed = {
             Work(row["jobId"], str(work["params"].get("day", ""))): work["workId"]
             for row in self.open_work.open_work(per_job=100)["jobs"]
@@ -173,12 +177,14 @@ class RepairStory(Story):
             return
         (run,) = self.enter_new_runs()
         run.is_owed = False
+        run.sources = [old, *old.sources]
         run.finished_steps.add("read")
         assert run.work == old.work, "a run from a step does other work"
         assert self.cluster.status(old.id) is status, "a run from a step changes the old run"
 
     def retry(self, run: Run) -> None:
         self.cluster.retry(run.id)
+        run.was_retried = True
         run.state = "unfinished"
 
     def cancel(self, run: Run) -> None:
