@@ -311,15 +311,6 @@ class StoreSchedules(Operations):
         return ChangeResult(Answer.OK, with_warnings(filled, warnings))
 
     @reads(Role.OPERATOR, project=From.NAME)
-    def backfill_warnings(self, schedule_id: str, first: str, last: str) -> list[str]:
-        """Return the `warnings` that `backfill_schedule` would give: what stays undone, and what is done twice."""
-        (record,) = self._store.schedules([schedule_id])
-        if record is None:
-            return []
-        period = self._runs_between(record, first, last)
-        return stage5.BACKFILL_WARNINGS.target(self._store, record, period, self._missing_runs(record, period))
-
-    @reads(Role.OPERATOR, project=From.NAME)
     def missing_times(self, schedule_id: str, first: str, last: str) -> list[dict[str, str]] | None:
         """Return the times for which `backfill_schedule` would add runs, or None if the schedule does not exist."""
         (record,) = self._store.schedules([schedule_id])
