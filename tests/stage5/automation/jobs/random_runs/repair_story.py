@@ -78,6 +78,7 @@ class RepairStory(Story):
             Move(2, self.show_repair, [""] if ledger.open else []),
             Move(2, self.repair, self.plans[-2:]),
             Move(1, self.repair_twice, self.plans[-1:]),
+            Move(1, self.overtake_repair, list(ledger.open)),
             Move(4, self.let_service_work, [""] if self.plans else []),
             Move(0.5, self.restart_service, [""]),
         ]
@@ -211,6 +212,13 @@ class RepairStory(Story):
     def repair_twice(self, keys: list[str]) -> None:
         self.repair(keys, ANN)
         self.repair(keys, BOB)
+
+    def overtake_repair(self, work: Work) -> None:
+        """Somebody starts the work by hand between the click and the service's turn."""
+        if planned := self.repairs.plan_repair([work.job])["runs"]:
+            self.repair([item["key"] for item in planned])
+        self.run_by_hand(work)
+        self.let_service_work("")
 
     def restart_service(self, _: str) -> None:
         self.service = Repairer(self.cluster.store)
