@@ -50,6 +50,8 @@ class OpenWork(TypedDict):
     cause: WorkCause | None
     running: WorkRun | None
     """An unfinished run of the same work."""
+    partlyDoneBy: NotRequired[str | None]
+    """The name of another run that has done some of its steps since, and did not succeed."""
 
 
 class JobWork(TypedDict):

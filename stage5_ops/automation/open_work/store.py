@@ -144,6 +144,7 @@ class OpenWorkStore:
             failures=int(record["failures"]),
             since=record["since"],
             failedAt=record["failedAt"],
+            partlyDoneBy=details.get("partlyDoneBy"),
             cause=_decode_cause(details["cause"]) if "cause" in details else None,
             running=_decode_run(job_id, state.get("running", {})),
         )

@@ -133,6 +133,8 @@ class Planner:
         """Add it to `planned`, or return why it is left out."""
         if running := work["running"]:
             return reason("running", running["name"])
+        if other := work.get("partlyDoneBy"):
+            return reason("partly-done", other)
         if repair_id := self._in_repairs.get((item.job_id, item.work_id)):
             return reason("in-repair", repair_id)
         if leader := self._started_by.get((item.job_id, item.work_id)):

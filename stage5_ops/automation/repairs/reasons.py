@@ -14,6 +14,9 @@ def reason(code: str, subject: str = "") -> RepairReason:
         "full": phrase("flow.full", "too many tasks wait"),
         "running": phrase("repairs.running", "{} is doing this work", subject),
         "done": phrase("repairs.done", "done by {}", subject),
+        "partly-done": phrase(
+            "repairs.partly-done", "{0} has done some of its steps since; retry {0} instead", subject
+        ),
         "closed": phrase("repairs.closed", "closed with the note: {}", subject),
         "settled": phrase("repairs.settled", "it was done or closed meanwhile"),
         "same": phrase("repairs.same", "the same work as {}", subject),

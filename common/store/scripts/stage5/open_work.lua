@@ -159,6 +159,18 @@ local function cause_of(run)
   return first
 end
 
+-- Notes an ended workflow that has done some steps of another run's open day. A repair would repeat those steps.
+local function record_done_steps(run)
+  local open = WorkIds.is_dated(run.work) and WorkRecords.read(run.owner.id, 'open', run.work)
+  for _, id in ipairs(open and open.run ~= run.name and task_ids(run.name) or {}) do
+    local status, when = hmget(space .. 'task:' .. id, 'status', 'when')
+    if status == 'SUCCESS' and (when or 'success') == 'success' then
+      open.partlyDoneBy = run.owner.id .. '#' .. run.number
+      return WorkRecords.put_open(run.owner.id, run.work, open)
+    end
+  end
+end
+
 -- A step or a child run opens nothing, because the run around it does.
 local function record_failure(run)
   local job = run.owner.id
@@ -175,7 +187,7 @@ local function record_failure(run)
   if run.createdAt >= open.createdAt then
     open = { since = open.since, failures = open.failures, kind = run.owner.kind, schedule = schedule, run = run.name,
       number = run.number, createdAt = run.createdAt, params = run.jobParams, failedAt = Time.stamp, cause = cause_of(run),
-      plannedAt = WorkIds.planned_at(run.name) or run.createdAt }
+      plannedAt = WorkIds.planned_at(run.name) or run.createdAt, partlyDoneBy = open.partlyDoneBy }
   end
   WorkRecords.put_open(job, run.work, open)
 end
@@ -204,6 +216,9 @@ local function finish(name, status)
     record_success(run)
   elseif status == 'FAILED' then
     record_failure(run)
+  end
+  if status ~= 'SUCCESS' then
+    record_done_steps(run)
   end
 end
 

@@ -83,6 +83,8 @@ local function obstacle(ticket)
     return 'settled'
   elseif work.running then
     return 'busy', title_of(work.running.run)
+  elseif work.open.partlyDoneBy then
+    return 'partly-done', work.open.partlyDoneBy
   elseif work.open.failedAt ~= item.failed_at then
     return 'failed-again'
   elseif item.revision > 0 and tonumber(hmget(space .. 'job:' .. item.job_id, 'revision') or 0) ~= item.revision then

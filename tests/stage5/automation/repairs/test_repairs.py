@@ -256,3 +256,16 @@ def test_a_team_repairs_and_sees_only_its_own_work(morning: Morning) -> None:
     with pytest.raises(InvalidJob):
         shop.start_repair([shown[0]["key"]], False, "cat")
     assert morning.work() == ["pay 2"]
+
+
+def test_steps_that_a_failed_run_by_hand_has_done_are_not_repeated(morning: Morning) -> None:
+    morning.daily("pay", workflow={"tasks": {"pay": PLAIN, "mail": PLAIN | {"needs": ["pay"]}}})
+    morning.bad_nights(1)
+    repair = morning.repair()
+    by_hand = morning.start("pay", day="2027-03-02")
+    morning.work()
+    morning.work(ok=False)
+
+    assert morning.states(repair) == morning.left_out() == ["partly-done"]
+    morning.do("ann", "POST", f"workflows/{by_hand}/retry")
+    assert (morning.rounds(), morning.left_out()) == ([["pay 2"]], [])
