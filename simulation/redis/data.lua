@@ -7,6 +7,7 @@ if jit then
   jit.off()
 end
 
+local sha1hex = ... -- From server.py.
 local floor, huge = math.floor, math.huge
 local insert, remove = table.insert, table.remove
 local format = string.format
@@ -784,7 +785,7 @@ return function()
     return command(...)
   end
 
-  local redis = { call = call }
+  local redis = { call = call, sha1hex = sha1hex }
   function redis.pcall(...)
     local went, answer = pcall(call, ...)
     if went then

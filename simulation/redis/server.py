@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from hashlib import sha1
 from importlib.resources import files
 from typing import Any
 
@@ -28,7 +29,11 @@ _ENGINES: defaultdict[str, _Engine] = defaultdict(_Engine)
 
 def _data() -> Any:
     runtime = LuaRuntime(encoding="utf-8", unpack_returned_tuples=True, register_eval=False, register_builtins=False)
-    return runtime.execute(files(__name__.rpartition(".")[0]).joinpath("data.lua").read_text())()
+    return runtime.execute(files(__name__.rpartition(".")[0]).joinpath("data.lua").read_text(), _sha1hex)()
+
+
+def _sha1hex(text: str) -> str:
+    return sha1(text.encode(), usedforsecurity=False).hexdigest()
 
 
 class SimulatedRedisServer:
