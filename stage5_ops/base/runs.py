@@ -185,7 +185,7 @@ class Run:
 
     def brief(self) -> BriefRunDocument:
         """Return it as REST and RPC send it in the list of jobs."""
-        return {
+        brief: BriefRunDocument = {
             **self.ref.document(),
             "jobId": self.job_id or None,
             "number": self.number or None,
@@ -196,11 +196,13 @@ class Run:
             "finishedAt": self.finished_at or None,
             "manualWaits": list(self.manual_waits),
             "retried": self.retried,
-            **({"fromStep": True} if self.from_step else {}),
             "deleted": self.deleted,
             "late": self.late,
             "warnings": warning_documents(self.warnings),
         }
+        if self.from_step:
+            brief["fromStep"] = True
+        return brief
 
     def document(self) -> RunDocument:
         """Return it as REST and RPC send it for one job."""
