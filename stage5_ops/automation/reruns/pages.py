@@ -14,6 +14,7 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.reruns.operations import Reruns
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -42,9 +43,12 @@ def start_rerun(visit: PageRequest) -> Response:
 def recommended_way(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> str:
     """Return `retry`, `again` or `step` for a failed run of a job, or '' if none is advisable."""
     origin = run.get("job")
-    if not origin or origin.get("doneBy"):
+    if not origin:
         return ""
     with suppress(DtsError):
+        states = StoreOpenWork.on(visit.context.service).done_by([Run.of(run).ref.member])
+        if any(work["doneBy"] or work["running"] or work["closed"] for work in states.values()):
+            return ""
         job = StoreJobs.on(visit.context.service).job(origin["jobId"])
         # A retry would not get the change, which is probably the fix.
         if job and job["revision"] != origin["revision"]:

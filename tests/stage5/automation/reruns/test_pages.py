@@ -14,6 +14,8 @@ def test_a_failed_run_recommends_a_retry_until_its_job_changes(office: Pipelines
     assert 'id="recommended"><b>Run again from a step' in page
     assert f'id="rerun" href="/workflows/{old}/rerun?from=convert"' in page
     assert "Duplicate and edit" not in page
+    office.play(office.again(old, "convert"))
+    assert 'id="recommended"' not in browser.get(f"/workflows/{old}").text
 
 
 def test_the_plan_is_shown_first_and_two_clicks_start_one_run(office: Pipelines) -> None:
