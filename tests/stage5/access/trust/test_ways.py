@@ -71,6 +71,8 @@ copy_workflow   task  operator   refused  no-job    old    not-sent   no-job    
 copy_workflow   job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
 copy_steps      job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
 from_step       job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
+repair          task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   exempt   author
+repair          job   operator   refused  new       new    not-sent   asks      no-job  earlier   exempt   author
 push            task  no-caller  refused  no-job    old    refused    no-job    no-job  refused   waits    always
 replay          task  admin      refused  no-job    old    refused    no-job    no-job  refused   waits    always
 """
@@ -135,6 +137,8 @@ CALLERS = {
     "stage5_ops/automation/jobs/operations.py run_job": "run run_steps",
     "stage5_ops/automation/jobs/resolver.py _put": "workflow copy_steps",
     "stage5_ops/automation/jobs/starting.py _create": "run run_steps hook after child",
+    "stage5_ops/automation/repairs/starting.py _start_new_run": "repair",
+    "stage5_ops/automation/repairs/starting.py start_item": "repair",
     "stage5_ops/automation/reruns/starting.py start_rerun": "from_step",
     "stage5_ops/automation/webhooks/receiver.py _start": "hook",
 }

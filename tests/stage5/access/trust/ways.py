@@ -11,6 +11,7 @@ from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.flows.store import StepStore
+from stage5_ops.automation.repairs.services import Repairer
 from tests.stage5.access.trust.ways_site import ADMIN, STRANGER, Refused, Site
 from tests.stage5.automation.webhooks.conftest import SECRET, github
 
@@ -279,6 +280,19 @@ def from_step(work: Work) -> Enter:
     (stored,) = work.site.store.workflows([run])
     assert stored
     return work.post(f"workflows/{run}/reruns", steps=stored.names)
+
+
+def repair(work: Work) -> Enter:
+    _failed(work, backfill)
+
+    def start(who: str) -> None:
+        plan = work.site.do(who, "POST", "repairs/plan", jobs=[work.name])
+        if plan["leftOut"]:
+            raise Refused(plan["leftOut"][0]["reason"]["text"])
+        work.post("repairs", work=[planned["key"] for planned in plan["runs"]])(who)
+        Repairer(work.site.store).step()
+
+    return start
 
 
 def push(work: Work) -> Enter:

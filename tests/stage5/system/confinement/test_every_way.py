@@ -89,6 +89,10 @@ def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any
     if operation.name in ("open_work", "done_by", "close_work"):
         runs = [f"{kind}:{run_id}" for kind in ("task", "workflow") for run_id in ids[kind]]
         known |= {"job": ids["job"], "runs": [runs], "work": [None], "note": ["done"]}
+    if operation.name.endswith("repair"):
+        named = [{f"{kind}Id": run_id} for kind in ("task", "workflow") for run_id in ids[kind]]
+        keys = [f"{job}/d0//1/0" for job in ids["job"]]
+        known |= {"jobs": [ids["job"]], "runs": [named], "work": [keys], "one_at_a_time": [False], "repair_id": ["a"]}
     parameters = operation.signature.parameters.values()
     unknown = [one.name for one in parameters if one.default is Parameter.empty and one.name not in known]
     assert not unknown, f"add values for these parameters of {operation.name} to `arguments`"
