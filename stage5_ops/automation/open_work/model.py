@@ -90,6 +90,8 @@ class WorkState(TypedDict):
     doneBy: WorkRun | None
     running: WorkRun | None
     closed: Closing | None
+    partlyDoneBy: str
+    """If the run that was asked about has the open work: see OpenWork."""
     run: str
     """The `RunRef.member` of the run that was asked about, or of a step's workflow. Empty for a planned run."""
 

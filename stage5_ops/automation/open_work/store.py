@@ -156,6 +156,7 @@ def _is_dated(work_id: str) -> bool:
 
 def _decode_state(asked: _Json, state: _Json) -> WorkState:
     job_id = asked["owner"]["id"]
+    record = state.get("open", {})
     return WorkState(
         jobId=job_id,
         workId=state["id"],
@@ -164,6 +165,7 @@ def _decode_state(asked: _Json, state: _Json) -> WorkState:
         doneBy=_decode_run(job_id, state.get("done", {})),
         running=_decode_run(job_id, state.get("running", {})),
         closed=state.get("closed"),
+        partlyDoneBy=record.get("partlyDoneBy", "") if record.get("run") == asked.get("run") else "",
         run=asked.get("run", ""),
     )
 

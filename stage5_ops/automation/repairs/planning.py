@@ -11,6 +11,7 @@ from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.scope import in_scope, scope
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
+from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.model import OpenWork, WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.chains import Chains, Params
@@ -19,6 +20,7 @@ from stage5_ops.automation.repairs.methods import Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.store import Item, RepairStore
 from stage5_ops.base.runs import RunRef
+from stage5_ops.base.work import DATE
 
 MOST_ITEMS = 1000
 
@@ -131,10 +133,8 @@ class Planner:
 
     def _add(self, item: Item, work: OpenWork, methods: Methods, planned: list[PlannedWork]) -> RepairReason | None:
         """Add it to `planned`, or return why it is left out."""
-        if running := work["running"]:
-            return reason("running", running["name"])
-        if other := work.get("partlyDoneBy"):
-            return reason("partly-done", other)
+        if why := self._done_elsewhere(work):
+            return why
         if repair_id := self._in_repairs.get((item.job_id, item.work_id)):
             return reason("in-repair", repair_id)
         if leader := self._started_by.get((item.job_id, item.work_id)):
@@ -148,8 +148,19 @@ class Planner:
         if other := self._repeated(known):
             return reason("repeats", other)
         self._started_by |= {(state["jobId"], state["workId"]): item.job_id for state in known}
-        notes = [*method.notes, *self._other_notes(item)]
+        notes = [*method.notes, *self._other_days(item), *self._other_notes(item)]
         planned.append({**work_document(item), "key": item.key, "followers": list(followers), "notes": notes})
+        return None
+
+    def _done_elsewhere(self, work: OpenWork) -> RepairReason | None:
+        if running := work["running"]:
+            return reason("running", running["name"])
+        if other := work.get("partlyDoneBy"):
+            return reason("partly-done", other)
+        job = self._chains.job(work["jobId"])
+        may_name_jobs = not job or job.job.step_jobs
+        if may_name_jobs and work["run"] and (why := repeated_step(self._store, RunRef.of(work["run"]))):
+            return reason("refused", why)
         return None
 
     def _repeated(self, followers: Sequence[WorkState]) -> str:
@@ -198,6 +209,14 @@ class Planner:
         for job_id, values in wanted.items():
             states = self._work.of_planned(job_id, [(params, 0) for params in values.values()])
             self._follower_states[job_id] = dict(zip(values, states, strict=True))
+
+    def _other_days(self, item: Item) -> Iterator[str]:
+        """A follower's own `today` or `yesterday` counts from the repair, and not from the day that is repaired."""
+        english = "Its follower {} gets {}, which this run does not pass on. Check that this is the right day."
+        for job_id, params in self._chains.followers([item.job_id], item.params):
+            for name, value in (params or {}).items():
+                if DATE.fullmatch(str(value)) and value not in item.params.values():
+                    yield phrase("repairs.other-day", english, job_id, f"{name}={value}")
 
     def _other_notes(self, item: Item) -> Iterator[str]:
         job = self._chains.job(item.job_id)

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from common.clock import SystemClock
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import InvalidJob, InvalidSchedule
 from common.domain.ids import IdGenerator, task_id_of
 from common.domain.status import Answer
 from common.domain.task import Submission
@@ -17,6 +17,7 @@ from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import scheduled_run
+from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.store import Item
 from stage5_ops.base.runs import RunRef
@@ -30,6 +31,8 @@ def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
         task_ids = retried_ids(store, item)
         if not task_ids:
             return Answer.NOT_FOUND
+        if why := repeated_step(store, RunRef.parse(item.run)):
+            raise InvalidJob(why)
         admit_retry(store, task_ids)
         return store.retry_together(task_ids, by, bound=store.pending_bound, repair=ticket)[0]
 

@@ -48,6 +48,7 @@ ROUTES = [
         Reruns.rerun,
         ResponseSpec("The new run is stored.", RerunStarted),
         body=json_body(RerunRequest),
+        receipt=True,
         problems=(*_PROBLEMS, QUEUE_FULL),
         tag="workflows",
     ),

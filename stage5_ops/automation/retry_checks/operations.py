@@ -10,8 +10,10 @@ from common.features.stage5.jobs.answers import RetryCheck
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
+from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.retry_checks.backfills import needless_turns
 from stage5_ops.automation.retry_checks.obstacles import Obstacles
 from stage5_ops.automation.retry_checks.order import workflow_order
@@ -53,6 +55,8 @@ class StoreRetryChecks(Operations):
             check = _check(ref.id, ref, run.job, states.get(ref))
             if len(checks) < MOST_OBSTACLES:
                 check["obstacle"] = obstacles.of_workflow(run)
+                if not check["warnings"] and (why := repeated_step(self._store, ref)):
+                    check["warnings"].append(why)
             checks.append(check)
         return checks
 
@@ -78,6 +82,9 @@ def _check(checked_id: str, run: RunRef, job: JobRun | None, state: WorkState | 
         fate = f"was closed with the note {closed['note']!r}"
     elif state["dated"] and (running := state["running"]) and RunRef.of(running) != run:
         fate = f"is being done by {running['name']}"
+    elif state["partlyDoneBy"]:
+        check["warnings"].append(reason("partly-done", state["partlyDoneBy"])["text"])
+        return check
     else:
         return check
     name = f"{job.job_id}#{job.number}" if job.number and job.job_id == state["jobId"] else run.id

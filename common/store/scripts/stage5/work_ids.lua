@@ -37,10 +37,11 @@ local function as_table(value)
   return type(value) == 'table' and value or {}
 end
 
--- Returns whether a command of this definition, or of a job that it names, has TASK_SCHEDULED_AT in its text.
+-- Returns whether a command or call of this definition, or of a job that it names, has TASK_SCHEDULED_AT in its text.
 local function reads_time(spec, depth)
   for _, task in pairs(as_table(spec.workflow).tasks or { as_table(spec.task) }) do
-    if type(task.content) == 'string' and string.find(task.content, 'TASK_SCHEDULED_AT', 1, true) then
+    local texts = cjson.encode({ task.content or '', task.args or '', task.http or '' })
+    if string.find(texts, 'TASK_SCHEDULED_AT', 1, true) then
       return true
     elseif type(task.job) == 'string' and depth < DEEPEST
       and reads_time(decoded(hmget(space .. 'job:' .. task.job, 'spec')), depth + 1) then

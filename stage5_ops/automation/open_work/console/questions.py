@@ -10,6 +10,7 @@ from contextlib import suppress
 from flask import Response, request
 
 from common.domain.errors import UnknownMethod
+from common.service import stage5
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.base.runs import RunRef
@@ -43,7 +44,19 @@ def needs_no_retry(state: WorkState) -> bool:
 def ask_before_retry(visit: PageRequest, run: RunRef) -> Response | None:
     """Ask before the retry of a run, or of one of its steps."""
     state = None if is_confirmed() else work_of_runs(visit, [run]).get(run)
-    return _question(visit, state, run.page) if state and needs_no_retry(state) else None
+    if not state:
+        return None
+    if needs_no_retry(state):
+        return _question(visit, state, run.page)
+    warnings = _repeated_steps(visit, RunRef.parse(state["run"]))
+    return _question(visit, state, run.page, warnings) if warnings else None
+
+
+def _repeated_steps(visit: PageRequest, run: RunRef) -> list[str]:
+    if run.kind != "workflow" or not visit.may("operator"):
+        return []
+    checks = stage5.operations(visit.context.service).check_workflows([run.id])
+    return [warning for check in checks for warning in check["warnings"]]
 
 
 def ask_before_work(visit: PageRequest, state: WorkState | None, back: str) -> Response | None:
@@ -54,6 +67,8 @@ def ask_before_work(visit: PageRequest, state: WorkState | None, back: str) -> R
     return _question(visit, state, back) if repeats else None
 
 
-def _question(visit: PageRequest, state: WorkState, back: str) -> Response:
+def _question(visit: PageRequest, state: WorkState, back: str, warnings: Sequence[str] = ()) -> Response:
     fields = [field for field in request.form.items(multi=True) if field[0] not in ("form_key", "confirmed")]
-    return visit.page("work-question.html", live=False, state=state, back=back, action=request.path, fields=fields)
+    return visit.page(
+        "work-question.html", live=False, state=state, back=back, action=request.path, fields=fields, warnings=warnings
+    )

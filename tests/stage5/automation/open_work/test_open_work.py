@@ -133,8 +133,16 @@ def test_a_schedule_without_a_job_has_open_work_until_it_is_removed(nights: Nigh
     assert nights.redis.keys("work[s:]*open") == []
 
 
-def test_the_scheduled_time_is_the_date_of_a_command_that_reads_it(nights: Nights) -> None:
-    nights.nightly("pay", task={"content": './pay "${TASK_SCHEDULED_AT:?}"'})
+@pytest.mark.parametrize(
+    "task",
+    [
+        {"content": './pay "${TASK_SCHEDULED_AT:?}"'},
+        {"content": ["bash", "-c", "./pay $TASK_SCHEDULED_AT"]},
+        {"http": {"url": "https://billing.invalid/pay?at=$TASK_SCHEDULED_AT"}},
+    ],
+)
+def test_the_scheduled_time_is_the_date_of_a_command_that_reads_it(nights: Nights, task: dict[str, Any]) -> None:
+    nights.nightly("pay", task=task)
     nights.fail("pay", MONDAY)
     nights.finish(nights.fire("pay", TUESDAY))
     nights.finish(nights.run("pay"))

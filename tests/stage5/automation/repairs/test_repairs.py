@@ -269,3 +269,30 @@ def test_steps_that_a_failed_run_by_hand_has_done_are_not_repeated(morning: Morn
     assert morning.states(repair) == morning.left_out() == ["partly-done"]
     morning.do("ann", "POST", f"workflows/{by_hand}/retry")
     assert (morning.rounds(), morning.left_out()) == ([["pay 2"]], [])
+
+
+@pytest.mark.parametrize("kind", [{"task": PLAIN}, {"workflow": {"tasks": {"a": PLAIN}}}], ids=["step", "child"])
+def test_a_step_whose_job_has_run_alone_is_not_repeated(morning: Morning, kind: dict[str, Any]) -> None:
+    morning.put("root", "jobs/pay", params=DATED, **kind)
+    morning.daily("close", workflow={"tasks": {"pay": {"job": "pay", "params": {"day": {"from": "day"}}}}})
+    morning.bad_nights(1)
+    morning.step()
+    (shown,) = morning.plan()["runs"]
+    morning.do("ann", "POST", "jobs/pay/runs", params=shown["params"])
+    morning.work()
+
+    (left,) = morning.plan()["leftOut"]
+    assert "has done the work of the step pay" in left["reason"]["text"]
+    morning.do("ann", "POST", "repairs", work=[shown["key"]])
+    question = morning.browser("ann").post(f"/workflows/{shown['run']['workflowId']}/retry")
+    assert "has done the work of the step pay" in question.text
+    assert morning.rounds() == []
+
+
+def test_the_plan_names_the_day_of_a_follower_that_counts_by_itself(morning: Morning) -> None:
+    morning.daily("pay")
+    morning.put("root", "jobs/mail", task=PLAIN, params=DATED, after={"job": "pay"})
+    morning.bad_nights(1)
+    assert morning.plan()["runs"][0]["notes"] == []
+    morning.clock.advance(DAY)
+    assert "Its follower mail gets day=" in morning.plan()["runs"][0]["notes"][0]
