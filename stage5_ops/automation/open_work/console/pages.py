@@ -42,7 +42,8 @@ def close(visit: PageRequest) -> Response:
     if not 0 < len(note) <= LONGEST_NOTE:
         return show_closing(visit, "work.no-note")
     answer = StoreOpenWork.on(visit.context.service).close_work(visit.path["job_id"], work_ids, note, visit.by)
-    if not (answer and answer["closed"]):
+    # For a job of another project, the service answers None.
+    if not (answer and answer["closed"]):  # type: ignore[redundant-expr]
         return visit.then("/", FlashMessage("work.not-open", "note"))
     return visit.then("/", FlashMessage("work.closed-count", values={"n": len(answer["closed"])}))
 
