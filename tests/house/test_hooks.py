@@ -26,6 +26,9 @@ from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.automation.notifications.operations import StoreReceivers
+from stage5_ops.automation.retry_checks.backfills import backfill_warnings
+from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
+from stage5_ops.automation.retry_checks.order import retry_in_order
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
 from stage5_ops.system.confinement.access import Rules
@@ -57,6 +60,8 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(schedules.STUCK_IDS, stuck_ids),
+        _loaded(schedules.BACKFILL_WARNINGS, backfill_warnings),
+        _loaded(stage5.RETRY_IN_ORDER, retry_in_order),
         _loaded(IN_PROCESS_HTTP, InProcessHttp),
         _loaded(stage5.COMMAND_STORE, command_store),
         _loaded(access._STORED_TOKENS, TokenCache),
@@ -76,6 +81,7 @@ class _Plugins(
     StoreReceivers,
     StoreJobs,
     StoreCalendars,
+    StoreRetryChecks,
     stage5.Stage5Operations,
     schedules.CalendarOperations,
 ):

@@ -6,6 +6,7 @@ from common.domain.parsing.names import TaskId
 from common.features.stage5.jobs.answers import RetryCheck
 from common.process.tokens import Role
 from stage4_api.api.answer_models import fields_from
+from stage4_api.api.problems import INVALID_BODY
 from stage4_api.api.requests import LARGEST_BULK, json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
@@ -45,6 +46,7 @@ ROUTES = [
         handler=check_runs,
         body=json_body(CheckedRuns),
         answers={200: ResponseSpec("A check for each run that exists.", RunChecks)},
+        problems=(INVALID_BODY,),
         tag="tasks",
     )
 ]
