@@ -85,6 +85,12 @@ class RepairStory(Story):
 
     def finish(self) -> None:
         self.drain()
+        # A repair leaves out work of which another run has done some steps, and advises to retry that run.
+        for run in self.ledger.with_state("failed", "cancelled"):
+            others = [other.work for other in self.ledger.runs.values() if other is not run and other.is_owed]
+            if run.finished_steps and run.work in self.ledger.open and run.work in others:
+                self.make(self.retry, run)
+                self.drain()
         if self.ledger.open:
             self.make(self.show_repair, "")
             self.make(self.repair, self.plans[-1])
@@ -232,7 +238,7 @@ class RepairStory(Story):
             job = run.work.job
             if self.jobs[job].get("schedule", {}).get("overlap") in ("skip", "queue"):
                 together = [other for other in self.ledger.with_state("unfinished") if other.work.job == job]
-                assert [other for other in together if other.is_owed] == [run], "a repair ignores `overlap`"
+                assert not any(other.is_owed for other in together if other is not run), "a repair ignores `overlap`"
 
     def name(self, target: Any) -> str:
         return f"plan {self.plans.index(target)}" if isinstance(target, list) else str(target)
