@@ -213,6 +213,8 @@ def _most_waiting(settings: Settings) -> int:
 def _add_route(app: Api, route: Route, routes: Sequence[Route], access: AccessControl, settings: Settings) -> None:
     largest = _largest_body(route, settings)
     endpoint = f"{route.method} {route.path}"
+    # Only a parameter named `path` can have slashes.
+    rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))
 
     def view(**path: str) -> Response:
         sent = flask.request
@@ -237,8 +239,6 @@ def _add_route(app: Api, route: Route, routes: Sequence[Route], access: AccessCo
             return make_response(answer)
         return output.end_with_session(answer, access.logins, bearer_token(sent.headers))
 
-    # Only a parameter named `path` can have slashes.
-    rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))
     app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
 
 

@@ -140,6 +140,7 @@ CALLERS = {
     "stage5_ops/automation/repairs/starting.py _start_new_run": "repair",
     "stage5_ops/automation/repairs/starting.py start_item": "repair",
     "stage5_ops/automation/reruns/starting.py start_rerun": "from_step",
+    "stage5_ops/automation/retry_checks/order.py retry_in_order": "retry_ids retry_filter",
     "stage5_ops/automation/webhooks/receiver.py _start": "hook",
 }
 """The functions that use one of these, and the rows that try them."""

@@ -98,6 +98,17 @@ FIELDS = [
         "params: {day: {type: date}}\ntask: {http: {url: 'http://a/«{day}→§1»'}}",
         has("task.http.url", "http://a/${PARAM_DAY}"),
     ),
+    Case("http.body-text", "task: {http: {url: 'http://a', «body→§1»: {a: 1}}}", has("task.http.json.a", 1)),
+    Case(
+        "http.expect",
+        "task: {http: {url: 'http://a', «expect: {code: 200}→§3»}}",
+        has("task.http.expect.json.code", 200),
+    ),
+    Case(
+        "http.from-in-text",
+        "params: {day: {type: date}}\ntask: {http: {url: 'http://a', headers: {Day: «{from: day}→§2»}}}",
+        has("task.http.headers.Day", "$PARAM_DAY"),
+    ),
     Case("http.fragment", "task: {http: {url: 'http://a/?b=«#→§1»1'}}", has("task.http.url", "http://a/?b=%231")),
     Case(
         "http.no-value",
