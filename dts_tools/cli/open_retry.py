@@ -1,8 +1,10 @@
 """`dts retry --open`: shows the plan of a repair, asks, and starts it (stage5_ops/automation/repairs). Internal."""
 
+import shlex
 import sys
 import threading
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Any
 
 import click
@@ -10,6 +12,8 @@ import click
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.formatting import plural
 from dts_client.json_types import Document
+from dts_client.pool import without_login
+from dts_client.run_names import RunName
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.output.console import print_json, print_line, print_note, waiting
 from dts_tools.output.exit_codes import ExitCode
@@ -20,6 +24,11 @@ POLL_INTERVAL = 1.0
 
 def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping[str, Any], *, wait: bool) -> int:
     """Repair the open work of these jobs, or of all. Returns the exit code."""
+    for name in filter(RunName.parse, jobs):
+        job_id = name.partition("#")[0]
+        raise click.UsageError(
+            f"--open takes jobs, not runs. Use `dts retry --open {job_id}`, or `dts retry {shlex.quote(name)}`."
+        )
     as_json = options["as_json"]
     plan = connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
     if not as_json:
@@ -28,7 +37,7 @@ def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping
     if plan["runs"] and (options["yes"] or (not as_json and _agrees(plan))):
         request = {"work": [work["key"] for work in plan["runs"]], "oneAtATime": options["one_at_a_time"]}
         repair = connection.http.ask("POST", PATH, request)
-        print_note(f"The server runs this repair. Watch or stop it in the console, at /repairs/{repair['repairId']}")
+        _note_start(connection, repair, one_at_a_time=options["one_at_a_time"])
     if repair and wait:
         repair = _wait(connection, repair)
     if as_json:
@@ -41,6 +50,14 @@ def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping
     under_way = ("running", "in-repair", "follows")
     is_complete = not plan["more"] and all(work["reason"]["code"] in under_way for work in plan["leftOut"])
     return ExitCode.OK if is_complete else ExitCode.REFUSED
+
+
+def _note_start(connection: TaskConnection, repair: Document, *, one_at_a_time: bool) -> None:
+    server = without_login(connection.api.urls.split(",")[0].strip()).rstrip("/") if connection.api else ""
+    print_note(f"The server runs this repair. Watch or stop it at {server}/repairs/{repair['repairId']}")
+    if repair["oneAtATime"] != one_at_a_time:
+        how = "with" if repair["oneAtATime"] else "without"
+        print_note(f"warning: this repair was already under way, and it goes on {how} --one-at-a-time.")
 
 
 def _print_plan(plan: Document) -> None:
@@ -59,13 +76,24 @@ def _print_plan(plan: Document) -> None:
         print_line(f"{plan['more']} more don't fit into one repair. Start another one after its end.")
     if not plan["runs"] and not plan["leftOut"]:
         print_line("No work is open.")
+        print_note(
+            "That doesn't cover runs started by hand, cancelled runs, or failures before the upgrade to 0.21. "
+            "`dts list --status FAILED` lists failures."
+        )
+
+
+def _name(work: Document) -> str:
+    return str(f"{work['jobId']}#{work['number']}" if work["number"] else work["jobId"])
+
+
+def _local_time(stamp: str) -> str:
+    return datetime.fromisoformat(stamp).astimezone().isoformat(" ", "seconds")
 
 
 def _title(work: Document) -> str:
-    name = f"{work['jobId']}#{work['number']}" if work["number"] else work["jobId"]
     values = [f"{key}={as_text(value)}" for key, value in work["params"].items()]
-    planned = [f"(planned {work['plannedAt'][:19]}Z)"] if work["plannedAt"] else []
-    return " ".join([name, *values, *planned])
+    planned = [f"(planned {_local_time(work['plannedAt'])})"] if work["plannedAt"] else []
+    return " ".join([_name(work), *values, *planned])
 
 
 def _agrees(plan: Document) -> bool:
@@ -82,7 +110,12 @@ def _wait(connection: TaskConnection, repair: Document) -> Document:
     for item in repair["items"]:
         if item["state"] != "succeeded":
             print_note(f"{_title(item)}: {item['reason']['text'] if item['reason'] else item['state']}")
+        if item["state"] == "failed" and item["run"]:
+            run_id = item["run"].get("taskId") or item["run"]["workflowId"]
+            print_note(f"  dts logs {shlex.quote(_name(item) if item['number'] else run_id)}")
     print_note(_counts(repair))
+    if still_open := connection.http.ask("GET", "/api/v1/open-work", query=[("limit", "1")])["total"]:
+        print_note(f"Work is still open in {plural(still_open, 'job')}. `dts status` lists it.")
     return repair
 
 

@@ -29,7 +29,8 @@ from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.references.checks import BrokenReference
-from stage5_ops.automation.jobs.unfinished import job_stop_warnings
+from stage5_ops.automation.jobs.unfinished import job_stop_warnings, lost_work_warnings
+from stage5_ops.automation.open_work.operations import StoreOpenWork
 
 BATCH = 200
 WAIT_SECONDS = 2 * LOCK_SECONDS
@@ -123,6 +124,7 @@ class Applying:
                         yield from schedule_stop_warnings(service.schedule(name))
                     elif job := StoreJobs.on(service).job(name):
                         yield from job_stop_warnings(job, service.schedule(name))
+                        yield from lost_work_warnings(StoreOpenWork.on(service).open_work(name))
 
     def _refusals(self, plan: Plan) -> Iterator[FileError]:
         steps, problems = [change.step for change in plan.changes], list[str]()

@@ -1,9 +1,11 @@
-"""Warns of the runs that go on when a job is deleted. Internal."""
+"""Warns of the runs that go on when a job is deleted, and of the open work that is lost. Internal."""
 
 from collections.abc import Mapping
 from typing import Any
 
 from common.features.schedules.unfinished import schedule_stop_warnings, unfinished_warnings
+from common.text.phrases import phrase
+from stage5_ops.automation.open_work.model import OpenWorkList, days_of
 from stage5_ops.base.runs import Run
 
 
@@ -14,3 +16,16 @@ def job_stop_warnings(job: Mapping[str, Any], schedule: Mapping[str, Any] | None
         return unfinished_warnings(job["jobId"], list(runs.values()))
     older = [run_id for run_id in schedule["running"] if run_id not in runs]
     return schedule_stop_warnings({**schedule, "running": [*runs.values(), *older]})
+
+
+def lost_work_warnings(found: OpenWorkList | None) -> list[str]:
+    """Return a warning that names the open work of a job that is being deleted."""
+    warnings: list[str] = []
+    for row in found["jobs"] if found else ():
+        names = [" ".join([work["run"]["name"], *days_of(work)]) for work in row["work"] if work["run"]]
+        if row["count"] > len(names):
+            names.append(f"… ({row['count']:,})")
+        warnings.append(
+            phrase("repairs.lost-work", "removing {} also removes its open work: {}", row["jobId"], ", ".join(names))
+        )
+    return warnings

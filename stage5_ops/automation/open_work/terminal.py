@@ -9,12 +9,13 @@ from stage5_ops.automation.open_work.model import JobWork, OpenWork, OpenWorkLis
 
 PATH = "/api/v1/open-work"
 MOST_NAMED = 5
+MOST_LINES = 50
 
 
-def read_open_work(api: Http) -> OpenWorkList | None:
+def read_open_work(api: Http, job_id: str = "") -> OpenWorkList | None:
     """Return None, after a warning, if it can't be read. That must not hide the problems, which may be the reason."""
     try:
-        return cast(OpenWorkList, api.ask("GET", PATH, query=[("limit", "100")]))
+        return cast(OpenWorkList, api.ask("GET", PATH, query=[("job", job_id), ("limit", "1000")]))
     except DtsError as error:
         if isinstance(error, Refused) and error.code == "NOT_FOUND":
             # The server is older than this command.
@@ -24,13 +25,13 @@ def read_open_work(api: Http) -> OpenWorkList | None:
 
 
 def note_open_work(found: OpenWorkList | None, shown: set[str]) -> None:
-    """Print a line for each job that is not `shown` yet, and what to do."""
+    """Print a line for the first jobs that are not `shown` yet, and what to do."""
     if not (found and found["total"]):
         return
-    for row in found["jobs"]:
-        if row["jobId"] not in shown:
-            print_note(Cell(f"The {row['kind']} {row['jobId']} has open work: {describe_row(row)}", "yellow"))
-    if more := found["total"] - len(found["jobs"]):
+    rows = [row for row in found["jobs"] if row["jobId"] not in shown]
+    for row in rows[:MOST_LINES]:
+        print_note(Cell(f"The {row['kind']} {row['jobId']} has open work: {describe_row(row)}", "yellow"))
+    if more := found["total"] - len(found["jobs"]) + len(rows[MOST_LINES:]):
         print_note(Cell(f"Further jobs with open work: {more:,}", "yellow"))
     print_note("`dts retry --open` repairs open work, and `dts job close RUN --note TEXT` closes it without a run.")
 

@@ -12,9 +12,11 @@ from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.open_work.console.questions import needs_no_retry
 from stage5_ops.automation.open_work.model import WorkState
+from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.repairs.documents import RepairPlan, RepairSummary
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.base.runs import RunRef
+from stage5_ops.console.caching_service import reset_deadline, use_form_limit
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
 RECENT = 86_400
@@ -24,6 +26,9 @@ _NOTHING = RepairPlan(runs=[], leftOut=[], more=0)
 
 def show_plan(visit: PageRequest) -> Response:
     """Show what a repair would do: for a cause on the start page, for some jobs, or else for all open work."""
+    # Planning hundreds of jobs takes longer than other pages may.
+    use_form_limit()
+    reset_deadline()
     jobs = request.args.getlist("job")
     if "cause" in request.args:
         groups = StoreWorkPages.on(visit.context.service).open_causes()["groups"]
@@ -51,8 +56,10 @@ def start(visit: PageRequest) -> Response:
     keys = request.form.get("keys", "").split()
     if not keys:
         return visit.then("/repairs/new")
-    repair = _repairs(visit).start_repair(keys, "one-at-a-time" in request.form, visit.by)
-    return visit.then(f"/repairs/{repair['repairId']}")
+    one_at_a_time = "one-at-a-time" in request.form
+    repair = _repairs(visit).start_repair(keys, one_at_a_time, visit.by)
+    notes = [] if repair["oneAtATime"] == one_at_a_time else [FlashMessage("repairs.joined", "note")]
+    return visit.then(f"/repairs/{repair['repairId']}", *notes)
 
 
 def show(visit: PageRequest) -> Response:
@@ -60,7 +67,8 @@ def show(visit: PageRequest) -> Response:
     repair = _repairs(visit).repair(visit.path["repair_id"])
     if repair is None:
         raise Problem(NOT_FOUND, visit.words("repairs.unknown"))
-    return visit.page("repair.html", live=True, repair=repair)
+    still_open = StoreOpenWork.on(visit.context.service).open_work(limit=1)["total"] if repair["finishedAt"] else 0
+    return visit.page("repair.html", live=True, still_open=still_open, repair=repair)
 
 
 def stop(visit: PageRequest) -> Response:

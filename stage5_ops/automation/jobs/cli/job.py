@@ -241,17 +241,19 @@ def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
     Exit codes: 0 removed · 3 there is no such job · 4 not allowed, or refused · 5 no server
     """
     from stage5_ops.automation.jobs.cli.connection import open_jobs
-    from stage5_ops.automation.jobs.unfinished import job_stop_warnings
+    from stage5_ops.automation.jobs.unfinished import job_stop_warnings, lost_work_warnings
+    from stage5_ops.automation.open_work.terminal import read_open_work
 
     with open_jobs(ctx) as api:
         found = api.require(job_id)
         schedule = api.connection.tasks.schedule(job_id) if found.get("schedule") else None
+        open_work = read_open_work(api.http, job_id)
         api.remove(job_id, found["revision"])
     if as_json:
         print_json({"jobId": job_id})
     else:
         print_line(f"{job_id} is removed.")
-    for warning in job_stop_warnings(found, schedule):
+    for warning in job_stop_warnings(found, schedule) + lost_work_warnings(open_work):
         print_note(f"warning: {warning}")
     if found.get("source"):
         print_note(f"It came from {found['source']}. Delete its file there, or the next `dts apply` creates it again.")

@@ -24,8 +24,9 @@ from stage5_ops.automation.jobs.console.new_job import JobForm, choices_of
 from stage5_ops.automation.jobs.console.preview import preview_job, warnings_of
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob, NeedsAdmin
-from stage5_ops.automation.jobs.unfinished import job_stop_warnings
+from stage5_ops.automation.jobs.unfinished import job_stop_warnings, lost_work_warnings
 from stage5_ops.automation.jobs.url_scripts import url_scripts, with_http
+from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.sources import refuse_if_applied
@@ -149,7 +150,8 @@ def delete(visit: PageRequest) -> Response:
     job = find_job(visit)
     refuse_if_applied(visit, job)
     job_id, revision = job["jobId"], _sent_revision()
-    warnings = visit.warnings(job_stop_warnings(job, visit.context.service.schedule(job_id)))
+    lost_work = lost_work_warnings(StoreOpenWork.on(visit.context.service).open_work(job_id))
+    warnings = visit.warnings(lost_work + job_stop_warnings(job, visit.context.service.schedule(job_id)))
     try:
         answer = retry_once(lambda: jobs_of(visit).delete_job(job_id, visit.by, revision, visit.may("admin")))
     except Rejected as error:

@@ -1,10 +1,14 @@
 """`dts job close`, and open work in `dts status`."""
 
 import json
+from typing import Any
 
 import pytest
 
+from dts_tools.cli import open_retry
 from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.automation.repairs.services import Repairer
 from tests.client.backend import ApiBackend
 from tests.stage5.automation.jobs.cli.conftest import _api, backend, client, dts
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
@@ -43,3 +47,39 @@ def test_the_status_names_open_days_after_a_later_success(dts: Dts, monkeypatch:
     assert "No problems" not in result.stderr
     assert result.exit_code == ExitCode.OK
     assert json.loads(dts("status", "--json").stdout)["openWork"]["total"] == 1
+
+
+def test_the_status_counts_jobs_beyond_its_lines(dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.system.problems.commands._read_problems", lambda *_: {"problems": []})
+    for number in range(101):
+        nights.nightly(f"sync{number}")
+        nights.fail(f"sync{number}", MONDAY)
+    printed = dts("status").stderr
+    assert printed.count("is failing") == printed.count("# open work") == 20
+    assert "Also failing" not in printed
+    assert "Further jobs with open work: 32" in printed
+
+
+@pytest.mark.usefixtures("nights")
+def test_removing_a_job_names_its_open_work(dts: Dts) -> None:
+    assert f"its open work: pay#1 {MONDAY}, pay#2 {TUESDAY}" in dts("job", "remove", "pay").stderr
+
+
+def test_joining_a_repair_that_fails(dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch) -> None:
+    def somebody_is_quicker(plan: Any) -> bool:
+        StoreRepairs.on(nights.service).start_repair([work["key"] for work in plan["runs"]], False, "ann")
+        return True
+
+    def fail_meanwhile(*given: Any) -> Any:
+        Repairer(nights.store).step()
+        for task_id in nights.ready():
+            nights.finish(task_id, ok=False)
+        Repairer(nights.store).step()
+        return wait(*given)
+
+    wait = open_retry._wait
+    monkeypatch.setattr(open_retry, "_agrees", somebody_is_quicker)
+    monkeypatch.setattr(open_retry, "_wait", fail_meanwhile)
+    printed = dts("retry", "--open", "--one-at-a-time", "--wait").stderr
+    for part in ("at http", "goes on without --one-at-a-time", "dts logs 'pay#2'", "still open in 1 job"):
+        assert part in printed

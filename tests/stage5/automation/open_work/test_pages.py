@@ -53,6 +53,22 @@ def repair(nights: Nights, browser: Browser, plan: str) -> list[str]:
     return ran
 
 
+def test_a_repair_says_that_it_was_joined_and_what_stays_open(nights: Nights, browser: Browser) -> None:
+    nights.fail("pay", MONDAY)
+    nights.fail("sync", MONDAY)
+    plan = browser.get("/repairs/new?job=pay").text
+    browser.post("/repairs", **hidden(plan), **{"one-at-a-time": "on"})
+    joined = browser.post("/repairs", **hidden(plan))
+    assert "already under way" in browser.followed(joined).text
+    repair(nights, browser, plan)
+    assert "still have open work: 1" in browser.followed(joined).text
+
+
+def test_removing_a_job_names_its_open_work(nights: Nights, browser: Browser) -> None:
+    nights.fail("pay", MONDAY)
+    assert f"pay#1 {MONDAY}" in browser.followed(browser.post("/jobs/pay/delete", revision="1")).text
+
+
 def test_an_undone_day_needs_attention_until_it_is_closed(nights: Nights, browser: Browser) -> None:
     monday = nights.fail("pay", MONDAY)
     nights.finish(nights.fire("pay", TUESDAY))

@@ -23,6 +23,7 @@ from stage5_ops.hosting.backup.file import open_backup
 from stage5_ops.hosting.backup.restoring import BATCH, Restore
 from stage5_ops.hosting.backup.store.hold import HoldControl
 from tests.stage5.agents.ownership.conftest import Teams
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, Nights
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json
 from tests.support.servers import RedisProcess
 from tests.support.task_driver import AGENT, BOOT
@@ -44,6 +45,18 @@ def test_it_prints_what_it_restored_and_which_tasks_were_unfinished(backup: Path
         assert part in printed
     found = dts_json("restore", backup, "--redis-url", target.url, namespace="again:")["unfinished"]
     assert [(one["taskId"], one["status"]) for one in found] == [("runs", "RUNNING"), ("waits", "PENDING")]
+
+
+def test_open_work_is_restored_with_a_warning(source: RedisProcess, target: RedisProcess, file: Path) -> None:
+    old = Nights(source.client())
+    old.nightly("pay", params=DAY)
+    old.fail("pay", MONDAY)
+    dts("backup", file, "--redis-url", source.url)
+    assert "Open work may have been done since" in dts("restore", file, "--redis-url", target.url)
+    new = Nights(target.client())
+    assert new.owed() == [f"pay {MONDAY}"]
+    new.operations.close_work("pay", None, "paid after the backup", "ann")
+    assert new.owed() == []
 
 
 def test_a_running_task_keeps_its_checkpoint(source: RedisProcess, target: RedisProcess, file: Path) -> None:
