@@ -13,12 +13,12 @@ from common.features.stage5.jobs.revisions import older_revision_notes, retried_
 from common.features.workflows.admission import admit_run
 from common.features.workflows.operations import StoreWorkflows
 from common.store.tasks import TaskStore
-from common.text.phrases import phrase
+from common.text.phrases import find_phrase, phrase
 from stage5_ops.automation.open_work.model import WorkCause
 from stage5_ops.automation.repairs.chains import Chains
 from stage5_ops.automation.repairs.documents import RepairReason
 from stage5_ops.automation.repairs.reasons import reason
-from stage5_ops.automation.repairs.starting import new_run, retried_ids
+from stage5_ops.automation.repairs.starting import INTERRUPTED, must_keep_id, new_run, retried_ids
 from stage5_ops.automation.repairs.store import Item
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.work import Work
@@ -43,6 +43,11 @@ class Methods:
         self._store = store
         self._chains = chains
         self._runs = read_job_runs(store, [RunRef.parse(item.run) for item in items if item.run])
+        self._tasks = {
+            task.task_id: task
+            for task in store.each([ref.id for ref in self._runs if ref.kind == "task"])
+            if isinstance(task, Task)
+        }
         self._known: dict[Hashable, Method] = {}
 
     def of(self, item: Item, cause: WorkCause | None) -> Method:
@@ -50,18 +55,33 @@ class Methods:
         run = self._runs.get(ref)
         step = cause["taskId"].removeprefix(ref.id) if cause else ""
         values = frozenset(Work.without_dates(item.params).digests.items())
-        alike = (item.job_id, item.schedule, ref.kind, ref in self._runs, run and run.revision, step, values)
+        doubt = self._doubt(ref, cause)
+        alike = (item.job_id, item.schedule, ref.kind, ref in self._runs, run and run.revision, step, values, doubt)
         if alike not in self._known:
             try:
-                self._known[alike] = self._examine(item, ref)
+                method = self._examine(item, ref)
+                self._known[alike] = method._replace(notes=[doubt, *method.notes]) if doubt else method
             except (Rejected, CorruptTask) as error:
-                self._known[alike] = Method(refusal=reason("refused", str(error)))
+                self._known[alike] = Method(refusal=reason("refused", _refusal(str(error), ref, step)))
             return self._known[alike]
         method = self._known[alike]
         if method.refusal and method.refusal["code"] == "refused":
             # The text can name the other run in a command.
             return Method(refusal=reason("refused-alike"))
         return method
+
+    def _doubt(self, ref: RunRef, cause: WorkCause | None) -> str:
+        """Return a note if the failed run may have done its work, or ''."""
+        task = self._tasks.get(ref.id)
+        if task and must_keep_id(self._store, task):
+            english = (
+                "The application may have done the work, so the call is retried with the same Dts-Task-Id. "
+                "A new run would get another one."
+            )
+            return phrase("repairs.same-id", english)
+        if cause and cause["reason"] in INTERRUPTED:
+            return phrase("repairs.interrupted", "It timed out or lost its agent, so check whether its work is done.")
+        return ""
 
     def _examine(self, item: Item, ref: RunRef) -> Method:
         exists = ref in self._runs
@@ -72,6 +92,9 @@ class Methods:
             return Method(as_new_run=True, notes=[note])
         if task_ids := retried_ids(self._store, item):
             admit_retry(self._store, task_ids)
+            if notes and ref.kind == "workflow":
+                english = "A new run repeats the steps that succeeded, unless you run again from the failed step."
+                notes.append(phrase("repairs.from-step", english))
             return Method(notes=notes)
         return Method(refusal=reason("gone"))
 
@@ -87,6 +110,19 @@ class Methods:
     def _read_job(self, job_id: str) -> Mapping[str, Any] | None:
         job = self._chains.job(job_id)
         return {**job.summary, "revision": job.revision} if job else None
+
+
+def _refusal(why: str, ref: RunRef, step: str) -> str:
+    """Replace the advice to start a new run, which would repeat the steps that succeeded."""
+    outdated = find_phrase(why, "secret.outdated")
+    if not (outdated and step):
+        return why
+    job_id, _, secret, _ = outdated.values
+    english = (
+        "the job {} was changed, so a retry does not get the secret {}. "
+        "Let an admin repair it, or run again from the failed step: dts retry {} --from {}"
+    )
+    return phrase("repairs.outdated", english, job_id, secret, ref.id, step.split(".")[1])
 
 
 def read_job_runs(store: TaskStore, refs: Sequence[RunRef]) -> dict[RunRef, JobRun | None]:

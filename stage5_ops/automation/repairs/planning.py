@@ -15,6 +15,7 @@ from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.model import OpenWork, WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.chains import Chains, Params
+from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.documents import LeftOutWork, PlannedWork, RepairPlan, RepairReason, RepairWork
 from stage5_ops.automation.repairs.methods import Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
@@ -35,6 +36,7 @@ class Planner:
         self._store = store
         self._work = OpenWorkStore(store, scope())
         self._chains = Chains(store)
+        self._changed = ChangedParams(store)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
         self._follower_states: dict[str, dict[WorkKey, WorkState]] = {}
         """By the following job, and by the work that leads to it."""
@@ -133,7 +135,7 @@ class Planner:
 
     def _add(self, item: Item, work: OpenWork, methods: Methods, planned: list[PlannedWork]) -> RepairReason | None:
         """Add it to `planned`, or return why it is left out."""
-        if why := self._done_elsewhere(work):
+        if why := self._done_elsewhere(work) or self._changed.obstacle(item):
             return why
         if repair_id := self._in_repairs.get((item.job_id, item.work_id)):
             return reason("in-repair", repair_id)

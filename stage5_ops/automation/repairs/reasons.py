@@ -14,6 +14,12 @@ def reason(code: str, subject: str = "") -> RepairReason:
         "full": phrase("flow.full", "too many tasks wait"),
         "running": phrase("repairs.running", "{} is doing this work", subject),
         "done": phrase("repairs.done", "done by {}", subject),
+        "done-changed": phrase(
+            "repairs.done-changed",
+            "{} succeeded for the same dates, with the parameters of another revision; "
+            "close the work, or retry it by itself if it is still owed",
+            subject,
+        ),
         "partly-done": phrase(
             "repairs.partly-done", "{0} has done some of its steps since; retry {0} instead", subject
         ),
@@ -26,7 +32,8 @@ def reason(code: str, subject: str = "") -> RepairReason:
         "follows": phrase("repairs.follows", "the repair of {} starts it as a follower", subject),
         "repeats": phrase(
             "repairs.repeats",
-            "a follower would repeat the work of {}; retry it by itself if you want that, or close the work",
+            "a follower would repeat the work of {}; retry it by itself if you want that, or close the work. "
+            "If the follower counts its own day, pass the date on in its `after.params` with `from`, and repair again",
             subject,
         ),
         "failed-again": phrase("repairs.failed-again", "it has failed again since the plan was shown"),

@@ -5,8 +5,9 @@ from dataclasses import replace
 from common.clock import SystemClock
 from common.domain.errors import InvalidJob, InvalidSchedule
 from common.domain.ids import IdGenerator, task_id_of
+from common.domain.result import Reason
 from common.domain.status import Answer
-from common.domain.task import Submission
+from common.domain.task import Submission, Task
 from common.domain.tracing import acting_as
 from common.features.admission.admit import admit_retry
 from common.features.admission.work import Way
@@ -15,17 +16,23 @@ from common.features.workflows.admission import admit_run
 from common.features.workflows.operations import tasks_to_retry
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
+from stage5_ops.agents.http.program.messages import MAY_GO_ON
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import scheduled_run
 from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.store import Item
 from stage5_ops.base.runs import RunRef
+
+INTERRUPTED = (Reason.TIMEOUT, Reason.AGENT_LOST, Reason.AGENT_STOPPED, Reason.FENCED)
 
 
 def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
     """Start it with the rights of the person, unless its script finds an obstacle. Raises Rejected and Unavailable."""
     with acting_as(admin=item.admin):
+        if obstacle := ChangedParams(store).obstacle(item):
+            raise InvalidJob(obstacle["text"])
         if item.as_new_run:
             return _start_new_run(store, item, ticket, by)
         task_ids = retried_ids(store, item)
@@ -69,10 +76,20 @@ def new_run(store: TaskStore, item: Item) -> Submission | None:
     if not isinstance(run, Submission) or run.submits or not run.job_run:
         return None
     failed = store.get(RunRef.parse(item.run).id)
-    if failed and failed.spec.submits:
+    if failed and (failed.spec.submits or must_keep_id(store, failed)):
         return None
     (work,) = OpenWorkStore(store).of_planned(item.job_id, [(run.job_run.params, time)])
     return run.in_project(item.project) if work["workId"] == item.work_id else None
+
+
+def must_keep_id(store: TaskStore, task: Task) -> bool:
+    """Return whether it is a call that its application may have carried out. That knows a repeat by `Dts-Task-Id`."""
+    if not task.spec.http:
+        return False
+    ends = [(entry.get("reason"), entry.get("error")) for entry in store.history(task.task_id)]
+    if task.result:
+        ends.append((task.result.reason, task.result.error))
+    return any(why in INTERRUPTED or MAY_GO_ON in (error or "") for why, error in ends)
 
 
 def _start_new_run(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:

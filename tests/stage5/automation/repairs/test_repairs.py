@@ -7,12 +7,15 @@ from typing import Any
 import pytest
 from redis import Redis
 
+from common.domain.attempt import Attempt
 from common.domain.errors import InvalidJob
+from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from common.domain.term import Term
 from common.store.base import Limits
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.agents.http.program.messages import MAY_GO_ON
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.starting import start_item
@@ -20,6 +23,7 @@ from stage5_ops.automation.repairs.store import RepairStore
 from tests.stage5.access.trust.office import KEY, MENDED, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows.nesting import Nesting
 from tests.stage5.automation.jobs.random_runs.clock import DAY, MovedClock
+from tests.stage5.console.conftest import BOOT
 from tests.stage5.projects import add_projects, member
 from tests.support.store_invariants import assert_consistent
 
@@ -192,6 +196,7 @@ def test_a_changed_workflow_keeps_its_revision_and_the_steps_that_succeeded(morn
 
     assert morning.states(morning.repair(shown)) == ["changed"]
     assert "does not get the secret" in morning.plan()["leftOut"][0]["reason"]["text"]
+    assert morning.plan()["leftOut"][0]["reason"]["text"].endswith("dts retry ship.20270302T000000Z --from b")
     shown = morning.plan("root")["runs"]
     assert "runs revision 2; the newest is 3" in shown[0]["notes"][0]
     assert morning.states(morning.repair(shown)) == ["refused"]
@@ -296,3 +301,62 @@ def test_the_plan_names_the_day_of_a_follower_that_counts_by_itself(morning: Mor
     assert morning.plan()["runs"][0]["notes"] == []
     morning.clock.advance(DAY)
     assert "Its follower mail gets day=" in morning.plan()["runs"][0]["notes"][0]
+
+
+def test_a_follower_gets_each_day_once_it_is_passed_on_as_advised(morning: Morning) -> None:
+    morning.put("root", "jobs/mail", task=PLAIN, params=DATED, after={"job": "pay"})
+    morning.bad_nights(2)
+    assert "`after.params`" in morning.plan()["leftOut"][0]["reason"]["text"]
+    morning.follower("mail", "pay")
+    morning.repair()
+    assert morning.rounds() == [["pay 2"], ["mail 2"], ["pay 3"], ["mail 3"]]
+
+
+@pytest.mark.parametrize("change", [DATED | {"batch": {"default": "50"}}, {"date": DATED["day"]}])
+def test_a_day_that_succeeded_with_changed_parameters_is_left_out(morning: Morning, change: dict[str, Any]) -> None:
+    region = {"region": {"default": "us"}}
+    job = {"task": PLAIN, "schedule": {"cron": "0 0 * * *", "params": {"region": "eu"}}}
+    morning.put("root", "jobs/pay", params=DATED | region | {"batch": {"default": "100"}}, **job)
+    morning.bad_nights(2)
+    morning.put("root", "jobs/pay", params=change | region, **job)
+    day = {next(iter(change)): "2027-03-03"}
+    morning.given(morning.start("pay", **day))
+    assert morning.left_out() == []
+    shown = morning.plan()["runs"]
+
+    morning.given(morning.start("pay", region="eu", **day))
+    (left,) = morning.plan()["leftOut"]
+    assert left["reason"]["text"].startswith("pay#4 succeeded for the same dates")
+    morning.repair(shown)
+    assert morning.rounds() == [["pay 2"]]
+
+
+def test_a_call_with_an_unknown_outcome_keeps_its_id(morning: Morning) -> None:
+    call = {"http": {"url": "https://shop.example/pay"}}
+    morning.daily("pay", task=call)
+    morning.bad_nights(1)
+    fail_a_night(morning, Reason.TIMEOUT, "timed out")
+    retried = fail_a_night(morning, Reason.EXIT_CODE, f"HTTP 504. {MAY_GO_ON}")
+    morning.do("ann", "POST", f"tasks/{retried}/retry")
+    morning.work(ok=False)
+    morning.daily("pay", task=call | {"timeout": 20})
+
+    assert ["same Dts-Task-Id" in work["notes"][0] for work in morning.plan()["runs"]] == [False, True, True]
+    morning.repair()
+    assert morning.rounds() == [["pay 2"], ["pay 3"], ["pay 4"]]
+    assert len(morning.runs_of("pay")) == 4
+
+
+def test_the_plan_says_that_a_run_which_timed_out_may_be_done(morning: Morning) -> None:
+    fail_a_night(morning, Reason.TIMEOUT, "timed out")
+    assert "check whether its work is done" in morning.plan()["runs"][0]["notes"][0]
+
+
+def fail_a_night(morning: Morning, why: Reason, error: str) -> str:
+    morning.scan()
+    (task_id,) = morning.backend.ready()
+    morning.backend.assign(task_id)
+    attempt = Attempt(task_id, 1, "agent-1", BOOT)
+    morning.store.start([attempt], "agent-1", BOOT)
+    morning.backend.ends(attempt, failure(why, error), "")
+    return task_id

@@ -1,0 +1,79 @@
+"""Finds a run that has done a failed day with other values, because the job was changed. Internal."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cache
+
+from common.domain.errors import Rejected
+from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.chains import Params
+from stage5_ops.automation.repairs.documents import RepairReason
+from stage5_ops.automation.repairs.reasons import reason
+from stage5_ops.automation.repairs.store import Item
+from stage5_ops.base.work import DATE
+
+SEARCHED_REVISIONS = 5
+
+
+class ChangedParams:
+    """Reads each job once, so use it for one call. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._jobs = JobStore(store)
+        self._work = OpenWorkStore(store)
+        self._revisions = cache(lambda job_id: list(self._read_revisions(job_id)))
+        self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
+
+    def obstacle(self, item: Item) -> RepairReason | None:
+        """Return why it must not run, if such a run has succeeded or is unfinished."""
+        if item.revision < 2 or not _dates(item.params):
+            return None
+        others = []
+        for revision in self._revisions(item.job_id):
+            with suppress(Rejected):
+                values = self._values(item, revision)
+                if values != item.params and sorted(_dates(values).values()) == sorted(_dates(item.params).values()):
+                    others.append((values, 0))
+        for state in self._work.of_planned(item.job_id, others):
+            if done := state["doneBy"]:
+                return reason("done-changed", done["name"])
+            if running := state["running"]:
+                return reason("running", running["name"])
+        return None
+
+    def _read_revisions(self, job_id: str) -> Iterator[Revision]:
+        if job := self._jobs.get(job_id):
+            with suppress(Rejected):
+                yield job.current
+                for number in range(job.revision - 1, job.revision - SEARCHED_REVISIONS, -1):
+                    if earlier := self._jobs.earlier(job, number):
+                        yield earlier.current
+
+    def _values(self, item: Item, revision: Revision) -> Params:
+        """Return the values of its work in this revision. Dates stay, and so does what was chosen, like a region."""
+        declared = revision.job.params
+        chosen = self._chosen(item, revision)
+        dates = _dates(item.params)
+        params = {name: item.params.get(name, value) for name, value in chosen.items()} | dates
+        # A renamed date keeps its value.
+        added = [name for name in declared if declared[name].type == "date" and name not in dates]
+        removed = [day for name, day in dates.items() if name not in declared]
+        params |= zip(added, removed, strict=False)
+        known = {name: value for name, value in params.items() if name in declared}
+        run = build_run(revision, RunRequest(item.job_id, "", to_seconds(item.planned_at), known)).job_run
+        return run.params if run else {}
+
+    def _chosen(self, item: Item, revision: Revision) -> Params:
+        """Return the parameters that its schedule or leader sets; all if that is gone."""
+        stored = self._schedule(item.schedule)
+        if stored and stored.schedule.job == item.job_id:
+            return stored.schedule.params
+        return revision.job.after.params if stored and revision.job.after else item.params
+
+
+def _dates(params: Params) -> dict[str, str]:
+    return {name: value for name, value in params.items() if DATE.fullmatch(str(value))}
