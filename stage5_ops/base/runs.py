@@ -5,7 +5,7 @@ Quick commands import this, so it loads neither pydantic nor redis. stage5_ops.h
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Annotated, Any, Literal, NotRequired, Self, TypedDict
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Self, TypedDict
 
 from common.domain.status import Status
 from common.features.stage5.jobs.approval_reports import waits_for_approval
@@ -37,7 +37,7 @@ class BriefRunDocument(RunId, TypedDict):
     finishedAt: str | None
     manualWaits: list[ManualWait]
     retried: Annotated[bool, ApiField(default=False)]
-    fromStep: NotRequired[bool]
+    fromStep: Annotated[bool, ApiField(default=False)]
     """Whether it ran again from a step, so that its duration is not that of the whole job."""
     deleted: bool
     late: Annotated[bool, ApiField(default=False)]
@@ -185,7 +185,7 @@ class Run:
 
     def brief(self) -> BriefRunDocument:
         """Return it as REST and RPC send it in the list of jobs."""
-        brief: BriefRunDocument = {
+        return {
             **self.ref.document(),
             "jobId": self.job_id or None,
             "number": self.number or None,
@@ -196,13 +196,11 @@ class Run:
             "finishedAt": self.finished_at or None,
             "manualWaits": list(self.manual_waits),
             "retried": self.retried,
+            "fromStep": self.from_step,
             "deleted": self.deleted,
             "late": self.late,
             "warnings": warning_documents(self.warnings),
         }
-        if self.from_step:
-            brief["fromStep"] = True
-        return brief
 
     def document(self) -> RunDocument:
         """Return it as REST and RPC send it for one job."""

@@ -55,4 +55,4 @@ def test_results_come_from_the_archive_and_outlast_the_old_run(
         assert copy
         assert artifacts.read(copy, 1, 0, 3) == b"csv"
         assert "the result of extract in etl#1 is gone" in office.why_not(old, "load")
-        assert [run.get("fromStep") for run in office.get("jobs/etl/runs")["runs"]] == [True, True, True, None]
+        assert [run.get("fromStep") for run in office.get("jobs/etl/runs")["runs"]] == [True, True, True, False]
