@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from common.domain.status import Status
+from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.steps import step_name
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
@@ -18,6 +20,9 @@ def describe(store: TaskStore, rerun: Rerun) -> RerunPlan:
     jobs = JobStore(store)
     followers = list(paths_from(rerun.revision.job_id, lambda job_id: _after_success(jobs, job_id)))
     warnings = list(_warnings(rerun))
+    if partly_done := _partly_done(store, rerun):
+        english = "parts of {} have succeeded in {}, and run again. A retry would repeat only what has failed"
+        warnings.append(phrase("rerun.partly-done", english, listed(partly_done), rerun.old.name))
     if followers:
         english = "its success starts these jobs, even if they have run after {} already: {}"
         warnings.append(phrase("rerun.followers", english, rerun.old.name, listed(followers)))
@@ -31,6 +36,21 @@ def describe(store: TaskStore, rerun: Rerun) -> RerunPlan:
         followers=followers,
         warnings=warnings,
     )
+
+
+def _partly_done(store: TaskStore, rerun: Rerun) -> list[str]:
+    """Return the failed steps that run again although some of their shards, items or child steps have succeeded."""
+    tasks = store.members(rerun.old.stored)
+    undone = {step_name(task.name) for task in tasks if task.status is not Status.SUCCESS}
+    again = undone.intersection(rerun.runs)
+    return sorted({step for task in tasks if (step := step_name(task.name)) in again and _has_success(store, task)})
+
+
+def _has_success(store: TaskStore, task: WorkflowTaskState) -> bool:
+    if task.status is Status.SUCCESS:
+        return True
+    child = store.workflows([task.child])[0] if task.child else None
+    return child is not None and any(_has_success(store, inner) for inner in store.members(child))
 
 
 def _after_success(jobs: JobStore, job_id: str) -> list[str]:

@@ -64,7 +64,7 @@ def run_job(visit: PageRequest) -> Response:
         return _show(visit, job, form, 422)
     request_id = _request_id(visit, form)
     try:
-        if question := _ask_first(visit, job["jobId"], form, request_id):
+        if question := _ask_first(visit, job, form, request_id):
             return question
         started = retry_once(lambda: jobs_of(visit).run_job(job["jobId"], form.values, visit.by, request_id))
     except Unavailable as error:
@@ -75,12 +75,13 @@ def run_job(visit: PageRequest) -> Response:
     return _after_start(visit, job, form, started)
 
 
-def _ask_first(visit: PageRequest, job_id: str, form: RunForm, request_id: str) -> Response | None:
+def _ask_first(visit: PageRequest, job: JobDocument, form: RunForm, request_id: str) -> Response | None:
+    job_id = job["jobId"]
     state = None
     # Task-managers of an earlier version know no work.
     with suppress(UnknownMethod):
         state = StoreFormWork.on(visit.context.service).work_of_values(job_id, form.values, request_id)
-    return ask_before_work(visit, state, f"/jobs/{job_id}")
+    return ask_before_work(visit, state, f"/jobs/{job_id}", has_steps=bool(job.get("workflow")))
 
 
 def _request_id(visit: PageRequest, form: RunForm) -> str:

@@ -11,6 +11,7 @@ from flask import Response, request
 
 from common.domain.errors import UnknownMethod
 from common.service import stage5
+from common.text.phrases import phrase
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.base.runs import RunRef
@@ -59,10 +60,15 @@ def _repeated_steps(visit: PageRequest, run: RunRef) -> list[str]:
     return [warning for check in checks for warning in check["warnings"]]
 
 
-def ask_before_work(visit: PageRequest, state: WorkState | None, back: str) -> Response | None:
+def ask_before_work(
+    visit: PageRequest, state: WorkState | None, back: str, *, has_steps: bool = False
+) -> Response | None:
     """Ask before a new run of this work. Work without a date is meant to be repeated, except during its repair."""
     if not state or is_confirmed():
         return None
+    if has_steps and state["dated"] and state["open"]:
+        english = "a new run also repeats the steps that succeeded in this day's failed run; a retry of that does not"
+        return _question(visit, state, back, [phrase("rerun.all-steps", english)])
     repeats = needs_no_retry(state) if state["dated"] else state["open"] and state["running"]
     return _question(visit, state, back) if repeats else None
 

@@ -294,6 +294,28 @@ def test_a_step_whose_job_has_run_alone_is_not_repeated(morning: Morning, kind: 
     assert morning.rounds() == []
 
 
+def test_a_new_run_warns_of_the_steps_that_it_repeats(morning: Morning) -> None:
+    morning.put(
+        "root", "jobs/pay", params=DATED, workflow={"tasks": {"pay": PLAIN, "mail": PLAIN | {"needs": ["pay"]}}}
+    )
+    morning.daily("close", workflow={"tasks": {"all": {"job": "pay", "params": {"day": {"from": "day"}}}}})
+    morning.scan()
+    morning.work()
+    morning.work(ok=False)
+    morning.step()
+    (work,) = morning.plan()["runs"]
+
+    plan = morning.do("ann", "POST", f"workflows/{work['run']['workflowId']}/reruns/plan", steps=["all"])
+    assert any(warning.startswith("parts of all have succeeded") for warning in plan["warnings"])
+
+    browser = morning.browser("ann")
+    assert (
+        "also repeats the steps"
+        in browser.post("/jobs/close/run", revision="1", **{"param-day": work["params"]["day"]}).text
+    )
+    assert morning.rounds() == []
+
+
 def test_the_plan_names_the_day_of_a_follower_that_counts_by_itself(morning: Morning) -> None:
     morning.daily("pay")
     morning.put("root", "jobs/mail", task=PLAIN, params=DATED, after={"job": "pay"})
