@@ -1,5 +1,6 @@
 """What `dts retry` asks a server of stage 5: the order of runs, their obstacles, and repeated work. Internal."""
 
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -8,7 +9,7 @@ from common.domain.batches import batches
 from common.domain.errors import DtsError
 from common.domain.status import Answer
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.task_actions import Outcome
+from dts_tools.cli.task_actions import Outcome, first_names
 from dts_tools.output.console import print_note
 
 if TYPE_CHECKING:
@@ -23,23 +24,53 @@ def oldest_first(connection: TaskConnection, workflow_ids: Sequence[str]) -> lis
     return list(dict.fromkeys([*ordered, *workflow_ids]))
 
 
-def explain_outcomes(connection: TaskConnection, outcomes: Sequence[Outcome], *, as_json: bool) -> list[Outcome]:
-    """Warn of repeated work, and return the outcomes with the obstacles of the runs that can't start."""
-    waiting = [run for run in outcomes if run.answer.done or run.answer is Answer.STALE_STATE]
-    tasks = _checks(connection, "taskIds", [run.id for run in waiting if not run.is_workflow])
-    workflows = _checks(connection, "workflowIds", [run.id for run in waiting if run.is_workflow])
-    explained = []
-    warnings = []
-    for run in outcomes:
-        check = (workflows if run.is_workflow else tasks).get(run.id)
-        if check and run.answer.done:
-            warnings += check["warnings"]
-        if check and check["obstacle"] and as_json and not run.is_workflow:
-            warnings.append(f"{run.id}: {check['obstacle']}")
-        explained.append(_with_obstacle(run, check["obstacle"]) if check and check["obstacle"] else run)
-    for warning in dict.fromkeys(warnings):
-        print_note(f"Warning: {warning}.")
-    return explained
+class RetryChecks:
+    """The checks of one command."""
+
+    def __init__(self, connection: TaskConnection) -> None:
+        self._connection = connection
+        self._before: dict[tuple[bool, str], RetryCheck] = {}
+
+    def before_retry(self, ids: Sequence[str], *, workflows: bool = False) -> None:
+        """Read the warnings: once a short run has succeeded, nothing shows that it has repeated work."""
+        for run_id, check in _checks(self._connection, "workflowIds" if workflows else "taskIds", ids).items():
+            self._before[workflows, run_id] = check
+
+    def explain(self, outcomes: Sequence[Outcome], *, as_json: bool) -> list[Outcome]:
+        """Warn of repeated work, and return the outcomes with the obstacles of the runs that can't start."""
+        waiting = [run for run in outcomes if run.answer.done or run.answer is Answer.STALE_STATE]
+        tasks = _checks(self._connection, "taskIds", [run.id for run in waiting if not run.is_workflow])
+        workflows = _checks(self._connection, "workflowIds", [run.id for run in waiting if run.is_workflow])
+        explained = []
+        warnings = []
+        starting = Counter[str]()
+        # Programs match the answers to their arguments by position.
+        for run in outcomes if as_json else _in_order(outcomes, list(tasks)):
+            before = self._before.get((run.is_workflow, run.id))
+            check = (workflows if run.is_workflow else tasks).get(run.id, before)
+            if check and run.answer.done:
+                warnings += (before and before["warnings"]) or check["warnings"]
+            if check and run.answer is Answer.OK and check["jobId"] and not check["obstacle"]:
+                starting[check["jobId"]] += 1
+            if check and check["obstacle"] and as_json and not run.is_workflow:
+                warnings.append(f"{run.id}: {check['obstacle']}")
+            explained.append(_with_obstacle(run, check["obstacle"]) if check and check["obstacle"] else run)
+        for warning in dict.fromkeys(warnings):
+            print_note(f"Warning: {warning}.")
+        if jobs := [job_id for job_id, count in starting.items() if count > 1]:
+            print_note(
+                f"The runs of {first_names(jobs)} may run together. "
+                "`dts retry --open` repairs a job's open work one by one, unless its schedule allows overlap."
+            )
+        return explained
+
+
+def _in_order(outcomes: Sequence[Outcome], task_ids: Sequence[str]) -> list[Outcome]:
+    """Put the outcomes of these tasks into their order. The others keep their places."""
+    rank = {task_id: at for at, task_id in enumerate(task_ids)}
+    moving = {at: run for at, run in enumerate(outcomes) if not run.is_workflow and run.id in rank}
+    moved = dict(zip(moving, sorted(moving.values(), key=lambda run: rank[run.id]), strict=True))
+    return [moved.get(at, run) for at, run in enumerate(outcomes)]
 
 
 def _with_obstacle(run: Outcome, obstacle: str) -> Outcome:

@@ -26,6 +26,7 @@ from dts_tools.output.console import one_line, print_note
 
 SEARCHED, LISTED = 50, 5
 """How many of the newest runs are read to find candidates, and how many candidates an error lists."""
+_OPEN_WORK = "/api/v1/open-work"
 
 
 class FoundRun(NamedTuple):
@@ -85,7 +86,14 @@ def run_to_change(connection: TaskConnection, text: str) -> FoundRun:
         raise _unknown(connection, text, kind)
     newest = f"Its newest, {runs[0].number or runs[0].id}, is {runs[0].status}, and no other recent one fits"
     choice = f"Name one of them:{_listed(fitting)}" if (fitting := _fitting(runs)) else newest
+    if fitting and kind != "task" and _is_plain_retry() and connection.api and connection.api.exists(_OPEN_WORK):
+        choice = f"`dts retry --open {text}` repairs its open work, oldest first. {choice}"
     raise NotFound(f"{text} is the name of a {kind}, which can have many runs. {choice}")
+
+
+def _is_plain_retry() -> bool:
+    ctx = click.get_current_context()
+    return ctx.command.name == "retry" and not (only_workflows() or ctx.params.get("from_steps"))
 
 
 def exact_run(connection: TaskConnection, text: str) -> FoundRun | None:

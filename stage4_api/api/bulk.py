@@ -29,7 +29,7 @@ from stage4_api.api.problems import (
     task_not_found,
 )
 from stage4_api.api.requests import json_body
-from stage4_api.api.retry_notes import retry_notes
+from stage4_api.api.retry_notes import RetryNotes
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
 from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_key, with_task_id
 
@@ -82,6 +82,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
     notes: dict[str, dict[str, Any]] = {}
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
+        retry_notes = RetryNotes(context, ids)
         # Only a request with task ids counts as an admin's. A filter names no run, even if it matches only one
         # (docs/security.md).
         names_tasks = "task_ids" in request.body.model_fields_set
@@ -93,7 +94,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
                 sent_ids = [*ids, *ids]
             answers = context.service.retry(sent_ids, request.by)[: len(ids)]
         log_outcomes("retried", request, zip(answers, ids, strict=True))
-        notes.update(retry_notes(context, _ids_with_answer(ids, answers, Answer.OK)))
+        notes.update(retry_notes.after_retry(_ids_with_answer(ids, answers, Answer.OK)))
         # STALE_STATE usually means that the task has not ended. If it has, `result` gives another reason.
         if refused := _ids_with_answer(ids, answers, Answer.STALE_STATE):
             # The other retries are stored, so this must not fail the request.

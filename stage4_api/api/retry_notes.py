@@ -11,13 +11,21 @@ from common.service import stage5
 from stage4_api.api.routes import Context
 
 
-def retry_notes(context: Context, ids: Sequence[str], *, workflows: bool = False) -> dict[str, dict[str, Any]]:
-    """Return the fields for the answer about each retried run: why it waits (`warning`), and its `warnings`."""
-    notes: dict[str, dict[str, Any]] = {run_id: {} for run_id in ids}
-    for check in _checks(context, ids, workflows=workflows):
-        obstacle = {"warning": check["obstacle"]} if check["obstacle"] else {}
-        notes[check["id"]] = with_warnings(obstacle, check["warnings"])
-    return notes
+class RetryNotes:
+    """Create it before the retry: once a short run has succeeded, nothing shows that it has repeated work."""
+
+    def __init__(self, context: Context, ids: Sequence[str], *, workflows: bool = False) -> None:
+        self._context = context
+        self._workflows = workflows
+        self._warnings = {check["id"]: check["warnings"] for check in _checks(context, ids, workflows=workflows)}
+
+    def after_retry(self, ids: Sequence[str]) -> dict[str, dict[str, Any]]:
+        """Return the fields for the answer about each run: why it waits (`warning`), and its `warnings`."""
+        notes: dict[str, dict[str, Any]] = {run_id: with_warnings({}, self._warnings.get(run_id, [])) for run_id in ids}
+        for check in _checks(self._context, ids, workflows=self._workflows):
+            obstacle = {"warning": check["obstacle"]} if check["obstacle"] else {}
+            notes[check["id"]] = with_warnings(obstacle, self._warnings.get(check["id"]) or check["warnings"])
+        return notes
 
 
 def with_done_by(context: Context, run: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -36,5 +44,5 @@ def _checks(context: Context, ids: Sequence[str], *, workflows: bool) -> list[Re
     try:
         return operations.check_workflows(ids) if workflows else operations.check_tasks(ids)
     except DtsError:
-        # Runners may not ask, and older task-managers can't answer. Neither must fail a retry that is stored.
+        # Runners may not ask, and older task-managers can't answer. Neither must fail a retry.
         return []

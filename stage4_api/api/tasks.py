@@ -35,7 +35,7 @@ from stage4_api.api.problems import (
     Problem,
     task_not_found,
 )
-from stage4_api.api.retry_notes import retry_notes, with_done_by
+from stage4_api.api.retry_notes import RetryNotes, with_done_by
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
 
 log = logging.getLogger("dts.api.tasks")
@@ -96,9 +96,10 @@ def cancel_task(context: Context, request: Request) -> Reply:
 def retry_task(context: Context, request: Request) -> Reply:
     """Run a FAILED or CANCELLED task again, with all its retries."""
     task_id = request.path["taskId"]
+    retry_notes = RetryNotes(context, [task_id])
     (answer,) = context.service.retry([task_id], request.by)
     log_outcomes("retried", request, [(answer, task_id)])
-    notes = retry_notes(context, [task_id])[task_id]
+    notes = retry_notes.after_retry([task_id])[task_id]
     if answer is Answer.STALE_STATE and "warning" in notes:
         raise REFUSED["retry", answer].problem(f"it has not ended yet; {notes['warning']}", taskId=task_id)
     return Reply({**retry_response(task_id, answer), **notes})

@@ -30,7 +30,7 @@ from stage4_api.api.problems import (
     Problem,
 )
 from stage4_api.api.requests import json_body
-from stage4_api.api.retry_notes import retry_notes, with_done_by
+from stage4_api.api.retry_notes import RetryNotes, with_done_by
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
 
 
@@ -171,6 +171,7 @@ def retry_workflow(context: Context, request: Request) -> Reply:
             raise _workflow_not_found(workflow_id)
         location = {"Location": f"/api/v1/workflows/{new_id}"}
         return Reply({"workflowId": new_id, "status": Status.PENDING}, 201, location)
+    retry_notes = RetryNotes(context, [workflow_id], workflows=True)
     answer = context.service.retry_workflow(workflow_id, request.by)
     if answer is Answer.NOT_FOUND:
         raise _workflow_not_found(workflow_id)
@@ -186,7 +187,7 @@ def retry_workflow(context: Context, request: Request) -> Reply:
     except Unavailable:
         # The retry is stored, so the answer must not be "nothing was done".
         status = Status.PENDING
-    notes = retry_notes(context, [workflow_id], workflows=True)[workflow_id]
+    notes = retry_notes.after_retry([workflow_id])[workflow_id]
     return Reply({"workflowId": workflow_id, "status": status, **notes})
 
 

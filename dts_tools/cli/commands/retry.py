@@ -68,7 +68,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
     unless a step with `onEach: {reached: STEP}` has rolled it back.
 
     Of several tasks, only as many are retried as leave a quarter of the queue free.
-    The tasks of one workflow are never split. Several runs of one job go oldest first.
+    The tasks of one workflow are never split. Several runs of one job go oldest first, but may run together.
 
     A task keeps the files that it was submitted with. With --include, it gets these files instead, and so does the rest
     of its workflow. That also works for waiting tasks, which keep their time. It is refused for runs of jobs.
@@ -90,7 +90,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
     """
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.following import attempts_so_far, follow_run
-    from dts_tools.cli.retry_checks import explain_outcomes, oldest_first
+    from dts_tools.cli.retry_checks import oldest_first
     from dts_tools.cli.run_names import FoundRun, run_to_change
 
     machine, as_json = options["machine"], options["as_json"]
@@ -111,7 +111,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
         changed = change_runs(connection, task_ids, request.tasks, request.workflow, partial(oldest_first, connection))
         outcomes = list(changed)
         if not (machine or options["everything"] or options["include"]):
-            outcomes = explain_outcomes(connection, outcomes, as_json=as_json)
+            outcomes = request.checks.explain(outcomes, as_json=as_json)
         code: int = print_outcomes(outcomes, as_json=as_json, waits=wait)
         for run in (run for run in outcomes if not run.code):
             if wait:
@@ -128,13 +128,14 @@ def _repair_if_asked(ctx: click.Context, names: Sequence[str], options: Mapping[
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.open_retry import retry_open
 
-    given = {name for name, value in options.items() if value not in (None, False, ())} - {"as_json", "redis_url"}
-    own = {"open", "one_at_a_time"} if options["from_steps"] else {"open", "one_at_a_time", "yes"}
-    if given & own and (given - own or "open" not in given):
-        raise click.UsageError(
-            "--one-at-a-time and --yes need --open, which can't be combined with other ways to retry."
-        )
+    if options["one_at_a_time"] and not options["open"]:
+        raise click.UsageError("--one-at-a-time needs --open.")
+    if options["yes"] and not (options["open"] or options["from_steps"]):
+        raise click.UsageError("--yes needs --open or --from. Other retries don't ask.")
     if options["open"]:
+        ways = {"from_steps": "--from", "everything": "--all", "machine": "--machine", "include": "--include"}
+        if other := next((flag for name, flag in ways.items() if options[name]), None):
+            raise click.UsageError(f"--open can't be combined with {other}. Name runs instead of --open.")
         with open_tasks(ctx, options["redis_url"]) as connection:
             ctx.exit(retry_open(connection, names, options, wait=wait))
     if not names:
@@ -145,6 +146,9 @@ class _Retry:
     """The requests of one command."""
 
     def __init__(self, connection: "TaskConnection", options: Mapping[str, Any]) -> None:
+        from dts_tools.cli.retry_checks import RetryChecks
+
+        self.checks = RetryChecks(connection)
         self._connection, self._options, self._include = connection, options, options["include"]
         self.reasons, self.meanings = dict[str, str](), dict(_RETRIED)
 
@@ -159,12 +163,16 @@ class _Retry:
             return retry_with_files(self._connection, workflow_id, self._include)
         if machine := self._options["machine"]:
             return retry_on_machine(self._connection, workflow_id, machine)
-        return (repeat if self._options["everything"] else retry_failed)(self._connection, workflow_id)
+        if self._options["everything"]:
+            return repeat(self._connection, workflow_id)
+        self.checks.before_retry([workflow_id], workflows=True)
+        return retry_failed(self._connection, workflow_id)
 
     def _retry(self, connection: "TaskConnection", task_ids: Sequence[str]) -> Sequence["Answer"]:
         from dts_tools.cli.revision_notes import old_code_notes, progress_notes, retry_warnings, revision_notes
 
         afresh = progress_notes(connection, task_ids=task_ids)
+        self.checks.before_retry(task_ids)
         answers = connection.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
         self.reasons.update(_held_back(connection, early, alone=len(task_ids) == 1))

@@ -1,6 +1,8 @@
 """The page that shows a rerun before it starts, and the advice on the page of a failed run. Internal."""
 
+from collections.abc import Sequence
 from contextlib import suppress
+from typing import NamedTuple
 from uuid import uuid4
 
 from flask import Response, request
@@ -14,10 +16,18 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.open_work.console.questions import retry_warnings
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.reruns.operations import Reruns
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+
+
+class Advice(NamedTuple):
+    """`way` is `retry`, `again` or `step`, or '' if none is advisable."""
+
+    way: str = ""
+    warnings: Sequence[str] = ()
 
 
 def show_rerun(visit: PageRequest) -> Response:
@@ -40,20 +50,23 @@ def start_rerun(visit: PageRequest) -> Response:
     return visit.then(f"/workflows/{started['workflowId']}", FlashMessage("rerun.started"))
 
 
-def recommended_way(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> str:
-    """Return `retry`, `again` or `step` for a failed run of a job, or '' if none is advisable."""
+def retry_advice(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> Advice:
+    """Return how to go on after a failed run of a job."""
     origin = run.get("job")
     if not origin:
-        return ""
+        return Advice()
     with suppress(DtsError):
         states = StoreOpenWork.on(visit.context.service).done_by([Run.of(run).ref.member])
         if any(work["doneBy"] or work["running"] or work["closed"] for work in states.values()):
-            return ""
+            return Advice()
+        if warnings := retry_warnings(visit, Run.of(run).ref):
+            return Advice(warnings=warnings)
         job = StoreJobs.on(visit.context.service).job(origin["jobId"])
         # A retry would not get the change, which is probably the fix.
         if job and job["revision"] != origin["revision"]:
-            return "step" if "steps" in run and not run.get("each") else "again"
-    return "retry"
+            return Advice("step" if "steps" in run and not run.get("each") else "again")
+        return Advice("retry")
+    return Advice()
 
 
 def failed_steps(run: WorkflowDocument) -> list[str]:
@@ -93,4 +106,4 @@ PAGES = [
     PageRoute("GET", "/workflows/<workflow_id>/rerun", role_of(Reruns.plan_rerun), show_rerun),
     PageRoute("POST", "/workflows/<workflow_id>/rerun", role_of(Reruns.rerun), start_rerun),
 ]
-TEMPLATE_GLOBALS = {"recommended_way": recommended_way, "failed_steps": failed_steps}
+TEMPLATE_GLOBALS = {"retry_advice": retry_advice, "failed_steps": failed_steps}

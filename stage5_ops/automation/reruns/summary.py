@@ -61,7 +61,10 @@ def _after_success(jobs: JobStore, job_id: str) -> list[str]:
 def _warnings(rerun: Rerun) -> Iterator[str]:
     old = rerun.old
     if rerun.waived:
-        english = "{} did not succeed in {}, and is waived in your name. Later steps get no output or artifacts from it"
+        english = (
+            "what did not succeed in {1} is waived in your name, and gives later steps no output or artifacts: {0}. "
+            "If the new run succeeds, all the work of {1} counts as done"
+        )
         yield phrase("rerun.waives", english, listed(rerun.waived), old.name)
     if changed := rerun.changed:
         english = "{} was changed since {}, but its old result is reused"

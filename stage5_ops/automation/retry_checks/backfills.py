@@ -30,12 +30,20 @@ def backfill_warnings(
     ids = {turn: turn.run_of(record.schedule_id) for turn in period}
     states = store.run_states(ids.values())
     failed = [turn for turn in period if states[ids[turn]].status in (Status.FAILED, Status.CANCELLED)]
-    settled = _settled(store, [ids[turn] for turn in failed])
+    work = _work(store, [ids[turn] for turn in failed])
+    settled = {run_id for run_id, state in work.items() if state["doneBy"] or state["closed"] or state["running"]}
     warnings: list[str] = []
-    if undone := [turn for turn in failed if ids[turn] not in settled]:
+    undone = [turn for turn in failed if ids[turn] not in settled]
+    # A repair keeps the order of the days, but knows only open work. A cancelled run opens none.
+    owed = [turn for turn in undone if ids[turn] in work and work[ids[turn]]["open"]]
+    advice = []
+    if owed:
+        advice.append((owed, f"--open {work[ids[owed[0]]]['jobId']}"))
+    if rest := [turn for turn in undone if turn not in owed]:
+        advice.append((rest, " ".join(ids[turn] for turn in rest[:NAMED])))
+    for turns, arguments in advice:
         english = "a backfill repeats no failed or cancelled run, so these stay undone: {}. Run `dts retry {}`"
-        run_ids = " ".join(ids[turn] for turn in undone[:NAMED])
-        warnings.append(phrase("backfill-warning.undone", english, _listed(times[turn] for turn in undone), run_ids))
+        warnings.append(phrase("backfill-warning.undone", english, _listed(times[turn] for turn in turns), arguments))
     new = [turn for turn in missing if states[ids[turn]].status is None]
     if others := _other_runs(store, record, new):
         english = "other runs have done or are doing the work of these times, and the backfill does it again: {}"
@@ -44,10 +52,10 @@ def backfill_warnings(
     return warnings
 
 
-def _settled(store: TaskStore, run_ids: Sequence[str]) -> set[str]:
-    """Return those of the failed runs whose work is done, closed, or under way."""
+def _work(store: TaskStore, run_ids: Sequence[str]) -> dict[str, WorkState]:
+    """Return the state of the work of those runs that have any."""
     states = OpenWorkStore(store, scope()).of_runs([RunRef(kind, run_id) for kind in KINDS for run_id in run_ids])
-    return {ref.id for ref, state in states.items() if state["doneBy"] or state["closed"] or state["running"]}
+    return {ref.id: state for ref, state in states.items()}
 
 
 def _other_runs(store: TaskStore, record: StoredSchedule, turns: Sequence[PendingRun]) -> dict[PendingRun, str]:

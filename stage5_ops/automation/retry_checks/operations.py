@@ -15,16 +15,17 @@ from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.retry_checks.backfills import needless_turns
+from stage5_ops.automation.retry_checks.followers import follower_warnings
 from stage5_ops.automation.retry_checks.obstacles import Obstacles
-from stage5_ops.automation.retry_checks.order import workflow_order
+from stage5_ops.automation.retry_checks.order import task_order, workflow_order
 from stage5_ops.base.runs import RunRef
 
 MOST_OBSTACLES = 100
-"""For how many runs of one request the obstacles are looked up. Each takes several round trips."""
+"""For how many runs of one request the obstacles and followers are looked up. Each takes several round trips."""
 
 
 class StoreRetryChecks(Operations):
-    """The results leave out the runs that don't exist."""
+    """The results leave out the runs that don't exist, and have the others in the order for a retry."""
 
     @reads(Role.VIEWER, project=From.TASK)
     def check_tasks(self, task_ids: Sequence[str]) -> list[RetryCheck]:
@@ -35,17 +36,20 @@ class StoreRetryChecks(Operations):
             [RunRef("task", task.task_id) for task in tasks if task.job]
         )
         checks: list[RetryCheck] = []
-        for task in tasks:
+        for at in task_order(tasks):
+            task = tasks[at]
             run = RunRef("workflow", task.workflow) if task.workflow else RunRef("task", task.task_id)
-            check = _check(task.task_id, run, task.job, states.get(RunRef("task", task.task_id)))
+            state = states.get(RunRef("task", task.task_id))
+            check = _check(task.task_id, run, task.job, state)
             if len(checks) < MOST_OBSTACLES:
                 check["obstacle"] = obstacles.failed_need(task) or obstacles.of_task(task)
+                check["warnings"] += follower_warnings(self._store, task.job, state)
             checks.append(check)
         return checks
 
     @reads(Role.VIEWER, project=From.WORKFLOW)
     def check_workflows(self, workflow_ids: Sequence[str]) -> list[RetryCheck]:
-        """Like `check_tasks`. The workflows come in the order in which to retry them."""
+        """Like `check_tasks`."""
         obstacles = Obstacles(self._store)
         states = OpenWorkStore(self._store, scope()).of_runs([RunRef("workflow", run_id) for run_id in workflow_ids])
         ordered = [workflow_ids[at] for at in workflow_order(self._store, workflow_ids)]
@@ -57,6 +61,7 @@ class StoreRetryChecks(Operations):
                 check["obstacle"] = obstacles.of_workflow(run)
                 if not check["warnings"] and (why := repeated_step(self._store, ref)):
                     check["warnings"].append(why)
+                check["warnings"] += follower_warnings(self._store, run.job, states.get(ref))
             checks.append(check)
         return checks
 
@@ -72,7 +77,8 @@ class StoreRetryChecks(Operations):
 
 def _check(checked_id: str, run: RunRef, job: JobRun | None, state: WorkState | None) -> RetryCheck:
     """Return the check of a run or one of its steps, without an obstacle."""
-    check = RetryCheck(id=checked_id, doneBy="", warnings=[], obstacle="")
+    job_id = job.job_id if job and checked_id == run.id else ""
+    check = RetryCheck(id=checked_id, jobId=job_id, doneBy="", warnings=[], obstacle="")
     if not job or not state:
         return check
     if (done := state["doneBy"]) and RunRef.of(done) != run:

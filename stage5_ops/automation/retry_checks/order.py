@@ -16,13 +16,18 @@ Age = tuple[str, float, int]
 
 def retry_in_order(store: TaskStore, task_ids: Sequence[str], by: str) -> list[Answer]:
     """Retry tasks, those of one job oldest first. The answers are in the order of `task_ids`."""
-    ages = {}
-    for at, task in enumerate(store.each(task_ids)):
-        if isinstance(task, Task) and task.job:
-            ages[at] = (task.job.job_id, _planned(task.task_id, task.created_at), task.job.number)
-    order = _oldest_first(len(task_ids), ages)
+    order = task_order(list(store.each(task_ids)))
     answers = dict(zip(order, store.retry([task_ids[at] for at in order], by), strict=True))
     return [answers[at] for at in range(len(task_ids))]
+
+
+def task_order(tasks: Sequence[object]) -> list[int]:
+    """Return the positions of these tasks in the order for a retry. Those that could not be read keep theirs."""
+    ages = {}
+    for at, task in enumerate(tasks):
+        if isinstance(task, Task) and task.job:
+            ages[at] = (task.job.job_id, _planned(task.task_id, task.created_at), task.job.number)
+    return _oldest_first(len(tasks), ages)
 
 
 def workflow_order(store: TaskStore, workflow_ids: Sequence[str]) -> list[int]:

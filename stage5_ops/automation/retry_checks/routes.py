@@ -25,7 +25,7 @@ class RunCheck(ApiModel):
 
 
 class RunChecks(ApiModel):
-    """The tasks, and then the workflows in the order in which to retry them."""
+    """The tasks, and then the workflows, each in the order in which to retry them."""
 
     checks: list[RunCheck]
 

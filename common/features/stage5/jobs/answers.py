@@ -63,6 +63,8 @@ class RetryCheck(TypedDict):
     """What somebody who retries a task or workflow should know. Empty values mean that nothing was found."""
 
     id: str
+    jobId: str
+    """Its job, unless it is only a step."""
     doneBy: str
     """The other run that has done the same work, like settle#4."""
     warnings: list[str]

@@ -49,14 +49,16 @@ def ask_before_retry(visit: PageRequest, run: RunRef) -> Response | None:
         return None
     if needs_no_retry(state):
         return _question(visit, state, run.page)
-    warnings = _repeated_steps(visit, RunRef.parse(state["run"]))
+    warnings = retry_warnings(visit, RunRef.parse(state["run"]))
     return _question(visit, state, run.page, warnings) if warnings else None
 
 
-def _repeated_steps(visit: PageRequest, run: RunRef) -> list[str]:
-    if run.kind != "workflow" or not visit.may("operator"):
+def retry_warnings(visit: PageRequest, run: RunRef) -> list[str]:
+    """Return which work the retry of this run would repeat, also in its steps and followers."""
+    if not visit.may("operator"):
         return []
-    checks = stage5.operations(visit.context.service).check_workflows([run.id])
+    operations = stage5.operations(visit.context.service)
+    checks = operations.check_workflows([run.id]) if run.kind == "workflow" else operations.check_tasks([run.id])
     return [warning for check in checks for warning in check["warnings"]]
 
 

@@ -24,6 +24,7 @@ def test_the_plan_is_shown_first_and_two_clicks_start_one_run(office: Pipelines)
     assert 'id="start"' not in browser.get(f"{path}?from=<lode>").text
     page = browser.get(f"{path}?from=load").text
     assert "is waived in your name" in page
+    assert "all the work of etl#1 counts as done" in page
     form = dict(re.findall(r'name="(from|revision|request)" value="([^"]+)"', page))
 
     assert [browser.post(path, **form).status for _ in range(2)] == [303, 303]
@@ -31,3 +32,17 @@ def test_the_plan_is_shown_first_and_two_clicks_start_one_run(office: Pipelines)
     new, _ = office.runs_of("etl")
     assert "reused from etl#1" in browser.get(f"/workflows/{new}").text
     assert office.browser("bob").post(path, **form | {"request": "other"}).status == 409
+
+
+def test_no_retry_is_recommended_whose_follower_has_done_the_day(office: Pipelines) -> None:
+    params = {"day": {"type": "date", "default": "2026-01-01"}}
+    office.flow("etl", ETL, params=params, schedule={"cron": "0 0 29 2 *", "timezone": "UTC"})
+    office.flow("mail", {"send": {}}, params=params, after={"job": "etl"})
+    old = office.start("etl")
+    office.play(old, "convert")
+    office.play(office.start("mail"))
+
+    page = office.browser("ann").get(f"/workflows/{old}").text
+
+    assert "may repeat the work of mail#1" in page
+    assert 'id="recommended"' not in page

@@ -1,12 +1,14 @@
 """A retry and a backfill say what they do twice, and what they leave undone."""
 
 import re
+from functools import wraps
 from typing import Any
 
 import pytest
 
 from common.domain.result import exit_result
 from common.service.client import Client
+from common.service.store_service import StoreService
 from dts_client.errors import MistakeWarning
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
@@ -81,7 +83,9 @@ def test_a_backfill_names_the_days_that_stay_undone(
 
     assert "No runs were missing" not in said
     assert re.findall(r"2026-01-\d\d", said) == ["2026-01-02"]
-    follow_advice(dts, said)
+    assert "`dts retry --open pay`" in said
+    assert "pay#2" in dts("retry", "--open", "pay").stdout
+    dts("retry", "pay#2")
     assert end(agent, ok=True) == "2026-01-02"
     assert backfill(dts, 1, 3) == "No runs were missing.\n"
 
@@ -159,3 +163,59 @@ def test_a_retry_without_a_machine_says_so(dts: Dts, client: Client) -> None:
     answer = client.http.ask("POST", "/api/v1/tasks/pay.20260101T020000Z/retry")
 
     assert answer["warning"].startswith("no connected machine can run it")
+
+
+@SHAPES
+@pytest.mark.parametrize("by_cli", [False, True])
+def test_a_retry_that_succeeds_at_once_still_warns(
+    dts: Dts, client: Client, agent: FakeAgent, shape: dict[str, Any], by_cli: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    put_job(client, shape)
+    backfill(dts, 1, 1)
+    end(agent, ok=False)
+    client.run_job("pay", {"day": "2026-01-01"})
+    end(agent, ok=True)
+    method = "retry" if "task" in shape else "retry_workflow"
+    retry = getattr(StoreService, method)
+
+    @wraps(retry)
+    def retry_and_succeed(*args: Any, **kwargs: Any) -> Any:
+        answer = retry(*args, **kwargs)
+        end(agent, ok=True)
+        return answer
+
+    monkeypatch.setattr(StoreService, method, retry_and_succeed)
+    if by_cli:
+        assert "done by pay#2" in dts("retry", "pay#1").stderr
+    else:
+        kind = "tasks" if "task" in shape else "workflows"
+        answer = client.http.ask("POST", f"/api/v1/{kind}/pay.20260101T020000Z/retry")
+        assert "done by pay#2" in answer["warnings"][0]
+    assert not agent.takes()
+
+
+@SHAPES
+def test_several_days_are_printed_in_order_with_their_risks(
+    dts: Dts, client: Client, agent: FakeAgent, shape: dict[str, Any]
+) -> None:
+    put_job(client, shape)
+    after = {"job": "pay", "params": {"day": {"from": "day"}}}
+    client.put_job("mail", task=TASK, params={"day": {"type": "date"}}, after=after)
+    for day in (1, 2):
+        backfill(dts, day, day)
+        end(agent, ok=False)
+    client.run_job("mail", {"day": "2026-01-01"})
+    end(agent, ok=True)
+    assert "`dts retry --open pay`" in dts("retry", "pay").stderr
+
+    said = dts("retry", "pay#2", "pay#1").output
+
+    assert said.index("pay.20260101") < said.index("pay.20260102")
+    assert "may repeat the work of mail#1" in said
+    assert "The runs of pay may run together" in said
+
+
+def test_a_usage_error_names_the_mistake(dts: Dts) -> None:
+    assert "--open can't be combined with --from" in dts("retry", "--open", "--from", "b").stderr
+    assert "`dts retry --open pay`" in dts("retry", "--open", "pay#2").stderr
+    assert "--yes needs --open or --from" in dts("retry", "--yes", "pay#2").stderr
