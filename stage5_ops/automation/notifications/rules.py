@@ -182,7 +182,8 @@ class NotificationRules:
         series = None
         if not ancestors:
             series = plan.cached(key, find_series, self._store, end.whole_ref.id, end.whole, self._project_of)
-        schedule = series.id if series and series.schedule and RUN.fullmatch(end.run) else ""
+        started_by = end.whole.job_started_by
+        schedule = series.id if series and series.schedule and series.has_started(end.run, started_by) else ""
         cause = plan.cached(key, cause_fields, self._store, *key) if end.status is Status.FAILED else {}
         receivers = [*end.receivers, *self._added_receivers(end, series, plan)]
         addressed = [
@@ -194,7 +195,7 @@ class NotificationRules:
             position,
             cause_of({**end.data, **cause}),
             to_seconds(at),
-            is_scheduled=bool(schedule) or (branch is not None and is_schedule(end.whole.job_started_by)),
+            is_scheduled=bool(schedule) or (branch is not None and is_schedule(started_by)),
             has_reminders=bool(schedule),
             is_unplanned=branch == self._sorter(end, series).unplanned,
             work=Work.without_dates(end.params),

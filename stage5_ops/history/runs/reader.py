@@ -1,7 +1,7 @@
 """RunReader: reads runs by their job or by reference, from Redis and the archive. Internal."""
 
 import json
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -71,15 +71,21 @@ class RunReader:
         """Return the newest ended run of each job that has one."""
         return [run for page in self._of_jobs(job_ids, RunQuery("ended", RUNS_SHOWN)).values() for run in page.runs]
 
-    def failing(self, job_ids: Sequence[str], stuck: Collection[str]) -> list[str]:
+    def failing(
+        self,
+        job_ids: Sequence[str],
+        stuck: Collection[str],
+        settled: Callable[[Mapping[str, str]], Collection[str]] = lambda _: (),
+    ) -> list[str]:
         """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule started none.
 
         `stuck` has the jobs that a problem holds up. A failure inside the failed run of another of these jobs counts
-        only for that outer job.
+        only for that outer job. `settled` gets the ends of the failed runs by id, and returns those that don't count.
         """
         pages = self._of_jobs(self.suspects(job_ids), RunQuery("ended", RUNS_SHOWN)).items()
         job_of = {run.ref: job for job, page in pages for run in page.runs if run.status is Status.FAILED}
-        failed = {job_of[ref] for ref in self._outermost(job_of)}
+        left_out = settled({run.ref.id: run.finished_at for _, page in pages for run in page.runs if run.ref in job_of})
+        failed = {job_of[ref] for ref in self._outermost(job_of) if ref.id not in left_out}
         failed.update(job for job, page in pages if page.trouble or page.still_missed)
         if held_up := list(set(job_ids).intersection(stuck)):
             newest = zip(held_up, self.newest(held_up, whole=False), strict=True)

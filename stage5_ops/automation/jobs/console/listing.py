@@ -3,6 +3,7 @@
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Literal, TypedDict
 
 from common.features.operations.declarations import Document, From, Operations, reads
@@ -21,6 +22,7 @@ from stage5_ops.automation.jobs.console.list_order import Entry
 from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import brief_documents, has_words
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
+from stage5_ops.automation.open_work.settled import settled_runs
 from stage5_ops.base.machines import Placement, machines_of, placements_of
 from stage5_ops.base.runs import BriefRunDocument, Kind, Run
 from stage5_ops.base.store.schedules import read_histories, read_schedules
@@ -142,7 +144,8 @@ class StoreJobListing(Operations):
     def _job_entries(self, search: str, patterns: Sequence[str] | None) -> list[Entry]:
         words = search.casefold().split()
         jobs = {job.job_id: job for job in self._summaries(patterns) if not words or has_words(job, words)}
-        failing = set(RunReader(self._store, scope()).failing(list(jobs), stage5.STUCK_IDS.target(self._store, "jobs")))
+        stuck = stage5.STUCK_IDS.target(self._store, "jobs")
+        failing = set(RunReader(self._store, scope()).failing(list(jobs), stuck, partial(settled_runs, self._store)))
         scheduled = [job_id for job_id, job in jobs.items() if job.timezone]
         times = read_schedules(self._store, scheduled, StoredSchedule.next, StoredSchedule.paused, strict=False)
         own = dict(zip(scheduled, times, strict=True))

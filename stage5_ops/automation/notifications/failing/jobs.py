@@ -19,11 +19,12 @@ from dts_client.json_types import ApiField
 from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.failing.branches import FAILING, MAIN, is_of_job, is_schedule
-from stage5_ops.automation.notifications.failing.series import Series
+from stage5_ops.automation.notifications.failing.series import Series, own_schedule_id
 from stage5_ops.automation.notifications.failing.sorting import RunSorter
 from stage5_ops.automation.notifications.plan import RECORD
 from stage5_ops.automation.notifications.record import Position, Record
 from stage5_ops.automation.notifications.streaks import RUN
+from stage5_ops.automation.open_work.settled import settled_runs
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.jobs import JobHash, read_job, read_jobs
 from stage5_ops.base.work import Work
@@ -65,7 +66,10 @@ class _Result(NamedTuple):
 
 
 def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[FailingJob]:
-    """Return those of these projects, or of all, by name. Paused ones are left out. Raises Unavailable."""
+    """Return those of these projects, or of all, by name. Raises Unavailable.
+
+    Paused ones are left out, and so are failures whose work was closed or done since.
+    """
     names = Names(store, projects)
     schedules = list(filter(None, store.schedules(names.listed(store.keys.schedules, "zset"))))
     results = dict(_results_of_schedules(store, schedules, names))
@@ -96,10 +100,15 @@ def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[Fail
             _failure(series, branch, lasts.get(branch, _Result()), own.get(branch, Record()), names)
             for branch in sorted({*lasts, *own})
         )
-        found.append(next(filter(None, failures), None))
+        found.extend(failures)
     now = store.now()
     active = [failing for failing in found if failing and not _is_paused(failing.series.schedule, now)]
-    return sorted(active, key=lambda failing: failing.series.id)
+    settled = settled_runs(store, {failing.run_id or failing.run: failing.finished_at for failing in active})
+    first: dict[str, FailingJob] = {}
+    for failing in active:
+        if (failing.run_id or failing.run) not in settled:
+            first.setdefault(failing.series.key(store.keys), failing)
+    return sorted(first.values(), key=lambda failing: failing.series.id)
 
 
 def newest_result(store: TaskStore, series: Series, branch: str, status: Status, before: float) -> Position:
@@ -201,6 +210,8 @@ def _counts_for_job(store: TaskStore, run: Run) -> bool:
     """Return False for a step, a child run, and a run of a schedule that is no part of the job."""
     if scheduled := RUN.fullmatch(run.ref.id):
         return scheduled[1] == run.job_id and not scheduled[3]
+    if own_schedule_id(store, run.job_id, run.started_by) not in ("", run.job_id):
+        return False
     with suppress(CorruptTask):
         if run.ref.kind == "task":
             task = store.get(run.ref.id)

@@ -1,15 +1,12 @@
 """What reminders and `recovered` say about open work, and whose receivers are reminded of it. Internal."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.own_schedule import is_paused
-from stage5_ops.automation.notifications.failing.jobs import FailingJob
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.open_work.model import JobWork, OpenWork, days_of
 from stage5_ops.automation.open_work.store import OpenWorkStore
-from stage5_ops.base.runs import RunRef
-from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 
 MOST_DAYS = 10
 """Of how much work of a job a message names the days."""
@@ -21,20 +18,6 @@ def read_open_work(store: TaskStore, project: str) -> dict[str, JobWork]:
     """Return that of a project, by `Series.owner`. Raises Unavailable."""
     works = OpenWorkStore(store, frozenset([project]))
     return {row["jobId"]: row for row in works.of_jobs(works.job_ids(), SEARCHED)}
-
-
-def without_closed(store: TaskStore, jobs: Sequence[FailingJob]) -> list[FailingJob]:
-    """Leave out each job whose failed run has been closed. Raises Unavailable."""
-    run_ids = [job.run_id or job.run for job in jobs]
-    # A record does not have the kind of its run.
-    refs = [ref for run_id in run_ids for ref in (RunRef("task", run_id), RunRef("workflow", run_id))]
-    try:
-        states = OpenWorkStore(store).of_runs(refs)
-    except ArchiveUnavailable:
-        # A needless row is better than no reminder.
-        return list(jobs)
-    closed = {ref.id for ref, state in states.items() if state["closed"]}
-    return [job for job, run_id in zip(jobs, run_ids, strict=True) if run_id not in closed]
 
 
 def remaining_fields(store: TaskStore, owner: str, project: str) -> dict[str, object]:

@@ -21,12 +21,7 @@ from common.text.timestamps import to_seconds, to_seconds_or_zero
 from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failing.branches import Branches
 from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
-from stage5_ops.automation.notifications.failing.open_work import (
-    open_fields,
-    read_open_work,
-    series_with_work,
-    without_closed,
-)
+from stage5_ops.automation.notifications.failing.open_work import open_fields, read_open_work, series_with_work
 from stage5_ops.automation.notifications.failing.rule import DAY
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.keys import NotificationKeys
@@ -160,7 +155,7 @@ def _find_reminders(
     """Return that of each receiver by `Address.exact`, also if it is not due."""
     reminders: dict[str, Reminder] = {}
     open_work = read_open_work(store, project)
-    for failing in without_closed(store, list(_scheduled(store, frozenset([project])))):
+    for failing in _scheduled(store, frozenset([project])):
         # The note about a later end is still unread.
         if 0 < to_seconds_or_zero(failing.finished_at) - now < DAY:
             continue

@@ -16,6 +16,7 @@ from common.text.formatting import json_object
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import parse_receivers
+from stage5_ops.automation.notifications.failing.branches import is_schedule
 from stage5_ops.automation.notifications.streaks import RUN
 from stage5_ops.base.job_keys import JobKeys
 
@@ -52,6 +53,10 @@ class Series:
         """The name under which its open work is stored."""
         return self.job_id or self.id
 
+    def has_started(self, run_id: str, started_by: str) -> bool:
+        """Return whether one of its runs is for a time of its schedule, also as the new run of a repair."""
+        return bool(RUN.fullmatch(run_id) or (self.schedule and started_by == f"schedule:{self.id}"))
+
     def key(self, keys: Keys) -> str:
         """Return the hash that has its record."""
         return JobKeys(keys).job(self.id) if self.is_job else keys.schedule(self.id)
@@ -73,17 +78,29 @@ class Series:
         return Definition([], {}, trusted=False)
 
 
+def own_schedule_id(store: TaskStore, job_id: str, started_by: str) -> str:
+    """Return the schedule that has started a run, if it runs this job itself; '' for a follower. Raises Unavailable.
+
+    The id of a repair's new run does not name its schedule.
+    """
+    if not is_schedule(started_by):
+        return ""
+    (schedule,) = store.schedules([started_by.removeprefix("schedule:")])
+    return schedule.schedule_id if schedule and Series.of_schedule(schedule).job_id == job_id else ""
+
+
 def find_series(store: TaskStore, run_id: str, run: StoredRun, project_of: Callable[[str], str]) -> Series | None:
     """Return the series of a whole run. Child runs and the runs that tasks submit have none."""
     if run.submitted_by or (isinstance(run, StoredWorkflow) and run.parent):
         return None
     scheduled = RUN.fullmatch(run_id)
-    name = scheduled[1] if scheduled else run.job_id
+    schedule_id = scheduled[1] if scheduled else own_schedule_id(store, run.job_id, run.job_started_by)
+    name = schedule_id or run.job_id
     # The earlier runs of an adopted job stay in `default`.
     if not name or project_of(name) != run.project:
         return None
     (schedule,) = store.schedules([name])
-    if scheduled and schedule:
+    if schedule_id and schedule:
         # Anybody can use the id of a scheduled run. That is no run of the job.
         return Series(name, schedule.owned_by_job and name == run.job_id, schedule)
     if name != run.job_id:

@@ -27,7 +27,6 @@ from stage5_ops.automation.notifications.failing.branches import (
 from stage5_ops.automation.notifications.failing.rule import Others, Result
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.record import Record
-from stage5_ops.automation.notifications.streaks import RUN
 from stage5_ops.base.work import Work
 
 ANY_DAY = date(2000, 1, 1)
@@ -50,7 +49,7 @@ class RunSorter:
     def branch_of(self, run_id: str, started_by: str, params: Mapping[str, object]) -> str:
         if not self._series.is_job:
             return self._series.id
-        if RUN.fullmatch(run_id):
+        if self._series.has_started(run_id, started_by):
             return MAIN
         if is_schedule(started_by):
             return follower_branch(started_by)

@@ -2,13 +2,24 @@
 
 import pytest
 
-from common.domain.result import success
+from common.domain.result import Result, success
 from stage5_ops.automation.notifications.delivery.lines import message_lines
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.automation.repairs.services import Repairer
+from stage5_ops.automation.reruns.operations import Reruns
 from tests.stage5.automation.approvals.conftest import ANN
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.test_branches import PARAMS, FlowSite
-from tests.stage5.automation.notifications.test_failing_jobs import FAILED, OPS, RECOVERED, REMINDED, both_kinds, broken
+from tests.stage5.automation.notifications.test_failing_jobs import (
+    FAILED,
+    HOURLY,
+    OPS,
+    RECOVERED,
+    REMINDED,
+    both_kinds,
+    broken,
+)
 
 
 @pytest.fixture
@@ -41,9 +52,48 @@ def test_closed_work_is_not_reminded_of(site: FlowSite, kind: str) -> None:
     site.job(kind=kind)
     site.scheduled(broken())
     OpenWorkStore(site.store).close("backup", None, "copied by hand", ANN)
-    assert site.reminded() == []
+    assert (site.reminded(), site.failing()) == ([], [])
     site.scheduled(broken())
     assert site.reminded() == REMINDED
+
+
+@pytest.mark.parametrize("name", ["backup", "eu"])
+def test_the_new_run_of_a_repair_counts_for_its_schedule(site: FlowSite, name: str) -> None:
+    def repaired(content: str, result: Result) -> list[tuple[str, str]]:
+        site.job(params=PARAMS, task={"content": content}, schedule=HOURLY if name == "backup" else None)
+        repairs = StoreRepairs(site.store)
+        repairs.start_repair([work["key"] for work in repairs.plan_repair()["runs"]], one_at_a_time=False, by=ANN)
+        Repairer(site.store).step()
+        news = site.end(result)
+        assert site.task(site.last).spec.content == content
+        Repairer(site.store).step()
+        return news
+
+    if name == "backup":
+        site.job(params=PARAMS)
+    else:
+        site.job_with_schedules(name)
+    site.scheduled(broken())
+    assert (repaired("still wrong", broken()), site.failing()) == ([], [name])
+    assert (repaired("right", success()), site.failing(), site.reminded()) == (RECOVERED, [], [])
+
+
+def test_a_run_from_a_step_ends_the_failures(site: FlowSite) -> None:
+    site.job(kind="workflow", params=PARAMS)
+    site.scheduled(broken())
+    Reruns(site.store).rerun(site.task(site.last).workflow, ["dump"], ANN)
+    assert (site.end(success()), site.failing()) == (RECOVERED, [])
+
+
+@both_kinds
+def test_a_job_is_not_failing_if_its_day_was_done_after_the_failure(site: FlowSite, kind: str) -> None:
+    site.job(kind=kind, params=PARAMS)
+    site.scheduled(broken())
+    first = site.last
+    site.by_hand(broken(), day="2027-01-15")
+    site.retried(first, success())
+    assert (site.failing(), site.reminded()) == ([], [])
+    assert (site.by_hand(broken(), day="2027-01-15"), site.failing()) == (FAILED, ["backup"])
 
 
 def test_a_reminder_has_one_row_for_a_job_with_two_schedules_and_one_for_a_follower(site: FlowSite) -> None:

@@ -6,6 +6,7 @@ import re
 import pytest
 from redis import Redis
 
+from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.services import Repairer
 from tests.stage5.automation.jobs.flows.stepped import workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
@@ -155,6 +156,13 @@ def test_a_backfill_leaves_out_a_day_that_ran_by_hand(nights: Nights, browser: B
     assert nights.ready() == ["pay.20260601T020000Z"]
     anyway = browser.post(path, **hidden(browser.get(listing).text), confirmed="yes")
     assert "Runs created: 1." in browser.followed_to_end(anyway).text
+
+
+def test_a_job_whose_work_is_closed_is_not_failing(nights: Nights, browser: Browser) -> None:
+    nights.fail("pay", MONDAY)
+    assert 'id="count-failing">1<' in browser.get("/").text
+    OpenWorkStore(nights.store).close("pay", None, "paid at the bank", "ann")
+    assert 'id="count-failing">0<' in browser.get("/").text
 
 
 def test_a_viewer_sees_open_work_without_its_buttons(nights: Nights, guarded: ConsoleApp, tokens: Tokens) -> None:
