@@ -78,7 +78,7 @@ def _print_plan(plan: Document) -> None:
         print_line("No work is open.")
         print_note(
             "That doesn't cover runs started by hand, cancelled runs, or failures before the upgrade to 0.21. "
-            "`dts list --status FAILED` lists failures."
+            "`dts list --status FAILED` lists failures. Skipped and missed times need `dts schedule backfill`."
         )
 
 

@@ -1,11 +1,13 @@
-"""Finds a run that has done a failed day with other values, because the job was changed. Internal."""
+"""Finds a run that has done a failed day with other values. Internal."""
 
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
 
 from common.domain.errors import Rejected
+from common.domain.status import Status
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
@@ -15,8 +17,10 @@ from stage5_ops.automation.repairs.documents import RepairReason
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.store import Item
 from stage5_ops.base.work import DATE
+from stage5_ops.history.runs.reader import RunReader
 
 SEARCHED_REVISIONS = 5
+SEARCHED_RUNS = 20
 
 
 class ChangedParams:
@@ -26,6 +30,7 @@ class ChangedParams:
         self._jobs = JobStore(store)
         self._work = OpenWorkStore(store)
         self._revisions = cache(lambda job_id: list(self._read_revisions(job_id)))
+        self._runs = cache(lambda job_id: RunReader(store).page(job_id, SEARCHED_RUNS).runs)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
 
     def obstacle(self, item: Item) -> RepairReason | None:
@@ -44,6 +49,16 @@ class ChangedParams:
             if running := state["running"]:
                 return reason("running", running["name"])
         return None
+
+    def notes(self, item: Item) -> Iterator[str]:
+        """Name the successes by hand for its dates. Only a person knows whether their other values matter."""
+        if not (dates := _dates(item.params)):
+            return
+        english = "{} succeeded for the same dates, with other parameters. If that did this work, close it instead."
+        for run in self._runs(item.job_id):
+            is_by_hand = not run.started_by.startswith("schedule:")
+            if run.status is Status.SUCCESS and is_by_hand and _dates(run.params) == dates:
+                yield phrase("repairs.same-dates", english, f"{item.job_id}#{run.number}")
 
     def _read_revisions(self, job_id: str) -> Iterator[Revision]:
         if job := self._jobs.get(job_id):

@@ -150,7 +150,7 @@ class Planner:
         if other := self._repeated(known):
             return reason("repeats", other)
         self._started_by |= {(state["jobId"], state["workId"]): item.job_id for state in known}
-        notes = [*method.notes, *self._other_days(item), *self._other_notes(item)]
+        notes = [*self._changed.notes(item), *method.notes, *self._other_days(item), *self._other_notes(item)]
         planned.append({**work_document(item), "key": item.key, "followers": list(followers), "notes": notes})
         return None
 

@@ -49,6 +49,8 @@ def close(ctx: click.Context, name: str, note: str, as_json: bool) -> None:
     for work in chosen:
         outcome = "Closed" if work["workId"] in answer["closed"] else "No longer open"
         print_note(f"{outcome}: {describe_work(work)}")
+        if running := work["running"]:
+            print_note(f"warning: closing stops no run. To stop this one: dts cancel '{running['name']}'")
 
 
 def _open_work_of(api: "JobApi", job_id: str) -> list["OpenWork"]:

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable
+from common.domain.errors import DtsError, Rejected, Unanswered, Unavailable, UnknownMethod
 from common.domain.status import Answer
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.features.stage5.teams.projects import project_of_name
@@ -150,7 +150,10 @@ def delete(visit: PageRequest) -> Response:
     job = find_job(visit)
     refuse_if_applied(visit, job)
     job_id, revision = job["jobId"], _sent_revision()
-    lost_work = lost_work_warnings(StoreOpenWork.on(visit.context.service).open_work(job_id))
+    lost_work = []
+    # Task-managers of an earlier version know no work.
+    with suppress(UnknownMethod):
+        lost_work = lost_work_warnings(StoreOpenWork.on(visit.context.service).open_work(job_id))
     warnings = visit.warnings(lost_work + job_stop_warnings(job, visit.context.service.schedule(job_id)))
     try:
         answer = retry_once(lambda: jobs_of(visit).delete_job(job_id, visit.by, revision, visit.may("admin")))

@@ -316,6 +316,27 @@ def test_a_new_run_warns_of_the_steps_that_it_repeats(morning: Morning) -> None:
     assert morning.rounds() == []
 
 
+def test_the_plan_names_a_success_by_hand_with_other_parameters(morning: Morning) -> None:
+    morning.put(
+        "root", "jobs/pay", task=PLAIN, params=DATED | {"note": {"optional": True}}, schedule={"cron": "@daily"}
+    )
+    morning.bad_nights(1)
+    morning.do("ann", "POST", "jobs/pay/runs", params=morning.plan()["runs"][0]["params"] | {"note": "by hand"})
+    morning.work()
+    assert morning.plan()["runs"][0]["notes"][0].startswith("pay#2 succeeded for the same dates")
+
+
+def test_a_run_from_a_step_warns_of_the_items_that_it_repeats(morning: Morning) -> None:
+    morning.daily("close", workflow={"tasks": {"pay": PLAIN | {"forEach": ["north", "south"], "atOnce": 1}}})
+    morning.scan()
+    morning.work()
+    morning.work(ok=False)
+    morning.step()
+    (work,) = morning.plan()["runs"]
+    plan = morning.do("ann", "POST", f"workflows/{work['run']['workflowId']}/reruns/plan", steps=["pay"])
+    assert plan["warnings"][0].startswith("parts of pay have succeeded")
+
+
 def test_the_plan_names_the_day_of_a_follower_that_counts_by_itself(morning: Morning) -> None:
     morning.daily("pay")
     morning.put("root", "jobs/mail", task=PLAIN, params=DATED, after={"job": "pay"})
