@@ -11,6 +11,7 @@ from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.open_work.model import OpenWork, WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.chains import Params
 from stage5_ops.automation.repairs.documents import RepairReason
@@ -31,6 +32,7 @@ class ChangedParams:
         self._work = OpenWorkStore(store)
         self._revisions = cache(lambda job_id: list(self._read_revisions(job_id)))
         self._runs = cache(lambda job_id: RunReader(store).page(job_id, SEARCHED_RUNS).runs)
+        self._open_work = cache(self._read_open_work)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
 
     def obstacle(self, item: Item) -> RepairReason | None:
@@ -51,14 +53,44 @@ class ChangedParams:
         return None
 
     def notes(self, item: Item) -> Iterator[str]:
-        """Name the successes by hand for its dates. Only a person knows whether their other values matter."""
+        """Name the runs by hand for its dates. Only a person knows whether they have done its work."""
         if not (dates := _dates(item.params)):
             return
-        english = "{} succeeded for the same dates, with other parameters. If that did this work, close it instead."
         for run in self._runs(item.job_id):
-            is_by_hand = not run.started_by.startswith("schedule:")
-            if run.status is Status.SUCCESS and is_by_hand and _dates(run.params) == dates:
-                yield phrase("repairs.same-dates", english, f"{item.job_id}#{run.number}")
+            if run.started_by.startswith("schedule:") or _dates(run.params) != dates:
+                continue
+            name = f"{item.job_id}#{run.number}"
+            if run.status is Status.SUCCESS:
+                english = "{} succeeded for the same dates, with other parameters. If that did this work, close it."
+                yield phrase("repairs.same-dates", english, name)
+            elif run.ref.kind == "workflow" and run.number < item.number and not run.from_step:
+                english = "{} ran earlier for the same dates, and may have done some of the steps. Check it first."
+                yield phrase("repairs.earlier-run", english, name)
+
+    def warnings(self, state: WorkState | None) -> list[str]:
+        """Return what a plan would say about this open work, for somebody who repeats it without a repair."""
+        if not (state and state["open"] and state["dated"]):
+            return []
+        work = self._open_work(state["jobId"]).get(state["workId"])
+        revisions = self._revisions(state["jobId"])
+        if not (work and work["run"] and revisions):
+            return []
+        item = Item(
+            work["jobId"],
+            work["workId"],
+            work["failedAt"],
+            revisions[0].number,
+            as_new_run=False,
+            params=work["params"],
+            planned_at=work["plannedAt"],
+            schedule=work["schedule"],
+            number=work["run"]["number"] or 0,
+        )
+        obstacle = self.obstacle(item)
+        return [obstacle["text"]] if obstacle else list(self.notes(item))
+
+    def _read_open_work(self, job_id: str) -> dict[str, OpenWork]:
+        return {work["workId"]: work for row in self._work.of_jobs([job_id]) for work in row["work"]}
 
     def _read_revisions(self, job_id: str) -> Iterator[Revision]:
         if job := self._jobs.get(job_id):

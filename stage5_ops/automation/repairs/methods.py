@@ -76,7 +76,7 @@ class Methods:
         if task and must_keep_id(self._store, task):
             english = (
                 "The application may have done the work, so the call is retried with the same Dts-Task-Id. "
-                "A new run would get another one."
+                "A new run would get another one, so check the application before you start one."
             )
             return phrase("repairs.same-id", english)
         if cause and cause["reason"] in INTERRUPTED:

@@ -14,6 +14,8 @@ from common.process.tokens import Role
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.starting import TRIES
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.changed_params import ChangedParams
+from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.reruns.copies import Copies, read_copies
 from stage5_ops.automation.reruns.documents import RerunPlan, RerunStarted
 from stage5_ops.automation.reruns.old_run import OldRun, name_of_run
@@ -91,6 +93,9 @@ class Reruns(Operations):
         if done_by not in ("", plan["name"]):
             english = "{} has already done the same work as {}"
             plan["warnings"].append(phrase("rerun.done", english, done_by, plan["name"]))
+        if work and work["partlyDoneBy"]:
+            plan["warnings"].append(reason("partly-done", work["partlyDoneBy"])["text"])
+        plan["warnings"] += ChangedParams(self._store).warnings(work)
         return plan
 
 

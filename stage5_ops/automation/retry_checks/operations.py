@@ -13,6 +13,7 @@ from common.process.tokens import Role
 from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.retry_checks.backfills import needless_turns
 from stage5_ops.automation.retry_checks.followers import follower_warnings
@@ -31,6 +32,7 @@ class StoreRetryChecks(Operations):
     def check_tasks(self, task_ids: Sequence[str]) -> list[RetryCheck]:
         """Return for each task which other run has done its work, and why it can't start."""
         obstacles = Obstacles(self._store)
+        changed = ChangedParams(self._store)
         tasks = [task for task in self._store.each(task_ids) if isinstance(task, Task)]
         states = OpenWorkStore(self._store, scope()).of_runs(
             [RunRef("task", task.task_id) for task in tasks if task.job]
@@ -44,6 +46,7 @@ class StoreRetryChecks(Operations):
             if len(checks) < MOST_OBSTACLES:
                 check["obstacle"] = obstacles.failed_need(task) or obstacles.of_task(task)
                 check["warnings"] += follower_warnings(self._store, task.job, state)
+                check["warnings"] += changed.warnings(state)
             checks.append(check)
         return checks
 
@@ -51,6 +54,7 @@ class StoreRetryChecks(Operations):
     def check_workflows(self, workflow_ids: Sequence[str]) -> list[RetryCheck]:
         """Like `check_tasks`."""
         obstacles = Obstacles(self._store)
+        changed = ChangedParams(self._store)
         states = OpenWorkStore(self._store, scope()).of_runs([RunRef("workflow", run_id) for run_id in workflow_ids])
         ordered = [workflow_ids[at] for at in workflow_order(self._store, workflow_ids)]
         checks: list[RetryCheck] = []
@@ -62,6 +66,7 @@ class StoreRetryChecks(Operations):
                 if not check["warnings"] and (why := repeated_step(self._store, ref)):
                     check["warnings"].append(why)
                 check["warnings"] += follower_warnings(self._store, run.job, states.get(ref))
+                check["warnings"] += changed.warnings(states.get(ref))
             checks.append(check)
         return checks
 

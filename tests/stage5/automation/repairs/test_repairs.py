@@ -14,6 +14,7 @@ from common.domain.status import Answer
 from common.domain.term import Term
 from common.store.base import Limits
 from common.store.tasks import TaskStore
+from common.text.timestamps import from_seconds
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.agents.http.program.messages import MAY_GO_ON
 from stage5_ops.automation.repairs.operations import StoreRepairs
@@ -324,6 +325,27 @@ def test_the_plan_names_a_success_by_hand_with_other_parameters(morning: Morning
     morning.do("ann", "POST", "jobs/pay/runs", params=morning.plan()["runs"][0]["params"] | {"note": "by hand"})
     morning.work()
     assert morning.plan()["runs"][0]["notes"][0].startswith("pay#2 succeeded for the same dates")
+    failed = morning.plan()["runs"][0]["run"]["taskId"]
+    assert "pay#2 succeeded" in morning.browser("ann").post(f"/tasks/{failed}/retry").text
+    assert morning.rounds() == []
+
+
+def test_runs_by_hand_that_did_some_steps_are_named(morning: Morning) -> None:
+    def pay_without_mail() -> None:
+        morning.do("ann", "POST", "jobs/close/runs", params={"day": day})
+        morning.work()
+        morning.work(ok=False)
+
+    morning.daily("close", workflow={"tasks": {"pay": PLAIN, "mail": PLAIN | {"needs": ["pay"]}}})
+    day = from_seconds(morning.store.now() + DAY)[:10]
+    pay_without_mail()
+    morning.bad_nights(1)
+    (work,) = morning.plan(jobs=["close"])["runs"]
+    assert work["notes"][0].startswith("close#1 ran earlier")
+
+    pay_without_mail()
+    plan = morning.do("ann", "POST", f"workflows/{work['run']['workflowId']}/reruns/plan", steps=["pay"])
+    assert plan["warnings"][0].startswith("close#3 has done some of its steps")
 
 
 def test_a_run_from_a_step_warns_of_the_items_that_it_repeats(morning: Morning) -> None:
