@@ -127,6 +127,7 @@ class JobRun(ApiModel):
     """The job that a task or workflow is a run of. Only the server sets it."""
 
     approval: TaskApproval | None = None
+    done_by: str | None = Field(None, description="of a failed run: the run that has done the same work")
     rerun_of: EarlierRun | None = Field(None, description="only in a workflow that runs again from a step")
 
 

@@ -45,7 +45,7 @@ def test_the_grid_follows_revisions_the_archive_and_retries(
     found = cells(browser)
     assert list(found) == ["fetch #2: Failed", "fetch #3: Success", "new #3: Pending", "old #2: Skipped"]
     assert "the disk is full" in browser.get(found["fetch #2: Failed"]).text
-    browser.post(f"/workflows/{run}/retry")
+    browser.post(f"/workflows/{run}/retry", confirmed="yes")
     flows.finish_all()
     assert {label.partition(": ")[2] for label in cells(browser)} == {"Success"}
 

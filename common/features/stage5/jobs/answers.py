@@ -52,7 +52,7 @@ class JobRunDocument(RunOrigin, total=False):
 
     retried: Annotated[bool, ApiField(default=False)]
     """Whether somebody has retried it. Automatic retries don't count."""
-    doneBy: str
+    doneBy: NotRequired[str]
     """Of a failed run that is read alone: the run that has done the same work, like settle#4."""
     approval: ApprovalDocument
     rerunOf: NotRequired[RerunOf]

@@ -11,7 +11,6 @@ from flask import Response, request
 
 from common.domain.errors import UnknownMethod
 from common.service import stage5
-from common.text.phrases import phrase
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.base.runs import RunRef
@@ -69,8 +68,7 @@ def ask_before_work(
     if not state or is_confirmed():
         return None
     if has_steps and state["dated"] and state["open"]:
-        english = "a new run also repeats the steps that succeeded in this day's failed run; a retry of that does not"
-        return _question(visit, state, back, [phrase("rerun.all-steps", english)])
+        return _question(visit, state, back, [visit.words("work.all-steps")])
     repeats = needs_no_retry(state) if state["dated"] else state["open"] and state["running"]
     return _question(visit, state, back) if repeats else None
 

@@ -67,7 +67,7 @@ def from_all_sources(office: Nesting, params: dict[str, Any], given: dict[str, A
     }.items():
         tasks[source] = office.call("ann", "POST", "jobs/take/runs", {"params": values})[1].get("taskId", "")
     form: dict[str, Any] = {f"param-{name}": text for name, text in texts.items()}
-    sent = office.browser("ann").post("/jobs/take/run", revision="1", **form)
+    sent = office.browser("ann").post("/jobs/take/run", revision="1", confirmed="yes", **form)
     tasks["form"] = sent.headers.get("Location", "").rpartition("/")[2]
     return {
         source: office.get(f"tasks/{task}")["job"]["params"] if office.runs(task) else REFUSED
