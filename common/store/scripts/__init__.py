@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -192,7 +193,10 @@ class Scripts:
                 "EVALSHA", script.sha, len(all_keys), *all_keys, *all_args, after=after, meanwhile=meanwhile
             )
         except NoScriptError:
-            return script(keys=all_keys, args=all_args)
+            with suppress(NoScriptError):
+                return script(keys=all_keys, args=all_args)
+            # Somebody has flushed the scripts between the load and the call.
+            return self._direct.execute_command("EVAL", script.script, len(all_keys), *all_keys, *all_args)
         except UnicodeEncodeError:
             # Somebody stored bytes that are not UTF-8, and hiredis takes them only as bytes.
             return script(keys=list(map(as_bytes, all_keys)), args=list(map(_text_as_bytes, all_args)))

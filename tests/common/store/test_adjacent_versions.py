@@ -1,5 +1,6 @@
 """Adjacent versions can share a store: the older one ignores and keeps new fields."""
 
+import pytest
 from redis import Redis
 
 from common.clock import SystemClock
@@ -36,3 +37,12 @@ def test_scripts_of_another_version_do_not_affect_ours(own_redis: OwnRedis) -> N
     assert store.submit([Submission(type="SHELL", content="true")], "test", ids)[0].answer is Answer.OK
     redis.script_flush()
     assert store.submit([Submission(type="SHELL", content="true")], "test", ids)[0].answer is Answer.OK
+
+
+def test_a_flush_between_loading_and_calling_a_script_fails_nothing(
+    store: TaskStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store.redis.script_flush()
+    # Redis does not know this digest, as after another flush.
+    monkeypatch.setattr(store.redis, "script_load", lambda _text: "0" * 40)
+    assert store.swap_receipt("a", "", "new") == "new"
