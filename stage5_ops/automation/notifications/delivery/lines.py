@@ -236,7 +236,9 @@ def _open_days(words: _Words, data: Mapping[str, Any]) -> str:
     counts = Counter(_time(day) if "T" in day else day for day in data["openDays"])
     days = ", ".join(day if count == 1 else f"{day} ({count})" for day, count in counts.items())
     further = data["openWork"] - counts.total()
-    runs = words.texts["runs-many" if further > 1 else "runs"].format(n=further) if further else ""
+    if not further:
+        return days
+    runs = words.texts["runs-many" if further > 1 else "runs"].format(n=further)
     return " + ".join(filter(None, (days, runs)))
 
 
