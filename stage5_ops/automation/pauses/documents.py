@@ -1,0 +1,46 @@
+"""The JSON that the operations on pauses return. Internal.
+
+A "job" here can also be a schedule without a job, as in open work. Times are ISO 8601 text in UTC.
+"""
+
+from typing import Literal, TypedDict
+
+PATH = "/api/v1/pauses"
+LONGEST_REASON = 200
+MOST_JOBS = 10_000
+
+
+class Pause(TypedDict):
+    """A pause that has not ended. `jobs` has those that the caller may see and nobody has resumed, sorted."""
+
+    pauseId: str
+    state: Literal["active", "planned"]
+    jobs: list[str]
+    reason: str
+    createdBy: str
+    createdAt: str
+    startsAt: str
+    endsAt: str | None
+
+
+class PauseList(TypedDict):
+    """The answer of `StorePauses.pauses(job="")`, sorted by start."""
+
+    pauses: list[Pause]
+
+
+class NewPause(Pause):
+    """The answer of `StorePauses.pause_jobs(jobs, reason, by, starts_at=None, ends_at=None)`."""
+
+    warnings: list[str]
+
+
+class Resumed(TypedDict):
+    """The answer of `StorePauses.resume_jobs(jobs, pause_id, by)`. One of the first two may be empty."""
+
+    pause: Pause | None
+    """The pause as it was, with only the jobs that have left it. None if the jobs had no pause."""
+    resumed: list[str]
+    """Those jobs that no pause covers any more. Empty if the pause had not begun."""
+    warnings: list[str]
+    """What stays paused, and why."""
