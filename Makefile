@@ -45,10 +45,10 @@ test: linux $(DEV) ## install what is needed, then run the tests of the core and
 		echo "Some need root, git, Redis, Java, PostgreSQL or a browser. If one is missing, they are skipped and say how to get it."; \
 		exit $$status
 
-test-long: linux $(DEV) ## run the tests that `make test` leaves out; those that lack root, a program or a server are skipped
-	$(PYTEST) --dist loadgroup -m long $(ARGS)
+test-long: linux $(DEV) ## run the long tests; those that lack root, a program or a server are skipped
+	$(PYTEST) --dist loadgroup -m 'long and not exhaustive' $(ARGS)
 
-test-all: linux $(DEV) ## run both kinds of tests, in most of an hour on two cores (ARGS='-k word' chooses)
+test-all: linux $(DEV) ## run the quick, the long and the exhaustive tests, in an hour on two cores (ARGS='-k word' chooses)
 	$(PYTEST) --dist loadgroup $(ARGS)
 
 check: linux static test ## all that must hold before a commit

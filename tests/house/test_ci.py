@@ -50,7 +50,7 @@ def run(folder: Path, tests: str, *command: str | Path, options: str = "") -> "s
     (folder / "test_it.py").write_text(HEAD + tests)
     plugins = " ".join(f"-ptests.support.{name}" for name in ("needs", "selection", "timed", "durations"))
     (folder / "pytest.ini").write_text(
-        f"[pytest]\naddopts = -q {plugins} -pxdist.plugin\nmarkers = timed\n needs\n long"
+        f"[pytest]\naddopts = -q {plugins} -pxdist.plugin\nmarkers = timed\n needs\n long\n exhaustive"
     )
     (folder / ".venv").symlink_to(sys.prefix)
     (folder / "Makefile").write_text(f"test:\n\t.venv/bin/pytest {options} $(ARGS)\n")
@@ -74,6 +74,13 @@ def test_ci_fails_and_repeats_nothing(tmp_path: Path, test: str, message: str) -
     assert message in done.stderr
 
 
+def test_a_run_that_is_cut_off_has_named_its_failures(tmp_path: Path) -> None:
+    tests = "def test_bad(): raise ValueError(6 * 7)\ndef test_cut_off(): psutil.Process().kill()"
+    printed = run(tmp_path, tests, *CI).stdout
+    assert "FAILED test_it.py::test_bad" in printed
+    assert "ValueError: 42" in printed
+
+
 def test_outside_of_ci_each_missing_need_gets_one_line(tmp_path: Path) -> None:
     done = run(tmp_path, WITH_NEEDS, "make", options="-n2")
     assert done.returncode == 0, done.stdout
@@ -83,8 +90,9 @@ def test_outside_of_ci_each_missing_need_gets_one_line(tmp_path: Path) -> None:
     ]
 
 
-def test_tests_with_needs_are_long(tmp_path: Path) -> None:
-    assert "1 passed, 2 deselected" in run(tmp_path, WITH_NEEDS, "make", options="-m 'not long'").stdout
+def test_tests_with_needs_and_exhaustive_ones_are_long(tmp_path: Path) -> None:
+    tests = WITH_NEEDS + "@pytest.mark.exhaustive\ndef test_more(): pass"
+    assert "1 passed, 3 deselected" in run(tmp_path, tests, "make", options="-m 'not long'").stdout
 
 
 def test_a_misspelled_need_does_not_just_remove_its_test(tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ the seconds of each folder, and the slowest tests:
     python -m tests.support.durations FILE
 
 Tests run side by side, so the sum of their seconds is several times the time of the run.
+With that option, each failure is also printed at once, because a run that is cut off prints no summary.
 """
 
 import sys
@@ -15,6 +16,7 @@ from pathlib import Path
 import pytest
 
 SLOWEST = 30
+TRACEBACK_CHARACTERS = 3000
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -25,6 +27,7 @@ def pytest_configure(config: pytest.Config) -> None:
     # The workers of xdist send their reports to the main process.
     if (file := config.getoption("times")) and not hasattr(config, "workerinput"):
         config.pluginmanager.register(TimeList(file))
+        config.pluginmanager.register(InstantFailures())
 
 
 class TimeList:
@@ -36,6 +39,15 @@ class TimeList:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         with self._file.open("a") as file:
             file.write(f"{report.duration:.3f} {report.nodeid}\n")
+
+
+class InstantFailures:
+    """Prints a failed test with the end of its traceback."""
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.failed:
+            sys.stdout.write(f"\nFAILED {report.nodeid}\n{report.longreprtext[-TRACEBACK_CHARACTERS:]}\n")
+            sys.stdout.flush()
 
 
 def summary(lines: list[str]) -> str:

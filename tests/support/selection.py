@@ -86,6 +86,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_itemcollected(item: pytest.Function) -> None:
+    if item.get_closest_marker("exhaustive"):
+        item.add_marker(pytest.mark.long)
     has_needs = item.get_closest_marker("needs") or WITH_SERVERS.intersection(item.fixturenames)
     wanted = takes_whole_file(item.path, item.config) or item.originalname in refusal_tests_in(item.path)
     if has_needs or not wanted:
