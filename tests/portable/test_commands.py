@@ -71,6 +71,8 @@ WITH_A_SERVER = {
     "job get greet": 0,
     "job files greet": 3,
     "job history greet": 0,
+    "job pause greet --reason upgrade": 0,
+    "job resume greet": 0,
     "job close greet --note done": 3,
     "hook deliveries greet": 0,
     "hook send greet < value": 4,

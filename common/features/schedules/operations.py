@@ -285,7 +285,8 @@ class StoreSchedules(Operations):
         run_id = turn.run_of(schedule_id)
         waits = self._store.run_states([run_id])[run_id].status is None
         repeated = {"repeated": True} if done.answer is Answer.SAME else {}
-        return ChangeResult(Answer.OK, {"workflowId" if is_workflow else "taskId": run_id, "waits": waits, **repeated})
+        started = {"workflowId" if is_workflow else "taskId": run_id, "waits": waits, **repeated}
+        return ChangeResult(Answer.OK, with_warnings(started, stage5.PAUSE_WARNINGS.target(self._store, record, "run")))
 
     @changes("schedule.backfill", Role.OPERATOR, f"POST {PATH}/backfill", project=From.NAME, first="id", result=CHANGED)
     def backfill_schedule(self, schedule_id: str, first: str, last: str, by: str) -> ChangeResult:
@@ -307,6 +308,8 @@ class StoreSchedules(Operations):
         done = self._request_runs(record, missing, by, how="late") if missing else ScheduleChangeResult(Answer.OK)
         if not done.answer.done:
             return ChangeResult(Answer.CONFLICT)
+        if done.taken:
+            warnings += stage5.PAUSE_WARNINGS.target(self._store, record, "run")
         filled = {what: [turn.run_of(schedule_id) for turn in done.taken]}
         return ChangeResult(Answer.OK, with_warnings(filled, warnings))
 
@@ -377,7 +380,9 @@ class StoreSchedules(Operations):
             with acting_as(admin=False):
                 answer = self._put(schedule_id, wanted, by, record.fields.get("revision", ""))
             if answer.done:
-                return ChangeResult(answer, self.schedule(schedule_id))
+                warnings = stage5.PAUSE_WARNINGS.target(self._store, record, "pause" if paused else "resume")
+                document = self.schedule(schedule_id)
+                return ChangeResult(answer, with_warnings(document, warnings) if document else None)
         return ChangeResult(Answer.CONFLICT)
 
     def _put(self, schedule_id: str, schedule: Schedule, by: str, revision: str) -> Answer:

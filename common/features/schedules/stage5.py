@@ -52,6 +52,10 @@ BACKFILL_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Sequence[PendingRu
     "stage5_ops.automation.retry_checks.backfills:backfill_warnings"
 )
 """Given all times of a period and the missing ones, says which stay undone and which were done by other runs."""
+PAUSE_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Literal["pause", "resume", "run"]], list[str]]](
+    "stage5_ops.automation.pauses.warnings:schedule_warnings"
+)
+"""Says what else starts the job of a paused schedule, or that the job itself is paused."""
 STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]](
     "stage5_ops.system.problems.store:stuck_ids"
 )

@@ -313,18 +313,24 @@ class ScheduleOperations(ResultReader):
 def decode_due(schedule_id: str, revision: str, following: str, last: str, waiting: str, *more: str) -> DueSchedule:
     """Create a DueSchedule from the stored texts.
 
-    `more` are the last three values that scripts/due.lua returns: the calendar's revision, '1' if the schedule is
-    trusted, and its author.
+    `more` are the last four values that scripts/due.lua returns: the calendar's revision, '1' if the schedule is
+    trusted, its author, and the pauses of its job.
     """
+    calendar, trusted, author, pauses = (*more, "", "", "", "")[:4]
     state = ScheduleState(
         parse_time(last) if last else 0,
         parse_time(following) if following else None,
         [PendingRun.parse(text) for text in waiting.split()],
+        pauses=tuple(map(_decode_period, pauses.split())),
     )
-    calendar, trusted, author = (*more, "", "", "")[:3]
     return DueSchedule(
         schedule_id, revision, following, state, calendar, trust_of(by_admin=trusted == "1").also_by([author])
     )
+
+
+def _decode_period(text: str) -> tuple[float, float]:
+    start_ms, _, end_ms = text.partition("-")
+    return float(start_ms) / 1000, float(end_ms or "inf") / 1000
 
 
 def _members(missed: MissedRange | None) -> str:

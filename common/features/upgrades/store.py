@@ -12,6 +12,7 @@ from common.features.upgrades.versions import (
     FEATURES,
     JOINED_AGENTS,
     LISTS,
+    PAUSES,
     PROJECTS,
     RELEASES,
     RERUNS,
@@ -135,7 +136,7 @@ def _expiry_of(announcement: str | bytes) -> float:
 
 
 def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:
-    no_field = {JOINED_AGENTS: "an agent that joins", PROJECTS: "a project"}.get(feature)
+    no_field = {JOINED_AGENTS: "an agent that joins", PROJECTS: "a project", PAUSES: "a pause of jobs"}.get(feature)
     what = no_field or _NAMES.get(feature, f"`{feature.replace(':', ': ')}`")
     needs = f"{what} needs stage 5 (`dts server` or `dts up 5`)"
     if lacking:

@@ -59,6 +59,7 @@ TASKS_IN_LINE = "oneAtATime:task"
 """`oneAtATime` in a job with a single task."""
 RERUNS = "reruns"
 """Steps that take their results from an earlier run."""
+PAUSES = "pauses"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
     {
@@ -74,6 +75,7 @@ STAGE_5_FEATURES = frozenset(
         PARAMS_0_7,
         TASKS_IN_LINE,
         RERUNS,
+        PAUSES,
     }
 ) | {STEPS, RELEASES, DEFAULT, LISTS, SHARED, FROM_PARAMETER, PROJECTS}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""

@@ -116,6 +116,9 @@ local function admit(schedule, time, how)
       return
     end
   end
+  if not Hooks.pass_or_hold.due_time(schedule, time) then
+    return
+  end
   how = Hooks.read.time_waits(schedule) and 'late' or how
   Hooks.changed.due_time(schedule, how)
   local busy = #schedule.waiting > 0 or #schedule.runs > 0
@@ -237,6 +240,7 @@ local function fire(change)
     redis.call('RPUSH', schedule.history, '{"at":"' .. Time.stamp .. '","outcome":"missed",' .. change.missed .. '}')
     schedule.missed = change.missed_count
   end
+  Hooks.changed.waiting_times(schedule)
   give_up(schedule, change.given_up, change.why_given_up)
   for _, time in ipairs(words(change.due)) do
     admit(schedule, time, change.how)

@@ -35,6 +35,7 @@ local Notifications = require 'stage5.notifications'
 local OldRuns = require 'stage5.old_runs'
 local OpenWork = require 'stage5.open_work'
 local Overlaps = require 'stage5.overlaps'
+local PausedTimes = require 'stage5.paused_times'
 local ProjectIndexes = require 'stage5.project_indexes'
 local ProjectLists = require 'stage5.project_lists'
 local Queue = require 'lib.queue'
@@ -83,10 +84,12 @@ Hooks.fields.pauses_deadline = 'unapproved' -- `startWithin` does not count whil
 
 ---- read: what else is there to know about it?
 
--- Returns what else the leader needs to build its runs: the calendar's revision, '1' if it is trusted, and who wrote it.
+-- Returns what else the leader needs to build its runs: the calendar's revision, '1' if it is trusted, who wrote it,
+-- and the periods in which its job is paused.
 function Hooks.read.schedule(schedule)
   local trusted = schedule.trusted and schedule.trusted == schedule.digest
-  return schedule.calendarRevision or '', trusted and '1' or '', schedule.writtenBy or ''
+  local paused = Used.has_pauses() and PausedTimes.periods_text(schedule) or ''
+  return schedule.calendarRevision or '', trusted and '1' or '', schedule.writtenBy or '', paused
 end
 
 -- Returns whether a time that is due waits whatever the overlap policy. The repair of an earlier day must neither cost
@@ -282,6 +285,11 @@ function Hooks.pass_or_hold.new_task(task)
   else
     return true
   end
+end
+
+-- A time of a schedule is due. If it does not go on, the feature has stored its outcome.
+function Hooks.pass_or_hold.due_time(schedule, time)
+  return not Used.has_pauses() or PausedTimes.pass(schedule, time)
 end
 
 -- A delayed task is due.
@@ -607,6 +615,13 @@ function Hooks.changed.schedule(new, old, same)
   JobSchedules.note_trust(new.key, old.digest, new.digest, new.admin)
   if not same then
     JobSchedules.on_write_schedule(new)
+  end
+end
+
+-- A schedule's times are about to be handled. A feature may remove waiting ones, and store their outcomes.
+function Hooks.changed.waiting_times(schedule)
+  if Used.has_pauses() then
+    PausedTimes.drop_waiting(schedule)
   end
 end
 

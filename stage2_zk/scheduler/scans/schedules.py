@@ -118,7 +118,7 @@ class ScheduleScan(Service):
         if schedule.overlap == "replace" and decision.due and not decision.late:
             # The newest run replaces all earlier ones. Late runs are exempt, because they run one after the other.
             next_run = decision.due[-1]
-        if not next_run:
+        if not next_run or (next_run in decision.due and due.state.is_paused(next_run.time)):
             return ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, due.next, decision)
         try:
             work = scheduled_run(self._store, schedule, due, next_run, project=project)

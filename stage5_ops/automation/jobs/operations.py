@@ -23,6 +23,7 @@ from common.features.upgrades.store import only_checking
 from common.process.tokens import Role
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
+from common.text.phrases import in_sequence
 from dts_client.run_names import RunId
 from stage5_ops.automation.jobs import documents
 from stage5_ops.automation.jobs.agent_values import allowed_agents
@@ -35,6 +36,8 @@ from stage5_ops.automation.jobs.references.checks import check_job_change
 from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, Writer, summary_of
 from stage5_ops.automation.jobs.untyped import first_change_warnings
+from stage5_ops.automation.pauses.store import PauseStore
+from stage5_ops.automation.pauses.texts import runs_anyway
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.runs.reader import RunReader
 
@@ -177,7 +180,11 @@ class StoreJobs(Operations):
         if the `request_id` was used with other values; FULL; or NOT_FOUND. Raises InvalidTask and InvalidWorkflow, for
         example if a secret is missing.
         """
-        return self._starter.start(Start(job_id, params, by, request_id, run_id))
+        pause = PauseStore(self._store).active(job_id)
+        started = self._starter.start(Start(job_id, params, by, request_id, run_id))
+        if pause and started["answer"] == Answer.OK:
+            started["warning"] = in_sequence(filter(None, [runs_anyway(job_id, pause), started.get("warning")]))
+        return started
 
     @reads(Role.VIEWER, f"GET {PATH}/runs", project=From.NAME)
     def job_runs(self, job_id: str, limit: int, cursor: str = "") -> documents.RunList | None:

@@ -136,7 +136,8 @@ class JobStarter:
     def start_caused(self, start: Start, cause: Cause) -> Answer:
         """Start a child run or a follower, at most once for its cause. Raises Rejected if it may not run.
 
-        OK; FULL; STALE_STATE if a job was changed meanwhile; CONFLICT if the cause is used up or withdrawn.
+        OK; FULL; STALE_STATE if a job was changed meanwhile; CONFLICT if the cause is used up or withdrawn;
+        SHUT if the follower is paused.
         Raises QueueFull if it has to wait for the quota of its project.
         """
         project = self._checked_project(start.job_id, cause)

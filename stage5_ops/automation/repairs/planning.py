@@ -14,6 +14,7 @@ from common.text.phrases import phrase
 from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.model import OpenWork, WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.repairs.chains import Chains, Params
 from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.documents import LeftOutWork, PlannedWork, RepairPlan, RepairReason, RepairWork
@@ -36,6 +37,7 @@ class Planner:
         self._store = store
         self._work = OpenWorkStore(store, scope())
         self._chains = Chains(store)
+        self._paused = PauseStore(store).paused_jobs()
         self._changed = ChangedParams(store)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
         self._follower_states: dict[str, dict[WorkKey, WorkState]] = {}
@@ -135,6 +137,8 @@ class Planner:
 
     def _add(self, item: Item, work: OpenWork, methods: Methods, planned: list[PlannedWork]) -> RepairReason | None:
         """Add it to `planned`, or return why it is left out."""
+        if item.job_id in self._paused:
+            return reason("paused")
         if why := self._done_elsewhere(work) or self._changed.obstacle(item):
             return why
         if repair_id := self._in_repairs.get((item.job_id, item.work_id)):
@@ -224,6 +228,8 @@ class Planner:
         job = self._chains.job(item.job_id)
         if job and job.summary.get("approval"):
             yield phrase("repairs.approval", "Its job has an approval, so it may wait for one.")
+        for follower in sorted(self._paused.keys() & item.followers):
+            yield phrase("pauses.follower", "Its follower {} is paused, and will be left out.", follower)
         schedule = self._schedule(item.schedule)
         if schedule and schedule.paused:
             yield phrase("repairs.paused", "It runs although the schedule {} is paused.", item.schedule)

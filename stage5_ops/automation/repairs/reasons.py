@@ -43,6 +43,7 @@ def reason(code: str, subject: str = "") -> RepairReason:
             "earlier work of this job did not succeed; fix or close that work, and start another repair",
         ),
         "not-retried": phrase("repairs.not-retried", "its retry was refused; retry it by itself to see why"),
+        "paused": phrase("pauses.no-repair", "its job is paused; repair it after the pause"),
         "stopped": phrase("repairs.stopped", "the repair was stopped"),
     }
     return RepairReason(code=code, text=texts[code])

@@ -40,6 +40,7 @@ NOT_SIGNED = (
 )
 """The one answer for all that would reveal to a stranger whether a job exists."""
 _FULL = phrase("hook.full", "the task queue is full; deliver it again later")
+_PAUSED = phrase("pauses.hook", "the job is paused, so nothing was started; deliver it again after the pause")
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,6 +151,8 @@ class HookReceiver:
         if run["answer"] in (Answer.OK, Answer.SAME):
             failpoint("hook-run-created")
             return self._settle(start, RunRef.of(run), request)
+        if run["answer"] == Answer.SHUT:
+            return _failed("JOB_PAUSED", _PAUSED)
         if run["answer"] == INVALID:
             return _failed(INVALID_PARAMS, _invalid(hook, run["problems"]))
         return _failed("QUEUE_FULL", run.get("quota", _FULL)) if run["answer"] == Answer.FULL else None

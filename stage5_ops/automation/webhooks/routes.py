@@ -57,7 +57,7 @@ def deliver_hook(context: Context, request: Request) -> Reply:
         context.clock.wait(context.stopping, max(0.0, begun + REFUSAL_TAKES - context.clock.monotonic()))
         raise Problem(problems.BAD_SIGNATURE, answer["reason"])
     if "code" in answer:
-        if delivery.suspends and answer["code"] == INVALID_PARAMS:
+        if delivery.suspends and answer["code"] in (INVALID_PARAMS, problems.JOB_PAUSED.code):
             return Reply({"outcome": "failed", "reason": answer["reason"]}, 200)
         raise Problem(problems.KINDS[answer["code"]], answer["reason"])
     return Reply(answer, 201 if answer["outcome"] == "started" else 200)
@@ -72,7 +72,8 @@ ROUTES = [
         answers={
             201: ResponseSpec("The run is stored.", HookAnswer),
             200: ResponseSpec(
-                "Nothing is started: a ping, filtered, repeated, or an invalid value from GitLab.", HookAnswer
+                "No run: a ping, filtered, repeated, or for GitLab an invalid value or a paused job.",
+                HookAnswer,
             ),
         },
         body=Body(HookBody, bytes, LARGEST, raw=True),
@@ -91,7 +92,7 @@ ROUTES = [
         },
         problems=(
             *(problems.BAD_SIGNATURE, problems.INVALID_PARAMS, problems.INVALID_JOB, problems.QUEUE_FULL),
-            *(problems.NOT_FOUND, problems.UNAVAILABLE, problems.UNANSWERED),
+            *(problems.JOB_PAUSED, problems.NOT_FOUND, problems.UNAVAILABLE, problems.UNANSWERED),
         ),
         ids=IDS,
         tag="jobs",

@@ -75,9 +75,10 @@ class _EntryOwners:
         self._projects = read_projects(store.redis, store.keys).keys() - {DEFAULT_PROJECT}
 
     def split(self, entry: AuditEntry) -> Iterator[AuditEntry]:
-        """Yield the entry with its projects: one copy per project, if it is about tasks, workflows or schedules."""
+        """Yield the entry with its projects: one copy per project, if its ids can belong to several."""
         noun = entry.verb.partition(".")[0]
-        if not entry.ids or noun not in ("task", "workflow", "schedule"):
+        names_many = noun in ("task", "workflow", "schedule") or entry.verb in ("job.pause", "job.resume")
+        if not (entry.ids and names_many):
             yield replace(entry, projects=self._existing(self._of_entry(noun, entry)))
             return
         groups: dict[str, list[str]] = {}

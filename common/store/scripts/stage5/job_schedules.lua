@@ -3,6 +3,7 @@
 -- stores it. `by_owner` is true if the job that owns the schedule writes it.
 local Borders = require 'stage5.borders'
 local History = require 'lib.history'
+local Pauses = require 'stage5.pauses'
 local ProjectLists = require 'stage5.project_lists'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
@@ -64,6 +65,7 @@ local function release_schedule(schedule, id)
   leave_calendar(not owned and calendar, id)
   ProjectLists.index_name(id, hmget(space .. 'job:' .. id, 'revision'))
   WorkRecords.forget(id, 'job')
+  Pauses.forget(id, 'job')
   return not owned
 end
 

@@ -2,6 +2,7 @@
 -- (stage5_ops/automation/repairs). A `ticket` names one item of a repair: the repair's id, a blank, and a position.
 -- A run's `name` is its key without the namespace.
 local OpenWork = require 'stage5.open_work'
+local Pauses = require 'stage5.pauses'
 local People = require 'stage5.people'
 local RunState = require 'lib.run_state'
 
@@ -81,6 +82,8 @@ local function obstacle(ticket)
   local work = OpenWork.state(item.job_id, item.work_id)
   if not work.open then
     return 'settled'
+  elseif Pauses.is_paused(item.job_id) then
+    return 'paused'
   elseif work.running then
     return 'busy', title_of(work.running.run)
   elseif work.open.partlyDoneBy then

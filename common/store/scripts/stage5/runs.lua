@@ -3,6 +3,7 @@
 local Borders = require 'stage5.borders'
 local Followers = require 'stage5.followers'
 local Overlaps = require 'stage5.overlaps'
+local Pauses = require 'stage5.pauses'
 local People = require 'stage5.people'
 local Time = require 'lib.time'
 local Warnings = require 'stage5.warnings'
@@ -43,6 +44,7 @@ local function refuse_task(task)
     -- The first of two equal requests may have created a workflow, if the job was one then.
     return redis.call('EXISTS', space .. 'workflow:' .. id) == 1 and { 'CONFLICT', id }
       or Followers.cause_is_gone(task) and { 'CONFLICT', id } or is_outdated(task) and { 'STALE_STATE', id }
+      or Pauses.refuses(task) and { 'SHUT', id }
   end
   return Borders.ids_are_foreign(task) and { 'CONFLICT', id }
 end
@@ -52,6 +54,8 @@ local function refuse_workflow(run)
   local id = run.id
   if run.job and (redis.call('EXISTS', space .. 'task:' .. id) == 1 or Followers.cause_is_gone(run)) then
     return { 'CONFLICT', id }
+  elseif run.job and Pauses.refuses(run) then
+    return { 'SHUT', id }
   elseif run.parent and (run.machine or run.pinned) then
     -- A child run has the revisions of its outermost run.
     return Borders.has_moved(run.job, run) and { 'STALE_STATE', id }

@@ -21,6 +21,13 @@ local function uses_approvals()
   return approvals_used == 1
 end
 
+-- Returns whether any job has or had a pause.
+local pauses_exist
+local function has_pauses()
+  pauses_exist = pauses_exist or redis.call('EXISTS', space .. 'pauses:periods')
+  return pauses_exist == 1
+end
+
 -- The lowest score of a large run's task in the queue (lanes.lua).
 local FIRST_LANE = '1e13'
 
@@ -38,5 +45,5 @@ end
 
 return {
   has_archive = has_archive, has_project_indexes = has_project_indexes, uses_approvals = uses_approvals,
-  FIRST_LANE = FIRST_LANE, family_paths = family_paths, owners_of = owners_of,
+  FIRST_LANE = FIRST_LANE, family_paths = family_paths, owners_of = owners_of, has_pauses = has_pauses,
 }

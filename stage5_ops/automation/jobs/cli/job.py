@@ -22,6 +22,7 @@ from dts_tools.output.console import (
 )
 from stage5_ops.automation.jobs.cli.close import close
 from stage5_ops.automation.jobs.cli.completion import job_ids
+from stage5_ops.automation.jobs.cli.pause import pause, resume
 
 if TYPE_CHECKING:
     from stage5_ops.automation.jobs.documents import JobDocument
@@ -51,6 +52,8 @@ def job() -> None:
 
 
 job.add_command(close)
+job.add_command(pause)
+job.add_command(resume)
 
 
 @job.command("list", short_help="List the jobs that you may use.")

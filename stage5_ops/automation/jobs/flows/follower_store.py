@@ -40,3 +40,7 @@ class FollowerStore:
         """Forget a start, and keep its reason with the job. Returns False instead if it is listed as waiting."""
         keys = [self._keys.after_due, self._keys.job(job_id), self._keys.after_troubles]
         return bool(self._scripts.call("skip_follower", self._by, keys, [member, json.dumps(skip)]) == "OK")
+
+    def leave_out_if_paused(self, member: str, job_id: str, skip: SkippedStart) -> bool:
+        """Like `skip`, but only if a pause stops this start. Returns whether one does."""
+        return bool(self._scripts.call("leave_out_follower", self._by, [], [member, job_id, json.dumps(skip)]) == "OK")

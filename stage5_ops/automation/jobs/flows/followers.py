@@ -32,6 +32,7 @@ log = logging.getLogger("dts.after")
 BATCH = 50
 REST, AGAIN, AGAIN_AT_MOST = 0.5, 15, 900
 """In seconds: between two looks at the store, and the least and the most between two tries of a start."""
+_PAUSED = phrase("run.paused", "the job was paused")
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,10 +117,15 @@ class Followers(Service):
                 return with_advice(error)
             log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
             return ""
+        paused = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=_PAUSED)
+        if self._starts.leave_out_if_paused(member, due.follower, paused):
+            return ""
         cause = Cause(("follows", member), end.jobs, end.time, untrusted=untrusted)
         start = Start(due.follower, params, end.started_by, revision=stored.revision)
         answer = self._starter.start_caused(start, cause)
         failpoint("follower-started")
+        if answer is Answer.SHUT and self._starts.leave_out_if_paused(member, due.follower, paused):
+            return ""
         if answer is Answer.FULL:
             return phrase("flow.full", "too many tasks wait")
         return "" if answer is Answer.OK else phrase("flow.changed", "the job was changed at the same time")

@@ -1,5 +1,6 @@
 -- delete_job: deletes a job with its revisions and its own schedule. Its runs stay, and running ones continue.
 -- Returns OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: it has secrets, and the caller is not an admin
+local Pauses = require 'stage5.pauses'
 local ProjectLists = require 'stage5.project_lists'
 local Schedules = require 'lib.schedules'
 local Shared = require 'shared'
@@ -36,5 +37,6 @@ redis.call('UNLINK', job, revisions)
 redis.call('SREM', jobs, id)
 Shared.drop_own_schedule(schedule, id)
 WorkRecords.forget(id, 'schedule')
+Pauses.forget(id, 'schedule')
 ProjectLists.index_name(id, hmget(schedule.key, 'revision'))
 return 'OK'

@@ -1,0 +1,17 @@
+-- leave_out_follower: drops a start if the follower is paused, or was when the run before it ended.
+-- Returns OK; SAME: no pause stops it, or it is no longer due
+local Followers = require 'stage5.followers'
+local Pauses = require 'stage5.pauses'
+local Time = require 'lib.time'
+
+local member, job, note_json = unpack(ARGV, 3, 5)
+
+local ended = decoded(hmget(space .. 'after:ends', member))
+if not (ended.at and Pauses.stopping(Pauses.periods_of(job), Time.instant(ended.at))) then
+  return 'SAME'
+end
+if hmget(space .. 'job:' .. job, 'revision') then
+  redis.call('HSET', space .. 'job:' .. job, 'lastSkip', note_json)
+end
+Followers.drop_due_follower(member)
+return 'OK'

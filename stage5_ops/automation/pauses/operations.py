@@ -1,0 +1,117 @@
+"""The operations on pauses. Internal."""
+
+import re
+from collections.abc import Sequence
+
+from common.domain.errors import InvalidJob, InvalidSchedule
+from common.features.audit.recording import Audited
+from common.features.operations.declarations import From, Operations, changes, reads
+from common.features.schedules.schedule import ID, to_utc
+from common.features.stage5.teams.names import Names
+from common.features.stage5.teams.scope import scope
+from common.features.upgrades.versions import PAUSES
+from common.process.tokens import Role
+from common.store.tasks import TaskStore
+from common.text.phrases import in_sequence, phrase
+from common.text.timestamps import to_seconds
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.pauses.documents import LONGEST_REASON, MOST_JOBS, PATH, NewPause, Pause, PauseList, Resumed
+from stage5_ops.automation.pauses.store import PauseStore
+from stage5_ops.automation.pauses.texts import describe, no_such_job
+from stage5_ops.automation.pauses.warnings import owner_of, pause_warnings, resume_warnings
+
+RECENT = 300
+"""A start that has passed by at most so many seconds means now."""
+_PAUSED = Audited("job.pause", lambda _, pause: pause["jobs"], list)
+_RESUMED = Audited("job.resume", lambda _, answer: answer["pause"]["jobs"] if answer["pause"] else [], list)
+
+
+class StorePauses(Operations):
+    """Of a pause with jobs of several projects, callers see and resume only their own jobs."""
+
+    @reads(Role.VIEWER, f"GET {PATH}", project=From.SCOPE)
+    def pauses(self, job: str = "") -> PauseList:
+        """List the active and planned pauses of jobs, sorted by start."""
+        return PauseList(pauses=PauseStore(self._store, scope()).pauses(job))
+
+    @changes(_PAUSED, Role.OPERATOR, f"POST {PATH}", project=From.SCOPE, repeatable=False)
+    def pause_jobs(
+        self, jobs: Sequence[str], reason: str, by: str, starts_at: str | None = None, ends_at: str | None = None
+    ) -> NewPause:
+        """Stop the schedules, the following and the webhooks of jobs. Other pauses stay as they are.
+
+        Raises InvalidJob, and then pauses none of them.
+        """
+        reason = " ".join(reason.split())
+        if not 0 < len(reason) <= LONGEST_REASON:
+            raise InvalidJob(phrase("pauses.reason", "give a reason of 1 to {} characters", LONGEST_REASON))
+        period = _checked_period(starts_at, ends_at, self._store.now())
+        jobs = _checked_jobs(self._store, jobs)
+        self._store.require([PAUSES], InvalidJob)
+        pause = PauseStore(self._store).put(jobs, reason, by, *period)
+        return {**pause, "warnings": list(pause_warnings(self._store, pause))}
+
+    @changes(_RESUMED, Role.OPERATOR, f"POST {PATH}/resume", project=From.SCOPE, repeatable=False)
+    def resume_jobs(self, jobs: Sequence[str], pause_id: str, by: str) -> Resumed:
+        """End one pause, for all its jobs or for some. A planned pause is called off.
+
+        Without `pause_id`, it is the active pause of the jobs. Raises InvalidJob if they have several.
+        """
+        store = PauseStore(self._store, scope())
+        if jobs or not pause_id:
+            jobs = _checked_jobs(self._store, jobs)
+        pause = _chosen_pause(store.pauses(), jobs, pause_id)
+        left = store.resume(pause["pauseId"], jobs or pause["jobs"], by) if pause else []
+        warnings = list(resume_warnings(self._store, jobs or left))
+        if not (pause and left):
+            return Resumed(pause=None, resumed=[], warnings=warnings)
+        resumed = sorted(set(left).difference(store.paused_jobs())) if pause["state"] == "active" else []
+        return Resumed(pause={**pause, "jobs": left}, resumed=resumed, warnings=warnings)
+
+
+def _checked_jobs(store: TaskStore, names: Sequence[str]) -> list[str]:
+    """Return the jobs and the schedules without a job, sorted. A job's schedule may be named along with that job."""
+    if not 0 < len(names) <= MOST_JOBS:
+        raise InvalidJob(phrase("pauses.count", "name 1 to {} jobs", MOST_JOBS))
+    own = Names(store, scope()).among(name for name in names if re.fullmatch(ID, name))
+    jobs = {job.job_id for job in JobStore(store).summaries(own)}
+    schedules = store.schedules([name for name in own if name not in jobs])
+    owners = {schedule.schedule_id: owner_of(schedule) for schedule in schedules if schedule}
+    for name in names:
+        if name not in jobs and name not in owners:
+            raise InvalidJob(no_such_job(name))
+        if owners.get(name, name) != name and owners[name] not in jobs:
+            english = "{} is a schedule of the job {}; name that job. Nothing was changed"
+            raise InvalidJob(phrase("pauses.of-job", english, name, owners[name]))
+    return sorted(jobs.union(owners.values()))
+
+
+def _checked_period(starts_at: str | None, ends_at: str | None, now: float) -> tuple[str | None, str | None]:
+    try:
+        start = None if starts_at is None else to_utc(starts_at)
+        end = None if ends_at is None else to_utc(ends_at)
+    except InvalidSchedule as error:
+        raise InvalidJob(str(error)) from None
+    if end and to_seconds(end) <= now:
+        raise InvalidJob(phrase("pauses.over", "the end, {}, has passed; nothing was paused", end))
+    if start and end and to_seconds(end) <= to_seconds(start):
+        raise InvalidJob(phrase("pauses.order", "the end, {}, must be later than the start, {}", end, start))
+    if start and to_seconds(start) < now - RECENT:
+        # It may be a mistake in the date, and must not stop the jobs a day early.
+        raise InvalidJob(phrase("pauses.begun", "the start, {}, has passed. To pause now, leave it out", start))
+    return start, end
+
+
+def _chosen_pause(pauses: Sequence[Pause], jobs: Sequence[str], pause_id: str) -> Pause | None:
+    if pause_id:
+        return next((pause for pause in pauses if pause["pauseId"] == pause_id), None)
+    active = [pause for pause in pauses if pause["state"] == "active" and set(jobs).intersection(pause["jobs"])]
+    if len(active) > 1:
+        # Ending all of them would start the job that somebody else has retired.
+        choices = in_sequence(phrase("in-field", "{}: {}", pause["pauseId"], describe(pause)) for pause in active)
+        english = "nothing was resumed, because there are several pauses. Choose one with `--pause ID`. {}"
+        raise InvalidJob(phrase("pauses.several", english, choices))
+    return active[0] if active else None
+
+
+OPERATIONS = [StorePauses]

@@ -1,0 +1,25 @@
+-- resume_jobs: ends one pause for these jobs, or calls it off if it has not begun.
+-- Returns the jobs that were in it
+local Pauses = require 'stage5.pauses'
+local Time = require 'lib.time'
+
+local id, jobs = ARGV[3], cjson.decode(ARGV[4])
+
+local left = {}
+for _, job in ipairs(jobs) do
+  local periods = Pauses.periods_of(job)
+  for i, period in ipairs(periods) do
+    if period.id == id and not Pauses.has_ended(period) then
+      period.ends = Time.now
+      period.resumed = true
+      if period.starts > Time.now then
+        table.remove(periods, i)
+      end
+      redis.call('HSET', space .. 'pauses:periods', job, cjson.encode(periods))
+      left[#left + 1] = job
+      break
+    end
+  end
+  Pauses.leave(job, id)
+end
+return left

@@ -1,0 +1,80 @@
+"""PauseStore: pauses in Redis. common/store/scripts/stage5/pauses.lua enforces them. Internal."""
+
+import json
+import secrets
+from collections.abc import Sequence
+
+from common.domain.errors import InvalidJob
+from common.domain.status import Answer
+from common.features.stage5.teams.names import Names
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.text.phrases import phrase
+from common.text.timestamps import from_ms, to_ms
+from stage5_ops.automation.pauses.documents import Pause
+from stage5_ops.automation.pauses.texts import no_such_job
+
+MOST_PAUSES = 20
+"""How many active and planned pauses a job can have."""
+
+
+class PauseStore:
+    """Reads only the jobs in `scope`, which is None for all projects. Thread-safe; raises the errors of TaskStore."""
+
+    def __init__(self, store: TaskStore, scope: frozenset[str] | None = None) -> None:
+        self._store = store
+        self._scope = scope
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def pauses(self, job_id: str = "") -> list[Pause]:
+        """Return the active and planned pauses of all jobs or of one, sorted by start."""
+        names = Names(self._store, self._scope)
+        found = []
+        for record, active, jobs in self._scripts.call("list_pauses", "", [], [job_id]):
+            visible = names.among(jobs)
+            if visible and job_id in ("", *visible):
+                found.append(_document(record, visible, active=bool(active)))
+        return sorted(found, key=lambda pause: (pause["startsAt"], pause["pauseId"]))
+
+    def paused_jobs(self) -> dict[str, Pause]:
+        """Return the jobs that are paused now, each with its active pause that ends last."""
+        return {job_id: pause for pause in _active_by_end(self.pauses()) for job_id in pause["jobs"]}
+
+    def active(self, job_id: str) -> Pause | None:
+        """Return the job's active pause that ends last, if it is paused."""
+        return next(reversed(_active_by_end(self.pauses(job_id))), None)
+
+    def put(self, jobs: Sequence[str], reason: str, by: str, starts_at: str | None, ends_at: str | None) -> Pause:
+        """Store a new pause. Raises InvalidJob."""
+        times = [str(to_ms(time)) if time else "" for time in (starts_at, ends_at)]
+        args = [secrets.token_hex(5), reason, json.dumps(jobs), *times, str(MOST_PAUSES)]
+        answer, text = self._scripts.call("put_pause", by, [], args)
+        if answer == Answer.NOT_FOUND:
+            raise InvalidJob(no_such_job(text))
+        if answer == Answer.FULL:
+            raise InvalidJob(phrase("pauses.full", "{} has {} pauses already; end one first", text, MOST_PAUSES))
+        return _document(text, jobs, active=json.loads(text)["period"]["at_once"])
+
+    def resume(self, pause_id: str, jobs: Sequence[str], by: str) -> list[str]:
+        """End a pause for these jobs. Returns those that were in it."""
+        return list(self._scripts.call("resume_jobs", by, [], [pause_id, json.dumps(jobs)]))
+
+
+def _active_by_end(pauses: Sequence[Pause]) -> list[Pause]:
+    active = [pause for pause in pauses if pause["state"] == "active"]
+    return sorted(active, key=lambda pause: (pause["endsAt"] is None, pause["endsAt"] or ""))
+
+
+def _document(text: str, jobs: Sequence[str], *, active: bool) -> Pause:
+    record = json.loads(text)
+    period = record["period"]
+    return Pause(
+        pauseId=period["id"],
+        state="active" if active else "planned",
+        jobs=sorted(jobs),
+        reason=record["reason"],
+        createdBy=record["by"],
+        createdAt=record["at"],
+        startsAt=from_ms(period["starts"]),
+        endsAt=from_ms(period["ends"]) if "ends" in period else None,
+    )

@@ -1,0 +1,43 @@
+"""Describes pauses in messages. Internal."""
+
+from collections.abc import Sequence
+
+from common.text.phrases import phrase
+from stage5_ops.automation.pauses.documents import Pause
+
+MOST_NAMED = 5
+
+
+def describe(pause: Pause) -> str:
+    """Return a text like `paused by ops until 2027-01-07T06:00:00Z: database upgrade`."""
+    who = author_of(pause)
+    if pause["endsAt"]:
+        return phrase("pauses.by-until", "paused by {} until {}: {}", who, short_time(pause["endsAt"]), pause["reason"])
+    return phrase("pauses.by", "paused by {}: {}", who, pause["reason"])
+
+
+def author_of(pause: Pause) -> str:
+    """Return the token or person who made a pause, without the process that took the request."""
+    return pause["createdBy"].partition("/")[2] or pause["createdBy"]
+
+
+def short_time(stamp: str) -> str:
+    """Return a timestamp without its milliseconds."""
+    return f"{stamp[:19]}Z"
+
+
+def some_names(names: Sequence[str]) -> str:
+    """Name the first few, and count the others."""
+    named = ", ".join(names[:MOST_NAMED])
+    more = len(names[MOST_NAMED:])
+    return phrase("pauses.and-more", "{} and {} more", named, more) if more else named
+
+
+def no_such_job(name: str) -> str:
+    """Return the refusal for a missing or foreign job."""
+    return phrase("pauses.no-job", "there is no job or schedule {}; nothing was changed", repr(name[:200]))
+
+
+def runs_anyway(job_id: str, pause: Pause) -> str:
+    """Return the warning for a run that somebody starts during a pause."""
+    return phrase("pauses.by-hand", "{} runs as you asked, although it is {}", job_id, describe(pause))

@@ -1,0 +1,125 @@
+"""Says what a pause does not stop, and what a resume does not start. All functions raise Unavailable. Internal."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from common.domain.errors import InvalidJob
+from common.features.schedules.store import StoredSchedule
+from common.features.schedules.unfinished import unfinished_warnings
+from common.features.stage5.teams.scope import scope
+from common.store.tasks import TaskStore
+from common.text.formatting import json_object
+from common.text.phrases import phrase
+from stage5_ops.automation.jobs.own_schedule import is_paused
+from stage5_ops.automation.jobs.references.checks import jobs_naming, schedules_naming
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.pauses.documents import Pause
+from stage5_ops.automation.pauses.store import PauseStore
+from stage5_ops.automation.pauses.texts import describe, runs_anyway, short_time, some_names
+from stage5_ops.history.runs.reader import RunReader
+
+
+def owner_of(schedule: StoredSchedule) -> str:
+    """Return the name under which a schedule is paused: that of its job, or else its own."""
+    return json_object(schedule.spec_json).get("job") or schedule.schedule_id
+
+
+def pause_warnings(store: TaskStore, pause: Pause) -> Iterator[str]:
+    """Yield the warnings about a new pause."""
+    jobs = pause["jobs"]
+    for workflow, steps in _workflows_with(store, jobs):
+        if workflow not in jobs:
+            english = "{} still runs {} as a step, unless it is paused too"
+            yield phrase("pauses.as-step", english, workflow, some_names(steps))
+    schedules = _schedules_of(store, jobs)
+    if pause["state"] == "active":
+        yield from _unfinished(store, jobs, schedules)
+    for other in PauseStore(store, scope()).pauses():
+        shared = _shared_jobs(other, jobs)
+        if shared and other["state"] == "active" and other["pauseId"] != pause["pauseId"]:
+            yield phrase("pauses.already", "{}: already {}. That pause stays as it is", shared, describe(other))
+    yield from _paused_schedules(store, schedules)
+
+
+def resume_warnings(store: TaskStore, jobs: Sequence[str]) -> Iterator[str]:
+    """Yield what stays paused of these jobs, and why."""
+    yield from _remaining_pauses(store, jobs)
+    yield from _paused_schedules(store, _schedules_of(store, jobs))
+
+
+def schedule_warnings(store: TaskStore, schedule: StoredSchedule, verb: str) -> list[str]:
+    """Return the warnings for somebody who has asked to `pause`, `resume` or `run` a schedule."""
+    owner = owner_of(schedule)
+    if verb == "resume":
+        return list(_remaining_pauses(store, [owner]))
+    pause = PauseStore(store).active(owner)
+    if verb == "run":
+        return [runs_anyway(owner, pause)] if pause else []
+    if pause or not json_object(schedule.spec_json).get("job"):
+        return []
+    english = "{0} is still started by {1}. To stop that too: `dts job pause {2} --reason TEXT`"
+    return [phrase("pauses.other-way", english, owner, way, name) for way, name in _ways_to_start(store, owner)]
+
+
+def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:
+    """Yield what starts a job by itself, each with the job whose pause would stop it."""
+    now = store.now()
+    for schedule in _schedules_of(store, [job_id]):
+        if not is_paused(schedule.paused, now):
+            yield phrase("pauses.way-schedule", "the schedule {}", schedule.schedule_id), job_id
+    with suppress(InvalidJob):
+        stored = JobStore(store).get(job_id)
+        if stored and stored.job.after:
+            yield phrase("pauses.way-after", "the end of {}", stored.job.after.job), job_id
+        if stored and stored.job.hook:
+            yield phrase("pauses.way-hook", "its webhook"), job_id
+    for workflow, _ in _workflows_with(store, [job_id]):
+        yield phrase("pauses.way-step", "a step of {}", workflow), workflow
+
+
+def _workflows_with(store: TaskStore, jobs: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
+    """Yield the jobs and schedules that have some of these jobs as steps, each with those jobs."""
+    wanted = set(jobs)
+    steps = [(name, job.step_jobs) for name, job in jobs_naming(store, wanted)]
+    steps += [(name, schedule.jobs) for name, schedule in schedules_naming(store, wanted) if schedule.workflow]
+    for name, named in steps:
+        if found := wanted.intersection(named):
+            yield name, sorted(found)
+
+
+def _schedules_of(store: TaskStore, jobs: Sequence[str]) -> list[StoredSchedule]:
+    wanted = set(jobs)
+    names = wanted.union(name for name, _ in schedules_naming(store, wanted))
+    return [schedule for schedule in store.schedules(sorted(names)) if schedule and owner_of(schedule) in wanted]
+
+
+def _unfinished(store: TaskStore, jobs: Sequence[str], schedules: Sequence[StoredSchedule]) -> Iterator[str]:
+    owners = {run_id: owner_of(schedule) for schedule in schedules for run_id in schedule.runs}
+    for job_id, runs in zip(jobs, RunReader(store, scope()).newest(jobs, whole=False), strict=True):
+        owners.update((run.ref.id, job_id) for run in runs if not run.status.final)
+    running = [run_id for run_id, state in store.run_states(owners).items() if not state.ended]
+    yield from unfinished_warnings(some_names(sorted({owners[run_id] for run_id in running})), running)
+    if waiting := [schedule.schedule_id for schedule in schedules if schedule.due.state.waiting]:
+        yield phrase("pauses.waiting", "{}: runs that wait for their turn are left out too", some_names(waiting))
+
+
+def _remaining_pauses(store: TaskStore, jobs: Sequence[str]) -> Iterator[str]:
+    for pause in PauseStore(store, scope()).pauses():
+        shared = _shared_jobs(pause, jobs)
+        if shared and pause["state"] == "active":
+            yield phrase("pauses.stays", "{}: still {} (pause {})", shared, describe(pause), pause["pauseId"])
+        elif shared:
+            english = "{}: from {} on, {} (pause {})"
+            start = short_time(pause["startsAt"])
+            yield phrase("pauses.planned", english, shared, start, describe(pause), pause["pauseId"])
+
+
+def _paused_schedules(store: TaskStore, schedules: Sequence[StoredSchedule]) -> Iterator[str]:
+    now = store.now()
+    if names := [schedule.schedule_id for schedule in schedules if is_paused(schedule.paused, now)]:
+        english = "{}: the schedule has a pause of its own, which stays as it is. `dts schedule resume ID` ends it"
+        yield phrase("pauses.own", english, some_names(names))
+
+
+def _shared_jobs(pause: Pause, jobs: Sequence[str]) -> str:
+    return some_names(sorted(set(jobs).intersection(pause["jobs"])))

@@ -1,0 +1,81 @@
+"""Making, listing and ending pauses."""
+
+from typing import Any
+
+import pytest
+
+from common.domain.errors import InvalidJob
+from common.features.audit.entry import AuditQuery
+from common.features.schedules.schedule import Schedule
+from tests.stage5.automation.open_work.nights import MONDAY, NIGHTLY
+from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
+
+
+def test_a_maintenance_leaves_earlier_pauses_alone(ops: Maintenance) -> None:
+    jobs = ["campaign", "git", "pay", "tuesday"]
+    for job_id in jobs:
+        ops.nightly(job_id)
+    ops.nightly("git", schedule={**NIGHTLY, "paused": True})
+    ops.service.pause_schedule("tuesday", OPS, FAR)
+    ops.pause("campaign", reason="retired")
+    before = ops.store.schedules(jobs)
+    pause = ops.pause(*jobs)
+    assert "campaign: already paused by ops: retired" in pause["warnings"][0]
+    with pytest.raises(InvalidJob, match=f"several pauses.*{pause['pauseId']}"):
+        ops.resume(*jobs)
+    retired, own = ops.resume(pause_id=pause["pauseId"])["warnings"]
+    assert retired.startswith("campaign: still paused by ops: retired")
+    assert own.startswith("git, tuesday: ")
+    assert ops.store.schedules(jobs) == before
+    ops.fire("campaign", MONDAY)
+    assert [ops.fire("pay", MONDAY)] == ops.ready()
+    assert len(ops.store.audit_page(AuditQuery(verb="job.resume"), 10)[0]) == 1
+
+
+def test_jobs_leave_a_pause_when_they_are_resumed_or_removed(ops: Maintenance) -> None:
+    ops.nightly("pay")
+    ops.nightly("sync")
+    ops.pause("pay", "sync")
+    assert ops.resume("pay")["resumed"] == ["pay"]
+    assert ops.listed() == [["sync"]]
+    ops.jobs.delete_job("sync", OPS)
+    ops.nightly("sync")
+    assert ops.listed() == []
+    assert [ops.fire("sync", MONDAY)] == ops.ready()
+
+
+def test_a_planned_pause_is_called_off_only_by_its_id(ops: Maintenance) -> None:
+    ops.nightly("pay")
+    pause_id = ops.pause("pay", starts_at=FAR)["pauseId"]
+    assert pause_id in ops.resume("pay")["warnings"][0]
+    assert ops.resume(pause_id=pause_id)["resumed"] == []
+    assert ops.listed() == []
+    assert [ops.fire("pay", "2099-01-02")] == ops.ready()
+
+
+def test_a_wrong_request_pauses_nothing(ops: Maintenance) -> None:
+    ops.nightly("pay")
+    ops.service.put_schedule("extra", Schedule.of({**NIGHTLY, "job": "pay"}), OPS)
+    refusals: dict[str, dict[str, Any]] = {
+        "no job or schedule 'typo'": {"jobs": ["pay", "typo"]},
+        "no job or schedule 'pay:revisions'": {"jobs": ["pay:revisions"]},
+        "a schedule of the job pay": {"jobs": ["extra"]},
+        "name 1 to": {"jobs": []},
+        "give a reason": {"reason": " "},
+        "the end.*has passed": {"ends_at": "2020-01-01T00:00Z"},
+        "the start.*has passed": {"starts_at": "2020-01-01T00:00Z"},
+        "later than the start": {"starts_at": FAR, "ends_at": FAR},
+        "zone": {"ends_at": "2099-01-01T00:00"},
+    }
+    valid: dict[str, Any] = {"jobs": ["pay"], "reason": "upgrade", "by": OPS}
+    for message, fields in refusals.items():
+        with pytest.raises(InvalidJob, match=message):
+            ops.pauses.pause_jobs(**valid | fields)
+    assert ops.listed() == []
+
+
+def test_a_scheduler_that_would_ignore_a_pause_prevents_it(ops: Maintenance) -> None:
+    ops.nightly("pay")
+    ops.store.announce("scheduler old", ["jobs"], [], 600)
+    with pytest.raises(InvalidJob, match="scheduler old"):
+        ops.pause("pay")
