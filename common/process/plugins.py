@@ -44,6 +44,7 @@ BUILT_IN = (
     "stage5_ops.system.projects",
     "stage5_ops.automation.repairs",
     "stage5_ops.automation.retry_checks",
+    "stage5_ops.automation.followers",
     "stage5_ops.automation.reruns",
     "stage5_ops.system.runners",
     "stage5_ops.history.runs",

@@ -32,7 +32,8 @@ OLDER_REVISION = "older-revision"
 ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
 OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
 WAIVED = "waived"
-AT_START = (OVERLAP, NOT_SCHEDULED)
+OTHER_DAY = "other-day"
+AT_START = (OVERLAP, NOT_SCHEDULED, OTHER_DAY)
 """The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 Warnings = tuple[RunWarning, ...]
 
@@ -106,6 +107,21 @@ def not_scheduled() -> str:
     return phrase("run-warning.not-scheduled", english)
 
 
+def other_day(record: Mapping[str, str]) -> str:
+    """Return the message about a follower whose `today` is not that of the job before it."""
+    english = "{} is {}, which is {} in UTC. For the job {} in {}, that is {}. {}"
+    param, own, word, job, zone, other = (record[name] for name in ("param", "own", "word", "job", "zone", "other"))
+    return phrase("run-warning.other-day", english, param, own, word, job, zone, other, day_advice(record))
+
+
+def day_advice(record: Mapping[str, str]) -> str:
+    """Return how such a follower gets the same day. `source` is a date of the job before it, or ''."""
+    if record["source"]:
+        english = "Write `{}` in `after.params`, or give the job `timezone: UTC` to keep UTC"
+        return phrase("follower.pass-day", english, f"{record['param']}: {{from: {record['source']}}}")
+    return phrase("follower.set-zone", "Give the job `timezone: {}`, or `timezone: UTC` to keep UTC", record["zone"])
+
+
 def partial_artifacts() -> str:
     """Return the message about an attempt that got the progress of an earlier one, but not its files."""
     english = (
@@ -172,6 +188,8 @@ def _from_executor(record: Mapping[str, Any]) -> str:
 
 
 def _about_start(record: Mapping[str, Any]) -> str:
+    if record["kind"] == OTHER_DAY:
+        return other_day(record)
     if record["kind"] == NOT_SCHEDULED:
         return not_scheduled()
     if record["kind"] == PARTIAL_ARTIFACTS:

@@ -17,6 +17,7 @@ from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.working_days import WorkingDays, no_calendar
 from stage5_ops.automation.jobs.assumptions import job_assumptions
 from stage5_ops.automation.jobs.documents import zone_of
+from stage5_ops.automation.jobs.follower_days import day_mistakes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import keeps_pause
 
@@ -27,8 +28,11 @@ def effective_values(
     """Return the values by names like `job report`, and the warnings about time zones."""
 
     @cache
+    def job_definition(job_id: str) -> Document | None:
+        return _document(("job", job_id), wanted, stored)
+
     def job_zone(job_id: str) -> str | None:
-        return zone_of(_document(("job", job_id), wanted, stored) or {})
+        return zone_of(job_definition(job_id) or {})
 
     @cache
     def calendar(name: str) -> WorkingDays:
@@ -42,6 +46,7 @@ def effective_values(
         model = definition.model
         if isinstance(model, Job):
             assumed = job_assumptions(model, job_zone)
+            warnings += map(definition.warning, day_mistakes(model, job_definition))
             following = _next_time(model.schedule, _job_pause(model, stored.get(key)), calendar, now)
         elif isinstance(model, Schedule):
             assumed = schedule_assumptions(model, job_zone)

@@ -30,6 +30,7 @@ from stage5_ops.automation.jobs.agent_values import allowed_agents
 from stage5_ops.automation.jobs.assumptions import job_assumptions
 from stage5_ops.automation.jobs.changes import admit_job
 from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.follower_days import day_mistakes
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import check_job_change
@@ -135,6 +136,7 @@ class StoreJobs(Operations):
         job = self._checked(job_id, job, source, admin)
         warnings = name_warnings(job_id, visible_projects(self._store))
         warnings += [mistake.message for mistake in (*mistakes_in(job), *assumed.mistakes())]
+        warnings += [mistake.message for mistake in day_mistakes(job, self._jobs.definition)]
         if (stored := self._jobs.get(job_id)) and not stored.is_typed and stored.digest != job.digest():
             warnings += first_change_warnings(job)
         answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)

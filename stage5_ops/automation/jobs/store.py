@@ -146,6 +146,11 @@ class JobStore:
         """Return the time zone of a job or of its own schedule, or None."""
         return next((job.summary.get("dayZone") or job.timezone or None for job in self.summaries([job_id])), None)
 
+    def definition(self, job_id: str) -> Document | None:
+        """Return a job as it was written; None if it does not exist or can't be read."""
+        job = self._readable(job_id)
+        return job.document() if job else None
+
     def pauses(self, jobs: Sequence[StoredJob]) -> dict[str, bool | str]:
         """Return `paused` of each job's own schedule, by the ids of the jobs that have one."""
         ids = [job.job_id for job in jobs if job.timezone]
@@ -184,6 +189,13 @@ class JobStore:
         """Return the jobs that name this one in `after`, sorted."""
         with redis_errors():
             return sorted(map(str, self._redis.smembers(self._keys.followers(job_id))))
+
+    def followers_of_each(self, job_ids: Sequence[str]) -> list[list[str]]:
+        """Like `followers`, for many jobs in one round trip."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipeline:
+            for job_id in job_ids:
+                pipeline.smembers(self._keys.followers(job_id))
+            return [sorted(members) for members in pipeline.execute()]
 
     def had_approval(self, job_id: str) -> bool:
         """Return whether the job was deleted with an approval, and no admin has written it since."""

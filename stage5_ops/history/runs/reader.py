@@ -17,6 +17,7 @@ from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
+from common.transports.redis.fields import Field
 from stage5_ops.base.runs import Kind, Run, RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
@@ -162,6 +163,17 @@ class RunReader:
             else:
                 found |= {stored.workflow_id: stored for stored in self._store.workflows(left) if stored}
         return [found[run_id] for run_id in ids]
+
+    def fields(self, refs: Sequence[RunRef], *fields: Field[object]) -> list[StoredRun]:
+        """Return at least these fields and the creation of each run. Unlike `origins`, it also looks behind stubs."""
+        runs = read_runs(self._store, refs, StoredRun.created_at, StoredRun.is_stub, *fields, strict=False)
+        found: dict[RunRef, StoredRun] = dict(zip(refs, runs, strict=True))
+        if self._source and (left := [ref for ref, run in found.items() if run.is_stub or not run.created_at]):
+            tasks = self._source.newest([ref.id for ref in left if ref.kind == "task"])
+            found |= {RunRef("task", task_id): StoredRun(row.fields) for task_id, row in tasks.items()}
+            workflows = self._store.workflows([ref.id for ref in left if ref.kind == "workflow"])
+            found |= {RunRef("workflow", stored.workflow_id): stored for stored in workflows if stored}
+        return [found[ref] for ref in refs]
 
     def foreign(self, kind: Kind, ids: Collection[str]) -> set[str]:
         """Return those of these ids that don't name a run of the reader's projects."""

@@ -8,6 +8,7 @@ ROUTES = frozenset(
     {
         "GET /api/v1/jobs",
         "GET /api/v1/jobs/{jobId}",
+        "GET /api/v1/jobs/{jobId}/followers",
         "GET /api/v1/jobs/{jobId}/schema",
         "GET /api/v1/jobs/{jobId}/runs",
         "POST /api/v1/jobs/{jobId}/runs",

@@ -28,6 +28,8 @@ from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.answers import WorkflowDocument
 from common.service.tasks import ServiceProxy, TaskService
 from stage5_ops.automation.approvals.operations import StoreApprovals
+from stage5_ops.automation.followers.documents import FollowerList
+from stage5_ops.automation.followers.operations import StoreFollowers
 from stage5_ops.automation.jobs.console.form_work import StoreFormWork
 from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
@@ -101,6 +103,13 @@ class RunnerService(ServiceProxy):
         if not page:
             return None
         return page | {"runs": [views.run_view(run) for run in page["runs"]]}
+
+    def job_followers(self, job_id: str) -> FollowerList | None:
+        found = StoreFollowers.on(self._service).job_followers(job_id)
+        if not found:
+            return None
+        own = [link for link in found["followers"] if self._owns(From.NAME, link["jobId"])]
+        return {"followers": [link for link in own if self._owns(From.NAME, link["after"])]}
 
     def job_year(self, job_id: str) -> JobYear | None:
         with self._without_reasons(job_id):

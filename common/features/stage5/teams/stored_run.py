@@ -45,6 +45,8 @@ class StoredRun:
     """Whether it runs again from a step of another run."""
     first_created_at = text_field("firstCreatedAt")
     """In a rerun: the creation of the first run, whose day `today` means."""
+    waiting_followers = text_field("followers")
+    """The jobs that a later end of this run may still start, separated by blanks."""
     due_start = text_field("follows")
     """In a follower: the member of after:due that started it."""
     first_due_start = text_field("firstFollows")

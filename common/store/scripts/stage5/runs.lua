@@ -126,6 +126,9 @@ local function on_create(task)
   if not task.workflow then
     Overlaps.on_begin(task.job, 'task:' .. task.id)
   end
+  if task.follows and hmget(task.key, 'warnings') then
+    Warnings.mark_job_of(task.key)
+  end
   if task.readsScheduledAt then
     warn_of_missing_time(task)
   end

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from difflib import get_close_matches
 from itertools import islice
 from typing import cast
@@ -19,6 +19,7 @@ from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.groups import command_meant
 from dts_tools.cli.run_names import read_schedule
+from stage5_ops.automation.followers.documents import Follower
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.base.refusals import HOW_TO_GET_ONE, WrongInput, open_api
 from stage5_ops.base.runs import Run
@@ -58,6 +59,12 @@ class JobApi(Jobs):
         """Return the git commit of this revision, or ''. A runner gets no `updatedBy`, and may not list revisions."""
         revisions = self.job_revisions(job["jobId"]) if job.get("updatedBy") else []
         return next((entry.get("commit", "") for entry in revisions if entry["revision"] == job["revision"]), "")
+
+    def followers(self, job_id: str) -> list[Follower]:
+        """Return the jobs that a run of this one can start; none if the server is too old to list them."""
+        with suppress(http.Refused, errors.Unavailable):
+            return list(self._http.ask("GET", f"{item_path(PATH, job_id)}/followers")["followers"])
+        return []
 
     def runs(self, job_id: str) -> Iterator[Run]:
         """Yield the runs of a job, newest first."""

@@ -25,6 +25,7 @@ from stage5_ops.automation.jobs.cli.completion import job_ids
 from stage5_ops.automation.jobs.cli.pause import pause, resume
 
 if TYPE_CHECKING:
+    from stage5_ops.automation.followers.documents import Follower
     from stage5_ops.automation.jobs.documents import JobDocument
 
 job_argument = click.argument("job_id", metavar="JOB", shell_complete=job_ids)
@@ -125,10 +126,11 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
         if not (as_json or as_yaml) and (stuck := with_stuck(api.connection, "jobs", [found])[0].get("stuck")):
             found["stuck"] = stuck
         commit = "" if as_json or as_yaml else api.commit_of(found)
+        followers = [] if as_json or as_yaml else api.followers(job_id)
     if as_json:
         print_json(found)
     elif not as_yaml:
-        _print_job(found, now, commit)
+        _print_job(found, now, commit, followers)
     elif _fields(found, "task", "workflow"):
         definition = _fields(found, "jobId", "title", "description", "params") | _definition(found)
         if isinstance(schedule := definition.get("schedule"), dict):
@@ -289,13 +291,14 @@ def _definition(found: "JobDocument") -> dict[str, object]:
     return _fields(found, *(name for name in found if name not in others))
 
 
-def _print_job(found: "JobDocument", now: float, commit: str) -> None:
+def _print_job(found: "JobDocument", now: float, commit: str, followers: "list[Follower]") -> None:
     from common.text.yaml_files import yaml_text
     from stage5_ops.automation.jobs.cli.values import parameters_of
     from stage5_ops.automation.jobs.cli.views import job_details, parameter_row, parameter_text
 
     parameters, definition = parameters_of(found), _definition(found)
-    print_details(job_details(found, now, commit))
+    links = [("follower", "{jobId} (after: {after}, when: {when})".format_map(link)) for link in followers]
+    print_details([*job_details(found, now, commit), *links])
     if not on_terminal():
         print_table((), (parameter_row(name, parameter) for name, parameter in parameters.items()))
         print_details((name, json.dumps(value, ensure_ascii=False)) for name, value in definition.items())

@@ -65,7 +65,10 @@ def new(visit: PageRequest) -> Response:
 def _copied(visit: PageRequest, copy: JobDocument) -> Response:
     form = filled_form(copy, visit.words)
     schedule = copy.get("schedule")
-    note = visit.words("editor.copy-runs") if schedule and not schedule.get("paused") else ""
+    notes = [visit.words("editor.copy-runs")] if schedule and not schedule.get("paused") else []
+    if copy.get("after"):
+        notes.append(visit.words("editor.copy-follows"))
+    note = " ".join(notes)
     if isinstance(form, JobForm):
         return _previewed(visit, JobForm(form.sent, visit.words), draft_note=note)
     return _previewed(visit, Draft(as_yaml(visit, copy)), why_yaml=form, draft_note=note)

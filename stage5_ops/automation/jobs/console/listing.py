@@ -55,6 +55,7 @@ class Plan(TypedDict, total=False):
 
     schedule: TimingFields | None
     after: Mapping[str, object] | None
+    followers: list[str]
     machines: list[str]
     placements: list[Placement]
     lastResult: MissedRun
@@ -179,6 +180,9 @@ class StoreJobListing(Operations):
         rows: dict[str, JobRow] = {job.job_id: {**brief, **_plan_of(job)} for job, brief in briefs}
         for job_id, time in RunReader(self._store, scope()).missed(list(rows)).items():
             rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
+        names = Names(self._store)
+        for job_id, followers in zip(rows, JobStore(self._store).followers_of_each(list(rows)), strict=True):
+            rows[job_id]["followers"] = [other for other in followers if names.project(other) == names.project(job_id)]
         return rows
 
     def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[ScheduleRow]:

@@ -1,11 +1,13 @@
 """What a job would be like if it were saved: its form, its steps and its next times. Internal."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice
 
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import DtsError, InvalidSchedule
 from common.features.admission.checks import MOST
+from common.features.admission.mistake import Mistake
 from common.features.schedules.documents import preview_of
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.draft import Draft, Finding, about_id
@@ -16,6 +18,7 @@ from stage5_ops.automation.jobs.console.form import RunForm, filled_fields
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.automation.jobs.documents import JobParameters
 from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.follower_days import day_mistakes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.page_request import PageRequest
 
@@ -49,7 +52,9 @@ def preview_job(visit: PageRequest, draft: Draft) -> Preview:
 
 def warnings_of(visit: PageRequest, draft: Draft, job: Job) -> list[Finding]:
     """Return the draft's own warnings, after those about runs that can't start, and before one about comments."""
-    mistakes = chain(unplaceable_steps(visit, job), missing_secrets(visit, job.job_id or draft.job_id, job))
+    mistakes = chain(
+        unplaceable_steps(visit, job), missing_secrets(visit, job.job_id or draft.job_id, job), _other_days(visit, job)
+    )
     warnings = [
         Finding(mistake.message, draft.line(".".join(mistake.path)), is_warning=True)
         for mistake in islice(mistakes, MOST)
@@ -58,6 +63,13 @@ def warnings_of(visit: PageRequest, draft: Draft, job: Job) -> list[Finding]:
     if line := first_comment_line(draft.text):
         warnings.append(Finding(visit.words("editor.comments"), line, is_warning=True))
     return warnings
+
+
+def _other_days(visit: PageRequest, job: Job) -> list[Mistake]:
+    # The job may be saved already, so a failure to read the others must not look like a refusal.
+    with suppress(DtsError):
+        return list(day_mistakes(job, jobs_of(visit).job))
+    return []
 
 
 def _times(visit: PageRequest, job: Job) -> Mapping[str, object] | None:

@@ -4,7 +4,7 @@ import json
 
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.text.phrases import encode_phrases
+from common.text.phrases import decode_phrases, encode_phrases
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.base.job_keys import JobKeys
@@ -29,6 +29,14 @@ class FollowerStore:
         with redis_errors():
             notes = self._redis.hmget(keys.after_ends, due) if due else []
         return list(zip(due, map(str, notes), strict=True))
+
+    def trouble(self, member: str) -> str | None:
+        """Return why a start has failed; '' before its first try, and None if it is not due."""
+        with redis_errors():
+            if self._redis.zscore(self._keys.after_due, member) is None:
+                return None
+            why = str(self._redis.hget(self._keys.after_troubles, member) or "")
+        return next(iter(decode_phrases(why)), why)
 
     def postpone(self, member: str, why: str, seconds: float) -> bool:
         """Try a start again after `seconds`, or forget it if `why` is ''. Returns True at its first failure."""

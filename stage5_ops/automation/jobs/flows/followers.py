@@ -13,6 +13,8 @@ from typing import Any, Self
 from common.domain.errors import DtsError, InvalidJob
 from common.domain.status import Answer
 from common.features.stage5.flows.references import BadValue, Reference
+from common.features.stage5.run_warnings import encode_warnings
+from common.features.stage5.teams.stored_run import StoredRun
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.store.tasks import TaskStore
@@ -23,6 +25,7 @@ from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.run_values import RunValues, Sources, read_run_values, sources_of
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, value_for, with_advice
+from stage5_ops.automation.jobs.follower_days import day_warnings
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import RunRef
@@ -120,7 +123,10 @@ class Followers(Service):
         paused = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=_PAUSED)
         if self._starts.leave_out_if_paused(member, due.follower, paused):
             return ""
-        cause = Cause(("follows", member), end.jobs, end.time, untrusted=untrusted)
+        fields = [StoredRun.due_start.name, member]
+        if warnings := encode_warnings(day_warnings(stored.job, params, end.time, end.params, self._jobs.definition)):
+            fields += [StoredRun.warnings_json.name, warnings]
+        cause = Cause(tuple(fields), end.jobs, end.time, untrusted=untrusted)
         start = Start(due.follower, params, end.started_by, revision=stored.revision)
         answer = self._starter.start_caused(start, cause)
         failpoint("follower-started")

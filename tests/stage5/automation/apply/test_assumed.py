@@ -48,6 +48,12 @@ def task_warnings(**fields: Any) -> list[str]:
     return as_warnings(mistakes_of_task(Submission.parse(json.dumps(fields))))
 
 
+def test_a_job_is_shown_with_its_followers(ways: Ways) -> None:
+    apply(ways, {"jobId": "a", "task": TASK})
+    apply(ways, {"jobId": "b", "task": TASK, "after": {"job": "a"}})
+    assert "follower\tb (after: a, when: success)" in ways.dts("job", "get", "a")
+
+
 def test_the_defaults_are_shown_wherever_a_definition_is_stored_or_shown(ways: Ways) -> None:
     job = {"jobId": "a", "schedule": NIGHTLY, "task": TASK}
     schedule = {"scheduleId": "b", **NIGHTLY, "task": TASK}

@@ -1,0 +1,45 @@
+"""The JSON that the operations on followers return. Internal."""
+
+from typing import Literal, TypedDict
+
+from stage5_ops.base.runs import BriefRunDocument
+
+State = Literal["started", "later", "due", "stuck", "unmatched", "skipped", "step", "unknown"]
+"""`later`: the first run has not ended. `unmatched`: its end does not match `when`. `step`: it is part of another."""
+
+
+class Follower(TypedDict):
+    """A job that starts `after` another one, `when` that ends in this way."""
+
+    jobId: str
+    after: str
+    when: str
+
+
+class FollowerList(TypedDict):
+    """Each follower of a job comes before its own followers."""
+
+    followers: list[Follower]
+
+
+class FollowerStart(Follower):
+    """What has become of a follower after the run `followed`. `run` is its own run."""
+
+    followed: BriefRunDocument
+    state: State
+    reason: str
+    run: BriefRunDocument | None
+
+
+class FollowedRun(TypedDict):
+    """The run whose end has started another. It may have been deleted."""
+
+    name: str
+    page: str
+
+
+class RunLinks(TypedDict):
+    """The runs before and after a run."""
+
+    followed: FollowedRun | None
+    followers: list[FollowerStart]

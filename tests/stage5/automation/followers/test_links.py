@@ -1,0 +1,63 @@
+"""Jobs and runs name their followers, and a follower says why it did not start."""
+
+import re
+
+import pytest
+
+from stage5_ops.automation.followers import starts
+from tests.stage5.access.trust.office import PLAIN
+from tests.stage5.automation.jobs.flows import nesting
+from tests.stage5.automation.jobs.flows.nesting import TAG, Nesting
+from tests.stage5.projects import runner_service
+
+office = nesting.office
+
+
+@pytest.fixture(autouse=True)
+def _jobs(office: Nesting) -> None:
+    office.put("ann", "jobs/load", task=PLAIN)
+    office.flow("mail", {"send": {}}, "ann", after={"job": "load"})
+    office.put("ann", "jobs/alarm", task=PLAIN, after={"job": "mail", "when": "failure"})
+
+
+def text(office: Nesting, path: str) -> str:
+    return " ".join(re.sub("<.*?>", " ", office.browser("ann").get(path).text).split())
+
+
+def test_a_job_names_all_that_its_run_starts(office: Nesting) -> None:
+    expected = "A run can also start: mail (on success) · alarm (after mail, on failure)"
+    assert expected in text(office, "/jobs/load")
+    assert "A run can also start: mail" in office.browser("ann").get("/jobs?search=load").text
+
+    office.put("ann", "jobs/load", task=PLAIN, params=TAG)
+    assert f"{expected} Run" in text(office, "/jobs/load")
+    assert len(office.get("jobs/load/followers")["followers"]) == 2
+    runner = runner_service(office.backend.service, "sales", ["load", "alarm"])
+    assert runner.job_followers("load") == {"followers": []}
+
+
+def test_both_runs_link_to_each_other_also_after_newer_runs(office: Nesting, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(starts, "FEW", 1)
+    first = office.start("load")
+    assert "Followers mail Waits for the end of this run" in text(office, f"/tasks/{first}")
+    office.finish(first)
+    office.finish(office.start("load"))
+    _, follower = office.runs_of("mail")
+
+    assert f'href="/workflows/{follower}">mail #1<' in office.browser("ann").get(f"/tasks/{first}").text
+    assert f'href="/tasks/{first}">load #1<' in office.browser("ann").get(f"/workflows/{follower}").text
+    assert "did not start" not in text(office, "/jobs/mail")
+
+
+def test_a_follower_says_why_it_did_not_start(office: Nesting) -> None:
+    office.finish(office.start("load"), ok=False)
+    office.finish(office.post("ann", "workflows", tasks={"a": {"job": "load"}}) + ".a")
+    office.put("ann", "jobs/load", task=nesting.RETURNS)
+    after = {"job": "load", "params": {"tag": {"task": "load", "at": "/tag"}}}
+    office.put("ann", "jobs/mail", task=PLAIN, params=TAG, after=after)
+    office.finish(office.start("load"), {})
+    office.settle()
+
+    page = text(office, "/jobs/mail")
+
+    assert re.search(r"load #3 .* is tried again: after.params.tag.*#2 .* A step of .*#1 .* only after a success", page)
