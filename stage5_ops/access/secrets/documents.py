@@ -65,6 +65,19 @@ class RemovedSecret(TypedDict):
     """Its project, if the `notify` of that project names it."""
 
 
+class SecretUsers(TypedDict):
+    """The jobs, schedules and projects that name a secret."""
+
+    name: str
+    project: str
+    anyTask: bool
+    jobs: list[str]
+    refusedJobs: list[str]
+    """Those of the jobs that may not use it."""
+    schedules: list[str]
+    projects: list[str]
+
+
 class RotationState(TypedDict):
     """How far a rotation is. While it is `waiting`, the task-managers in `lack` need the key file of one in `have`."""
 

@@ -17,7 +17,15 @@ from common.rpc.privacy import SECRET
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from dts_client.secrets import KEY_PATH, PATH
-from stage5_ops.access.secrets.documents import ListedSecret, RotationState, SecretList, SecretRemoval, StoredSecret
+from stage5_ops.access.secrets.checks import why_refused
+from stage5_ops.access.secrets.documents import (
+    ListedSecret,
+    RotationState,
+    SecretList,
+    SecretRemoval,
+    SecretUsers,
+    StoredSecret,
+)
 from stage5_ops.access.secrets.flaws import flaws_of
 from stage5_ops.access.secrets.forms import is_masked
 from stage5_ops.access.secrets.keyring import keyring_of
@@ -73,6 +81,23 @@ class StoreSecrets(Operations):
             for secret in found
         ]
         return {"secrets": listed}
+
+    @reads(Role.OPERATOR, project=From.NAME)
+    def secret_users(self, name: str) -> SecretUsers | None:
+        """Return what names a secret; None if it does not exist."""
+        found = SecretStore(self._store).read([name])
+        if name not in found:
+            return None
+        users = users_of(self._store, name)
+        return {
+            "name": name,
+            "project": Names(self._store).project(name),
+            "anyTask": found[name].record.any_task,
+            "jobs": users["jobs"],
+            "refusedJobs": [job for job in users["jobs"] if why_refused([name], found, job)],
+            "schedules": users["schedules"],
+            "projects": notified_projects(self._store, name),
+        }
 
     # Not repeatable: a second call would make another version.
     @changes(

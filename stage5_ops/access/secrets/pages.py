@@ -8,6 +8,7 @@ from flask import Response, request
 from common.domain.errors import Rejected
 from common.features.operations.declarations import role_of
 from common.text.phrases import phrase
+from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.secrets.documents import ListedSecret
 from stage5_ops.access.secrets.flaws import trimmed
 from stage5_ops.access.secrets.forms import SHORTEST_MASKED
@@ -31,6 +32,15 @@ def show_secrets(visit: PageRequest) -> Response:
         form |= {"name": edited["name"], "jobs": ", ".join(edited["jobs"]), "labels": labels, "editing": "1"}
         form["anyTask"] = "1" if edited["anyTask"] else ""
     return _page(visit, 200, secrets, form)
+
+
+def show_secret(visit: PageRequest) -> Response:
+    """Show the jobs and schedules that name a secret."""
+    name = visit.path["name"][:200]
+    used = StoreSecrets.on(visit.context.service).secret_users(name)
+    if used is None:
+        raise Problem(NOT_FOUND, visit.words("secrets.gone", name=name))
+    return visit.page("secret.html", live=False, used=used)
 
 
 def put_secret(visit: PageRequest) -> Response:
@@ -105,6 +115,7 @@ def _page(
 
 PAGES = [
     PageRoute("GET", "/secrets", role_of(StoreSecrets.list_secrets), show_secrets, menu="secrets"),
+    PageRoute("GET", "/secrets/<name>", role_of(StoreSecrets.secret_users), show_secret),
     PageRoute("POST", "/secrets", role_of(StoreSecrets.put_secret), put_secret, tall=True),
     PageRoute("POST", "/secrets/remove", role_of(StoreSecrets.remove_secret), remove_secret),
 ]
