@@ -13,8 +13,9 @@ from common.service.store_service import StoreService, all_operations
 from stage4_api.api.problems import BAD_QUERY, Problem
 from stage5_ops.console.page_request import PageRequest, PageRoute
 from stage5_ops.console.zones import named_zone, with_zone
+from stage5_ops.system.pages.audit_rows import read_rows
+from stage5_ops.system.pages.audit_sentences import known_verbs, sentences, verb_label
 
-SHOWN = 100
 FIELDS = ("since", "until", "user", "verb", "id")
 VERBS = (
     *dict.fromkeys(operation.verb for operation in all_operations().values() if operation.verb),
@@ -25,26 +26,28 @@ VERBS = (
 
 
 def show_audit(visit: PageRequest) -> Response:
-    """Show a page of entries, newest first."""
+    """Show a page of requests, newest first."""
     asked = {name: request.args.get(name, "").strip()[:128] for name in FIELDS}
     zone = named_zone(request.args) if asked["since"] or asked["until"] else ""
     since = _start_of(asked["since"], zone)
     until = _start_of(asked["until"], zone, later=1)
     query = AuditQuery(since, until, asked["user"], asked["verb"], asked["id"])
     try:
-        found, cursor = visit.context.service.audit_page(query, SHOWN, request.args.get("cursor", ""))
+        rows, cursor = read_rows(visit.context.service, query, request.args.get("cursor", ""))
     except InvalidTask as error:
         raise Problem(BAD_QUERY, str(error)) from error
     given = {name: value for name, value in (asked | {"zone": zone}).items() if value}
     following = f"/audit?{urlencode({**given, 'cursor': cursor})}" if cursor else ""
-    verbs = [verb for verb in VERBS if visit.several or visit.rights.limited or not verb.startswith("project.")]
+    known = dict.fromkeys([*known_verbs(visit.words), *VERBS])
+    verbs = [verb for verb in known if visit.several or visit.rights.limited or not verb.startswith("project.")]
     return visit.page(
         "audit.html",
         live=False,
-        entries=found,
+        rows=rows,
+        sentences=sentences,
         asked=asked,
         filtered=bool(given),
-        verbs=verbs,
+        verbs={verb: verb_label(verb, visit.words) for verb in verbs},
         following=following,
         page_zone=zone,
     )

@@ -1,6 +1,22 @@
 """The audit log in the console: changes and refusals, for admins only."""
 
-from tests.stage5.console.conftest import ConsoleApp, Tokens
+import html
+import re
+
+import pytest
+
+from common.features.audit.entry import AuditEntry
+from stage5_ops.console.catalogue import load_catalogue
+from stage5_ops.system.pages.audit import VERBS
+from stage5_ops.system.pages.audit_sentences import known_verbs
+from tests.stage5.automation.jobs.console.sample_jobs import allow_jobs
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
+
+
+def rows(page: str) -> list[list[str]]:
+    """Return the sentences of each row."""
+    found = (re.findall(r"<p title=.*?</p>", row) for row in page.split("<tr data-key")[1:])
+    return [[html.unescape(re.sub("<[^>]*>", "", sentence)) for sentence in row] for row in found]
 
 
 def test_only_admins_see_who_changed_what(guarded: ConsoleApp, tokens: Tokens) -> None:
@@ -17,3 +33,44 @@ def test_only_admins_see_who_changed_what(guarded: ConsoleApp, tokens: Tokens) -
     assert "FORBIDDEN" in response
     assert "FORBIDDEN" not in admin.get("/audit?verb=task.submit&since=2026-01-01").text
     assert "No entries" in admin.get("/audit?until=2026-01-01").text
+
+
+def test_each_verb_has_a_sentence() -> None:
+    assert set(VERBS) <= set(known_verbs(load_catalogue("en")))
+
+
+def test_one_request_is_one_row(browser: Browser, backend: ConsoleBackend) -> None:
+    allow_jobs(backend)
+    text = "\n---\n".join(f"{{jobId: {name}, task: {{content: date}}}}" for name in "abcdefg")
+    browser.client.post("/api/v1/apply", json={"source": "ops", "files": [{"name": "jobs.yaml", "text": text}]})
+    browser.client.delete("/api/v1/jobs/a")
+    page = browser.get("/audit").text
+    assert rows(page) == [["Deleted the job a"], ["Applied the files of ops", "Saved 7 jobs (a, b, c, d, e, …)"]]
+    assert 'href="/jobs/g"' in page
+
+
+def test_pages_end_between_requests(browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.system.pages.audit_rows.SHOWN", 2)
+    requests = zip("abcdefg", "1122322", strict=True)
+    backend.store.audit([AuditEntry("job.put", [job], "api/ann", request_id=request) for job, request in requests])
+    page = browser.get("/audit").text
+    assert rows(page) == [["Saved 4 jobs (c, d, f, g)"], ["Saved the job e"]]
+    (following,) = re.findall(r'rel="next" href="([^"]+)"', page)
+    assert rows(browser.get(following).text) == [["Saved 2 jobs (a, b)"]]
+
+
+def test_a_reused_request_id_hides_no_user_or_time(browser: Browser, backend: ConsoleBackend) -> None:
+    for by, at in (("api/ann", "2020-01-01T00:00:00.000Z"), ("api/ann", ""), ("api/bob", "")):
+        backend.store.audit([AuditEntry("job.put", ["a"], by, request_id="same", at=at)])
+    assert len(rows(browser.get("/audit").text)) == 3
+
+
+def test_sentences_give_each_id_its_meaning(browser: Browser, backend: ConsoleBackend) -> None:
+    entries = {
+        "Started the job report (run r1)": AuditEntry("job.run", ["report", "r1"]),
+        "Started the repair r2": AuditEntry("repair.start", ["r2"]),
+        "Used 2 secrets (db, key) for r1, attempt:1": AuditEntry("secret.use", ["r1", "attempt:1", "db", "key"]),
+        "bookmark.put <b>{n}": AuditEntry("bookmark.put", ["<b>{n}"]),
+    }
+    backend.store.audit(list(entries.values()))
+    assert rows(browser.get("/audit").text) == [[sentence] for sentence in reversed(entries)]

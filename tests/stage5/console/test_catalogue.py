@@ -16,6 +16,7 @@ MADE = (
     "step-count.",
     *("repairs.state.", "repairs.item."),
     "bundle.action.",
+    *("audit.did.", "audit.one.", "audit.many.", "audit.why.", "download."),
     "files.all.",
     "files.why.",
     *("loans.accept", "loans.unshare", "loans.done.", "loans.sure."),
