@@ -134,9 +134,13 @@ class Jobs:
         entries = read_all(self._http, f"{item_path(PATH, job_id)}/runs", PAGE)
         return (_run(entry, {**entry, "jobId": job_id}) for entry in entries)
 
-    def jobs(self, search: str = "") -> Iterator[Document]:
-        """Yield the jobs with their last runs, sorted by id. `search` is a part of the id, title or description."""
-        return read_all(self._http, PATH, JOBS_PAGE, [("search", search)] if search else [])
+    def jobs(self, search: str = "", *, containing: str = "") -> Iterator[Document]:
+        """Yield the jobs with their last runs, sorted by id. `search` is a part of the id, title or description.
+
+        `containing` is a text anywhere in the definition, in any case. Runners may not use it.
+        """
+        query = {"search": search, "containing": containing}
+        return read_all(self._http, PATH, JOBS_PAGE, [(name, text) for name, text in query.items() if text])
 
     def job(self, job_id: str, revision: int | None = None) -> Document | None:
         """Return the job as it is now, or as it was in `revision`; None if that does not exist."""

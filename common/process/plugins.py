@@ -23,6 +23,7 @@ BUILT_IN = (
     "stage5_ops.automation.calendars",
     "stage5_ops.system.confinement",
     "stage5_ops.automation.crontab",
+    "stage5_ops.automation.downloads",
     "stage5_ops.automation.descendants",
     "stage5_ops.agents.enrollment",
     "stage5_ops.automation.jobs.flows",

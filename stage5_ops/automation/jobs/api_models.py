@@ -38,6 +38,7 @@ class JobListing(BaseModel):
     failing: Literal["true", "false"] = Field("false", description="only those whose last run failed or is stuck")
     limit: Annotated[int, IN_DIGITS] = Field(100, ge=1, le=1000, description="the most jobs to return")
     cursor: str = Field("", max_length=100, description="nextCursor of the previous page")
+    containing: str = Field("", max_length=200, description="with this text in their definition; not for runners")
 
 
 class JobRunListing(BaseModel):

@@ -34,6 +34,7 @@ from stage5_ops.automation.jobs.follower_days import day_mistakes
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import check_job_change
+from stage5_ops.automation.jobs.search import DefinitionTexts, UrlProjects, missing_words, summary_text
 from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, Writer, summary_of
 from stage5_ops.automation.jobs.untyped import first_change_warnings
@@ -83,8 +84,21 @@ class StoreJobs(Operations):
         run. With the argument `failing`, only these are listed. With `patterns`, other jobs are treated as missing.
         """
         ids = [job_id for job_id in self._jobs.ids(scope()) if patterns is None or matches(patterns, job_id)]
+        return self._page(ids, limit, cursor, search, failing)
+
+    # Not an argument of `jobs`: runners may call that, and an older task-manager would ignore it and list all jobs.
+    @reads(Role.VIEWER, project=From.SCOPE)
+    def jobs_containing(  # noqa: PLR0917 - the arguments of a call
+        self, text: str, limit: int, cursor: str, search: str, failing: bool, urls_of: UrlProjects = ()
+    ) -> documents.JobList:
+        """Like `jobs`, for those with this text anywhere in their definition, in any case. Internal."""
+        definitions = DefinitionTexts(self._store, urls_of).of_jobs(self._jobs.ids(scope()))
+        ids = [job_id for job_id, definition in definitions if text.casefold() in definition.casefold()]
+        return self._page(ids, limit, cursor, search, failing)
+
+    def _page(self, ids: list[str], limit: int, cursor: str, search: str, failing: bool) -> documents.JobList:
         if words := search.casefold().split():
-            ids = [summary.job_id for summary in self._jobs.summaries(ids) if has_words(summary, words)]
+            ids = [job.job_id for job in self._jobs.summaries(ids) if not missing_words(summary_text(job), words)]
         bad = RunReader(self._store, scope()).failing(ids, stage5.STUCK_IDS.target(self._store, "jobs"))
         rest = [job_id for job_id in (bad if failing else ids) if job_id > cursor]
         return {
@@ -213,12 +227,6 @@ def brief_documents(store: TaskStore, jobs: Sequence[StoredJob]) -> list[documen
     """Return jobs as lists show them, with their next times and last runs. Internal."""
     runs = RunReader(store, scope()).newest([job.job_id for job in jobs], whole=False)
     return list(map(partial(_brief, Names(store)), jobs, JobStore(store).timetables(jobs), runs))
-
-
-def has_words(stored: StoredJob, words: Sequence[str]) -> bool:
-    """Return whether each of these casefolded words is in the job's id, title or description. Internal."""
-    text = f"{stored.job_id}\n{stored.title}\n{stored.summary.get('description', '')}".casefold()
-    return all(word in text for word in words)
 
 
 def _origin(stored: StoredJob) -> documents.Origin:

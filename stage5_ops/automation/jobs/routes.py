@@ -8,7 +8,17 @@ from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
 from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
+from stage4_api.api.routes import (
+    Body,
+    Context,
+    Reply,
+    Request,
+    ResponseSpec,
+    Route,
+    hides_urls,
+    retry_once,
+    shows_urls_of,
+)
 from stage4_api.api.schedules import PREFER_EFFECTIVE, preferred_fields
 from stage5_ops.automation.jobs import api_models as models
 from stage5_ops.automation.jobs.api_models import IDS, LOCATION, no_job
@@ -23,7 +33,13 @@ from stage5_ops.automation.jobs.values import params_schema
 def list_jobs(context: Context, request: Request) -> Reply:
     """List the jobs, sorted by id, each with its last runs and its next time."""
     query = request.query
-    page = dict(StoreJobs.on(context.service).jobs(query.limit, query.cursor, query.search, query.failing == "true"))
+    jobs = StoreJobs.on(context.service)
+    selection = (query.limit, query.cursor, query.search, query.failing == "true")
+    if query.containing:
+        urls_of = sorted(shows_urls_of.get()) if hides_urls.get() else None
+        page = dict(jobs.jobs_containing(query.containing, *selection, urls_of))
+    else:
+        page = dict(jobs.jobs(*selection))
     page["nextCursor"] = page.pop("cursor") or None
     return Reply(page)
 

@@ -26,6 +26,7 @@ PAGES = (
     *("/jobs/release", "/tokens", "/me", "/calendars", "/calendars/office?year=2150"),
     *("/jobs", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),
     *("/jobs/import-prices", "/jobs/report/definition?revision=1"),
+    "/jobs?search=true",
     "/new-job?start=url&every=5m&jitter=5",
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
     *("/problems", "/troubleshooting/store-down", "/manual/schedules", "/crontab"),

@@ -35,10 +35,10 @@ class JobApi(Jobs):
         self.connection, self._command = connection, command
         self.http = self._http = api
 
-    def jobs(self, search: str = "") -> Iterator[Document]:
+    def jobs(self, search: str = "", *, containing: str = "") -> Iterator[Document]:
         """Yield the jobs. Raises WrongInput if the API does not know this route."""
         try:
-            yield from super().jobs(search)
+            yield from super().jobs(search, containing=containing)
         except http.Refused as refused:
             if refused.code != "NOT_FOUND":
                 raise

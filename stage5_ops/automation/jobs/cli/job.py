@@ -59,11 +59,16 @@ job.add_command(resume)
 
 @job.command("list", short_help="List the jobs that you may use.")
 @click.argument("search", default="")
+@click.option(
+    "--containing", metavar="TEXT", help="Only jobs with this text anywhere in their definition; not for runners."
+)
 @json_option
 @api_option
 @click.pass_context
-def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
+def list_jobs(ctx: click.Context, search: str, containing: str | None, as_json: bool) -> None:
     """List all jobs, or those with SEARCH in their id, title or description.
+
+    --containing ignores case. It does not search a job's `files`, or schedules without a job.
 
     In a pipe the columns are: id, status of the last run, its time, next time, revision, source, description.
     The description begins with the title, if the job has one.
@@ -71,6 +76,7 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
     \b
     Examples:
       dts job list backup
+      dts job list --containing pg-main
       dts job list | awk -F'\\t' '$2 == "FAILED" {print $1}'
 
     \b
@@ -81,8 +87,12 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
     from stage5_ops.automation.jobs.cli.views import JOB_COLUMNS, job_row
     from stage5_ops.automation.jobs.documents import BriefJobDocument
 
+    if containing is not None and not containing.strip():
+        # With an unset variable, a script would go on with all jobs.
+        raise click.UsageError("--containing is empty. Give a text, or leave it out to list all jobs.")
     with open_jobs(ctx) as api:
-        found, now = with_stuck(api.connection, "jobs", list(api.jobs(search))), api.connection.clock.time()
+        found = with_stuck(api.connection, "jobs", list(api.jobs(search, containing=containing or "")))
+        now = api.connection.clock.time()
     if as_json:
         print_json({"jobs": found})
     elif found or not on_terminal():
@@ -90,8 +100,12 @@ def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
         rows = (job_row(cast(BriefJobDocument, job), now) for job in found)
         print_table(JOB_COLUMNS, rows, elastic=["description"], optional=optional)
         note_stuck(found)
+    elif containing:
+        print_note("No job matches.")
+    elif search:
+        print_note(f"No job matches {search!r}. --containing searches commands and all other fields.")
     else:
-        print_note(f"No job matches {search!r}." if search else "No jobs. `dts job --help` shows how to write one.")
+        print_note("No jobs. `dts job --help` shows how to write one.")
 
 
 @job.command("get", short_help="Show a job and its parameters.")

@@ -1,5 +1,6 @@
 """The definition of a job as YAML, its revisions, and what each one changed. Internal."""
 
+from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any
 
@@ -52,6 +53,12 @@ def show_definition(visit: PageRequest) -> Response:
 
 def as_yaml(visit: PageRequest, job: JobDocument) -> str:
     """Return the definition in an answer of the API as a file for `dts apply`, without what the user may not see."""
+    definition = file_fields(job)
+    return yaml_text([definition if visit.may("operator") else hide_urls(definition)])
+
+
+def file_fields(job: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a job as people write them in a file."""
     written = {name: value for name, value in job.items() if is_written(name, value)}
     definition: dict[str, Any] = {
         name: deepcopy(value) for name, value in written.items() if name not in RESPONSE_FIELDS
@@ -66,4 +73,4 @@ def as_yaml(visit: PageRequest, job: JobDocument) -> str:
         for name in DURATIONS:
             if isinstance(part.get(name), float) and part[name].is_integer():
                 part[name] = duration_text(part[name])
-    return yaml_text([definition if visit.may("operator") else hide_urls(definition)])
+    return definition

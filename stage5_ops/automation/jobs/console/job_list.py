@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 from flask import Response, request
 
 from common.domain.errors import Rejected
+from common.process.tokens import Role
 from common.text.decoding import trimmed
 from stage5_ops.automation.jobs.console.editor import EXAMPLE
 from stage5_ops.automation.jobs.console.job import MARKS, show_job
@@ -69,8 +70,10 @@ def find_jobs(visit: PageRequest, cursor: str, search: str, failing: bool, limit
 
 
 def _find(visit: PageRequest, query: _Query) -> tuple[Listing, bool]:
+    projects = visit.rights.projects(Role.OPERATOR)
+    urls_of = None if projects is None else sorted(projects)
     with suppress(Rejected):
-        return StoreJobListing.on(visit.context.service).job_list(*query), False
+        return StoreJobListing.on(visit.context.service).job_list(*query, None, urls_of), False
     with suppress(Rejected):
         page = jobs_of(visit).jobs(query.limit, query.cursor, query.search, query.only == "failing")
         return {**page, "paused": 0}, True

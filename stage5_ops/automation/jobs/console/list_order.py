@@ -23,6 +23,8 @@ class Entry:
     job: StoredJob | None
     schedule: StoredSchedule
     is_failing: bool
+    match: str = ""
+    """The line of its definition that the search has found."""
 
     def is_paused(self, now: float) -> bool:
         """Return whether it is paused now. A damaged schedule must not break the list."""

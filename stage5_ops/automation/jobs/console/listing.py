@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Literal, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 from common.features.operations.declarations import Document, From, Operations, reads
 from common.features.schedules import stage5
@@ -20,7 +20,8 @@ from common.process.tokens import Role
 from common.text.name_patterns import matches
 from stage5_ops.automation.jobs.console.list_order import Entry
 from stage5_ops.automation.jobs.documents import BriefJobDocument
-from stage5_ops.automation.jobs.operations import brief_documents, has_words
+from stage5_ops.automation.jobs.operations import brief_documents
+from stage5_ops.automation.jobs.search import DefinitionTexts, UrlProjects, matching_jobs, matching_line, missing_words
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.automation.open_work.settled import settled_runs
 from stage5_ops.base.machines import Placement, machines_of, placements_of
@@ -64,6 +65,9 @@ class Plan(TypedDict, total=False):
 class JobRow(BriefJobDocument, Plan):
     """A job in the list."""
 
+    match: NotRequired[str]
+    """The line of its definition that the search has found."""
+
 
 class ScheduleRow(InProject, TypedDict):
     """A schedule that is not part of a job."""
@@ -80,6 +84,7 @@ class ScheduleRow(InProject, TypedDict):
     placements: list[Placement]
     next: dict[str, str] | None
     runs: list[BriefRunDocument]
+    match: NotRequired[str]
 
 
 class Listing(TypedDict):
@@ -104,15 +109,18 @@ class StoreJobListing(Operations):
         only: str = "",
         sort: str = "",
         patterns: Sequence[str] | None = None,
+        urls_of: UrlProjects = (),
     ) -> Listing:
         """Like `jobs`, with the schedules that are not part of a job between them, for the console.
 
         `only` can be "failing" or "paused". Rows are sorted by title or id; if `sort` is "next", by their next run.
-        With `patterns`, it lists only the matching jobs, and no schedules.
+        With `patterns`, it lists only the matching jobs, and no schedules. Without them, `search` covers definitions.
         """
-        entries = self._job_entries(search, patterns)
+        words = search.casefold().split()
+        texts = DefinitionTexts(self._store, urls_of)
+        entries = self._job_entries(words, texts, patterns)
         if patterns is None:
-            entries += self._schedule_entries(search)
+            entries += self._schedule_entries(words, texts)
         now = self._store.now()
         groups = {
             "failing": [entry for entry in entries if entry.is_failing],
@@ -142,22 +150,34 @@ class StoreJobListing(Operations):
         jobs = JobStore(self._store)
         return jobs.summaries([job_id for job_id in jobs.ids(scope()) if patterns is None or matches(patterns, job_id)])
 
-    def _job_entries(self, search: str, patterns: Sequence[str] | None) -> list[Entry]:
-        words = search.casefold().split()
-        jobs = {job.job_id: job for job in self._summaries(patterns) if not words or has_words(job, words)}
+    def _job_entries(self, words: Sequence[str], texts: DefinitionTexts, patterns: Sequence[str] | None) -> list[Entry]:
+        summaries = self._summaries(patterns)
+        # Only runners have patterns, and they may not read definitions.
+        found = matching_jobs(summaries, words, texts if patterns is None else None)
+        jobs = {job.job_id: job for job in summaries if job.job_id in found}
         stuck = stage5.STUCK_IDS.target(self._store, "jobs")
         failing = set(RunReader(self._store, scope()).failing(list(jobs), stuck, partial(settled_runs, self._store)))
         scheduled = [job_id for job_id, job in jobs.items() if job.timezone]
         times = read_schedules(self._store, scheduled, StoredSchedule.next, StoredSchedule.paused, strict=False)
         own = dict(zip(scheduled, times, strict=True))
         unscheduled = StoredSchedule({})
-        return [Entry(job_id, job, own.get(job_id, unscheduled), job_id in failing) for job_id, job in jobs.items()]
+        return [
+            Entry(job_id, job, own.get(job_id, unscheduled), job_id in failing, found[job_id])
+            for job_id, job in jobs.items()
+        ]
 
-    def _schedule_entries(self, search: str) -> list[Entry]:
+    def _schedule_entries(self, words: Sequence[str], texts: DefinitionTexts) -> list[Entry]:
         among = [] if scope() is None else [json.dumps(visible_schedules(self._store))]
-        found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules", *among)), search)
+        found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules", *among)), "")
         failing = {record.schedule_id for record in bad}
-        return [Entry(record.schedule_id, None, record, record.schedule_id in failing) for record in found]
+        entries = []
+        for record in found:
+            name = record.schedule_id
+            rest = missing_words(name, words)
+            line = matching_line(texts.text(name, record.spec_json), rest) if rest else ""
+            if line is not None:
+                entries.append(Entry(name, None, record, name in failing, line))
+        return entries
 
     def _rows(self, entries: Sequence[Entry], now: float) -> list[JobRow | ScheduleRow]:
         jobs = self._job_rows([entry.id for entry in entries if entry.job])
@@ -171,6 +191,8 @@ class StoreJobListing(Operations):
                 continue
             if not entry.is_paused(now):
                 row["paused"] = False
+            if entry.match:
+                row["match"] = entry.match
             rows.append(row)
         return rows
 

@@ -42,6 +42,14 @@ def test_an_old_revision_is_printed_as_a_file_that_restores_it(dts: Dts, client:
     assert (missing.exit_code, "has no revision 9" in missing.stderr) == (ExitCode.NOT_FOUND, True)
 
 
+def test_the_list_searches_definitions_only_if_asked(dts: Dts, client: Client) -> None:
+    client.put_job("dump", task={"content": ["pg_dump", "-h", "pg-main"]})
+    assert [row[0] for row in rows(dts, "job", "list", "--containing", "-h PG-main")] == ["dump"]
+    assert rows(dts, "job", "list", "report", "--containing", "pg-main") == []
+    assert rows(dts, "job", "list", "pg-main") == []
+    assert dts("job", "list", "--containing", "").exit_code == ExitCode.USAGE
+
+
 def test_a_title_is_found_and_printed_in_the_file(dts: Dts, client: Client) -> None:
     client.put_job("report", title="每日对账", task={"content": "true"})
     assert [row[-1] for row in rows(dts, "job", "list", "对账")] == ["每日对账"]
