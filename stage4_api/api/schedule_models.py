@@ -204,6 +204,7 @@ class RunStarted(ApiModel):
     workflow_id: WorkflowId | None = None
     waits: bool
     repeated: bool = Field(default=False, description="an earlier request in the same second has started this run")
+    warnings: list[str] | None = None
 
 
 class Filled(ApiModel):

@@ -165,6 +165,8 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
 def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: str | None) -> None:
     """Pause a schedule until it is resumed. Runs that are due meanwhile are not made up for, except by `backfill`.
 
+    `dts job pause` stops all schedules of a job, its following and its webhook.
+
     \b
     Example:
       dts schedule pause nightly --until 2027-01-07T06:00Z
@@ -189,6 +191,7 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
         _require_schedule(changed.document, schedule_id)
         print_note(f"{schedule_id} is paused until `dts schedule resume {schedule_id}`.")
     note_unfinished(before, changed.document)
+    _note_warnings(changed)
 
 
 @schedule.command(short_help="Resume a paused schedule.")
@@ -208,7 +211,9 @@ def resume(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
     from dts_tools.cli.connection import open_tasks
 
     with open_tasks(ctx, redis_url) as connection:
-        _note_state(connection.tasks.resume_schedule(schedule_id, BY), schedule_id, "resumed")
+        changed = connection.tasks.resume_schedule(schedule_id, BY)
+    _note_state(changed, schedule_id, "resumed")
+    _note_warnings(changed)
 
 
 @schedule.command(short_help="Start a run now.")
@@ -237,6 +242,7 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None, wait: bool 
     if changed.answer is Answer.CONFLICT:
         raise Refused(f"nothing was started: the previous run has not ended, and {schedule_id} has `overlap: skip`")
     started = _require_schedule(changed.document, schedule_id)
+    _note_warnings(changed)
     if started.get("repeated"):
         print_note("warning: this run was already requested in the same second. For another run, repeat the command.")
     if started["waits"]:
@@ -333,6 +339,11 @@ def _parse_time(text: str, option: str) -> str:
         return to_utc(text)
     except InvalidSchedule as error:
         raise click.BadParameter(str(error), param_hint=option) from None
+
+
+def _note_warnings(changed: "ChangeResult") -> None:
+    for warning in (changed.document or {}).get("warnings", ()):
+        print_note(f"warning: {warning}")
 
 
 def _note_state(changed: "ChangeResult", schedule_id: str, done: str) -> None:

@@ -110,6 +110,8 @@ class Started(RunId):
     quota: NotRequired[str]
     """The reason, if the answer is FULL because of a quota."""
     warning: NotRequired[str]
+    paused: NotRequired[str]
+    """The warning that the job is paused. The REST API appends it to `warning`."""
     each: NotRequired[Mapping[str, Any]]
 
 

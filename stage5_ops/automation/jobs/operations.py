@@ -23,7 +23,6 @@ from common.features.upgrades.store import only_checking
 from common.process.tokens import Role
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
-from common.text.phrases import in_sequence
 from dts_client.run_names import RunId
 from stage5_ops.automation.jobs import documents
 from stage5_ops.automation.jobs.agent_values import allowed_agents
@@ -199,7 +198,7 @@ class StoreJobs(Operations):
         pause = PauseStore(self._store).active(job_id)
         started = self._starter.start(Start(job_id, params, by, request_id, run_id))
         if pause and started["answer"] == Answer.OK:
-            started["warning"] = in_sequence(filter(None, [runs_anyway(job_id, pause), started.get("warning")]))
+            started["paused"] = runs_anyway(pause)
         return started
 
     @reads(Role.VIEWER, f"GET {PATH}/runs", project=From.NAME)

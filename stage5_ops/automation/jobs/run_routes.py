@@ -6,7 +6,7 @@ from contextlib import suppress
 from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
 from common.domain.status import Answer, Status
 from common.features.schedules.schedule import LARGEST
-from common.text.phrases import phrase
+from common.text.phrases import in_sequence, phrase
 from dts_client.run_names import NUMBER
 from stage4_api.api import problems
 from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
@@ -57,6 +57,8 @@ def run_job(context: Context, request: Request) -> Reply:
                 status = _status(context, run, seconds)
         headers["Preference-Applied"] = f"wait={seconds}"
     document = {name: value for name, value in started.items() if name in _SHOWN} | {"status": status}
+    if "paused" in started:
+        document["warning"] = in_sequence(filter(None, [started.get("warning"), started["paused"]]))
     return Reply(document, 201, headers) if new else Reply(document | {"existed": True}, 200, headers)
 
 

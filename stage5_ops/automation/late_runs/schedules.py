@@ -17,11 +17,13 @@ from common.features.schedules.timing import parse_time
 from common.features.stage5.fields import shortest
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
+from common.text.phrases import id_of
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.automation.late_runs.model import Cause, Check, LateRun, stamp
 from stage5_ops.automation.late_runs.store import Checked, LateStore, MissingRuns, Progress, WatchedSchedule
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
@@ -119,6 +121,8 @@ class ScheduleChecks:
         schedule_id, state = stored.due.schedule_id, stored.due.state
         have_runs = self._late.have_runs(PendingRun(time).run_of(schedule_id) for time in times)
         absent = [time for time, exists in zip(times, have_runs, strict=True) if not exists]
+        paused = PauseStore(self._store).stopped_times(stored.schedule.job or schedule_id, absent)
+        absent = [time for time in absent if time not in paused]
         history = self._store.schedule_history(schedule_id) if absent else []
         given_up, fired, trouble = list(_given_up(history)), sorted(_fired(history)), stored.trouble
         ended_at = cache(self._ended_at)
@@ -128,6 +132,8 @@ class ScheduleChecks:
                 yield _Missing(time, cause, trouble or REASONS[cause])
                 continue
             outcome = next((reason for first, last, reason in given_up if first <= time <= last), None)
+            if outcome and id_of(outcome.get("reason", "")) == "run.paused":
+                continue
             if not outcome and str(time) == stored.late_next and time not in dict(fired):
                 outcome = CHANGED
             later = next((run for at, run in fired if at > time), None)

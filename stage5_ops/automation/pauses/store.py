@@ -44,6 +44,10 @@ class PauseStore:
         """Return the job's active pause that ends last, if it is paused."""
         return next(reversed(_active_by_end(self.pauses(job_id))), None)
 
+    def stopped_times(self, job_id: str, times: Sequence[int]) -> set[int]:
+        """Return those scheduled times whose runs a pause would leave out now."""
+        return set(self._scripts.call("stopped_times", "", [], [job_id, json.dumps(times)])) if times else set()
+
     def put(self, jobs: Sequence[str], reason: str, by: str, starts_at: str | None, ends_at: str | None) -> Pause:
         """Store a new pause. Raises InvalidJob."""
         times = [str(to_ms(time)) if time else "" for time in (starts_at, ends_at)]

@@ -38,6 +38,6 @@ def no_such_job(name: str) -> str:
     return phrase("pauses.no-job", "there is no job or schedule {}; nothing was changed", repr(name[:200]))
 
 
-def runs_anyway(job_id: str, pause: Pause) -> str:
-    """Return the warning for a run that somebody starts during a pause."""
-    return phrase("pauses.by-hand", "{} runs as you asked, although it is {}", job_id, describe(pause))
+def runs_anyway(pause: Pause) -> str:
+    """Return the warning for a run that somebody starts during a pause. It follows the run's name."""
+    return phrase("pauses.by-hand", "starts although the job is {}", describe(pause))

@@ -9,7 +9,7 @@ from common.features.schedules.unfinished import unfinished_warnings
 from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.text.phrases import phrase
+from common.text.phrases import in_sequence, phrase
 from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.references.checks import jobs_naming, schedules_naming
 from stage5_ops.automation.jobs.store import JobStore
@@ -31,7 +31,7 @@ def pause_warnings(store: TaskStore, pause: Pause) -> Iterator[str]:
         if workflow not in jobs:
             english = "{} still runs {} as a step, unless it is paused too"
             yield phrase("pauses.as-step", english, workflow, some_names(steps))
-    schedules = _schedules_of(store, jobs)
+    schedules = schedules_of(store, jobs)
     if pause["state"] == "active":
         yield from _unfinished(store, jobs, schedules)
     for other in PauseStore(store, scope()).pauses():
@@ -44,7 +44,7 @@ def pause_warnings(store: TaskStore, pause: Pause) -> Iterator[str]:
 def resume_warnings(store: TaskStore, jobs: Sequence[str]) -> Iterator[str]:
     """Yield what stays paused of these jobs, and why."""
     yield from _remaining_pauses(store, jobs)
-    yield from _paused_schedules(store, _schedules_of(store, jobs))
+    yield from _paused_schedules(store, schedules_of(store, jobs))
 
 
 def schedule_warnings(store: TaskStore, schedule: StoredSchedule, verb: str) -> list[str]:
@@ -52,19 +52,22 @@ def schedule_warnings(store: TaskStore, schedule: StoredSchedule, verb: str) -> 
     owner = owner_of(schedule)
     if verb == "resume":
         return list(_remaining_pauses(store, [owner]))
-    pause = PauseStore(store).active(owner)
     if verb == "run":
-        return [runs_anyway(owner, pause)] if pause else []
-    if pause or not json_object(schedule.spec_json).get("job"):
+        pause = PauseStore(store).active(owner)
+        return [phrase("pauses.named-run", "{} {}", owner, runs_anyway(pause))] if pause else []
+    if not json_object(schedule.spec_json).get("job"):
         return []
-    english = "{0} is still started by {1}. To stop that too: `dts job pause {2} --reason TEXT`"
-    return [phrase("pauses.other-way", english, owner, way, name) for way, name in _ways_to_start(store, owner)]
+    paused = PauseStore(store).paused_jobs()
+    ways = {way: name for way, name in _ways_to_start(store, owner) if name not in paused}
+    english = "{} is still started by {}. To stop that too: `dts job pause {} --reason TEXT`"
+    names = " ".join(sorted(set(ways.values())))
+    return [phrase("pauses.other-way", english, owner, in_sequence(ways), names)] if ways else []
 
 
 def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:
     """Yield what starts a job by itself, each with the job whose pause would stop it."""
     now = store.now()
-    for schedule in _schedules_of(store, [job_id]):
+    for schedule in schedules_of(store, [job_id]):
         if not is_paused(schedule.paused, now):
             yield phrase("pauses.way-schedule", "the schedule {}", schedule.schedule_id), job_id
     with suppress(InvalidJob):
@@ -87,7 +90,8 @@ def _workflows_with(store: TaskStore, jobs: Sequence[str]) -> Iterator[tuple[str
             yield name, sorted(found)
 
 
-def _schedules_of(store: TaskStore, jobs: Sequence[str]) -> list[StoredSchedule]:
+def schedules_of(store: TaskStore, jobs: Sequence[str]) -> list[StoredSchedule]:
+    """Return the schedules that a pause of these jobs stops."""
     wanted = set(jobs)
     names = wanted.union(name for name, _ in schedules_naming(store, wanted))
     return [schedule for schedule in store.schedules(sorted(names)) if schedule and owner_of(schedule) in wanted]

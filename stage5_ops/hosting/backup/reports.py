@@ -107,6 +107,7 @@ def restored_report(
         "Run numbers continue from the backup, so a new run can have the same name (JOB#8) as a run that is lost.",
         "Open work may have been done since the backup, and unfinished repairs go on.",
         "  Before you resume, look at `dts status`, and close what was done: dts job close RUN --note TEXT",
+        "Jobs have the pauses of the backup; repeat each later `dts job pause` and `dts job resume`.",
         "Machines have the owners and loans of the backup; repeat each later `dts agent give` and `dts agent unshare`.",
         *(
             f"  {name} belongs to {machine.owner}"

@@ -68,8 +68,8 @@ def run(visit: PageRequest) -> Response:
         return question
     changed = retry_once(lambda: visit.context.service.run_schedule(schedule_id, visit.by, at))
     if changed.answer is Answer.OK and changed.document and not changed.document["waits"]:
-        return visit.then(RunRef.of(changed.document).page, FlashMessage("run.OK"))
-    return _done(visit, "run", ChangeResult(Answer.SAME) if changed.answer.done else changed)
+        return visit.then(RunRef.of(changed.document).page, FlashMessage("run.OK"), *_warnings(visit, changed))
+    return _done(visit, "run", ChangeResult(Answer.SAME, changed.document) if changed.answer.done else changed)
 
 
 def delete(visit: PageRequest) -> Response:
@@ -104,8 +104,13 @@ def _done(visit: PageRequest, verb: str, changed: ChangeResult, *warnings: Flash
     schedule_id = id_of(visit)
     if changed.answer is Answer.NOT_FOUND:
         raise unknown(schedule_id)
+    messages = [*warnings, *_warnings(visit, changed)]
     kind = "good" if changed.answer is Answer.OK else "note"
-    return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"{verb}.{changed.answer}", kind), *warnings)
+    return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"{verb}.{changed.answer}", kind), *messages)
+
+
+def _warnings(visit: PageRequest, changed: ChangeResult) -> list[FlashMessage]:
+    return visit.warnings((changed.document or {}).get("warnings", [])[:1])
 
 
 PAGES = [

@@ -65,19 +65,22 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     from dts_tools.cli.connection import local_stage
     from dts_tools.cli.problem_notes import note_no_receiver
     from stage5_ops.automation.open_work.terminal import describe_row, note_open_work, read_open_work
+    from stage5_ops.automation.pauses.terminal import note_pauses, read_pauses
 
     with _open(ctx, redis_url, data) as connection:
         is_local = not data and local_stage(connection, redis_url)
         found = _read_problems(connection, LOCAL_ADVICE if is_local else NO_ANSWER)
         failing = _read_failing(connection)
         open_work = read_open_work(connection.http)
+        pauses = read_pauses(connection.http)
         now = connection.clock.time()
     found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
     owed = {row["jobId"]: describe_row(row) for row in open_work["jobs"]} if open_work else {}
-    is_all_done = failing == [] and open_work is not None and not owed
+    has_paused_jobs = any(pause["state"] == "active" for pause in pauses)
+    is_all_done = failing == [] and open_work is not None and not owed and not has_paused_jobs
     if as_json:
-        print_json({**found, "failing": failing, "openWork": open_work})
+        print_json({**found, "failing": failing, "openWork": open_work, "pauses": pauses})
     elif not problems:
         print_note(Cell("No problems.", "green") if is_all_done else "The system itself works.")
     elif on_terminal():
@@ -87,6 +90,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     else:
         print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
     if not as_json:
+        note_pauses(pauses)
         _note_failing(failing or [], owed, now)
         note_open_work(open_work, shown={job["name"] for job in (failing or [])[:MOST_FAILING]})
         _note_silences(found)

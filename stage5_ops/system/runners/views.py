@@ -224,6 +224,8 @@ def start_view(started: Started) -> Started:
         shown["problems"] = started["problems"]
     if started.get("warning"):
         shown["warning"] = _UNPLACEABLE
+    if "paused" in started:
+        shown["paused"] = phrase("pauses.by-runner", "starts although the job is paused")
     return shown
 
 

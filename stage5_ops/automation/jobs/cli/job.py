@@ -86,6 +86,7 @@ def list_jobs(ctx: click.Context, search: str, containing: str | None, as_json: 
     from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.jobs.cli.views import JOB_COLUMNS, job_row
     from stage5_ops.automation.jobs.documents import BriefJobDocument
+    from stage5_ops.automation.pauses.terminal import with_pauses
 
     if containing is not None and not containing.strip():
         # With an unset variable, a script would go on with all jobs.
@@ -93,6 +94,7 @@ def list_jobs(ctx: click.Context, search: str, containing: str | None, as_json: 
     with open_jobs(ctx) as api:
         found = with_stuck(api.connection, "jobs", list(api.jobs(search, containing=containing or "")))
         now = api.connection.clock.time()
+        found = with_pauses(api.http, found)
     if as_json:
         print_json({"jobs": found})
     elif found or not on_terminal():
@@ -132,6 +134,7 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     from common.text.yaml_files import yaml_text
     from dts_tools.cli.problem_notes import with_stuck
     from stage5_ops.automation.jobs.cli.connection import open_jobs
+    from stage5_ops.automation.pauses.terminal import with_pauses
 
     if as_yaml and as_json:
         raise click.UsageError("--yaml and --json can't be combined.")
@@ -139,6 +142,8 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
         found, now = api.require(job_id, revision), api.connection.clock.time()
         if not (as_json or as_yaml) and (stuck := with_stuck(api.connection, "jobs", [found])[0].get("stuck")):
             found["stuck"] = stuck
+        if not (as_json or as_yaml):
+            found = cast("JobDocument", with_pauses(api.http, [found])[0])
         commit = "" if as_json or as_yaml else api.commit_of(found)
         followers = [] if as_json or as_yaml else api.followers(job_id)
     if as_json:
@@ -301,7 +306,7 @@ def _definition(found: "JobDocument") -> dict[str, object]:
     """Return all that a job's file has besides id, title, description and parameters, including any new field."""
     from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 
-    others = {"jobId", "title", "description", "params", "stuck", *RESPONSE_FIELDS}
+    others = {"jobId", "title", "description", "params", "stuck", "pauses", *RESPONSE_FIELDS}
     return _fields(found, *(name for name in found if name not in others))
 
 

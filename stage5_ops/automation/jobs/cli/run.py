@@ -182,6 +182,8 @@ def _note_dates(job: "JobDocument", sent: Mapping[str, Value], started: "Started
 def _note_warnings(started: "Started") -> None:
     from common.features.stage5.run_warnings import AT_START
 
+    if started.warning and started.is_workflow:
+        print_note(f"Warning: this run {started.warning}.")
     for warning in started.warnings:
         if warning.kind in AT_START:
             print_note(f"Warning: {warning.message}.")

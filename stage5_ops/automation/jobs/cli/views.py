@@ -13,6 +13,7 @@ from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, print_table
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Timetable, zone_of
+from stage5_ops.automation.pauses.terminal import state_text
 from stage5_ops.base.runs import Run
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ def job_details(job: JobDocument, now: float, commit: str = "") -> Iterator[tupl
         "zone": zone and Cell(zone_text(zone), plain=zone),
         "timeLimit": timeouts_text(timeouts_of(job)),
         "next": _next_with_local_time(job, now),
+        "pauses": _pauses(job),
         "lastSkip": "{at}, after {after}: {reason}".format_map(job["lastSkip"]) if "lastSkip" in job else None,
         "stuck": job.get("stuck") and Cell(job["stuck"], "bold red"),
         "trouble": (trouble := job.get("trouble")) and Cell(trouble, "red"),
@@ -139,14 +141,22 @@ def _commit(commit: str) -> Cell | str:
     return commit and Cell(commit_text(commit), plain=commit)
 
 
+def _pauses(job: Mapping[str, Any]) -> str:
+    return "; ".join(f"{state_text(pause)} (pause {pause['pauseId']})" for pause in job.get("pauses", ()))
+
+
+def _is_paused(job: Mapping[str, Any]) -> bool:
+    return bool(job.get("paused")) or any(pause["state"] == "active" for pause in job.get("pauses", ()))
+
+
 def _next(job: Timetable, now: float) -> Cell | str:
-    if job.get("paused"):
+    if _is_paused(job):
         return Cell("paused", "yellow")
     return _time(following["utc"], now) if (following := job.get("next")) else ""
 
 
 def _next_with_local_time(job: Timetable, now: float) -> Cell | str:
-    if job.get("paused") or not (following := job.get("next")):
+    if _is_paused(job) or not (following := job.get("next")):
         return _next(job, now)
     return Cell(f"{ago(following['utc'], now)}, at {following['local']}", plain=following["utc"])
 

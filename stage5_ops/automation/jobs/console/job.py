@@ -94,7 +94,10 @@ def _after_start(visit: PageRequest, job: JobDocument, form: RunForm, started: S
     answer = None if "problems" in started else Answer(started["answer"])
     if answer and answer.done:
         place = RunRef.of(started).page
-        notes = visit.warnings(list_warnings(job["params"], {field.name: field.text for field in form.fields}))
+        warnings = list(list_warnings(job["params"], {field.name: field.text for field in form.fields}))
+        if "paused" in started:
+            warnings.insert(0, phrase("pauses.named-run", "{} {}", job["jobId"], started["paused"]))
+        notes = visit.warnings(warnings)
         return visit.then(place, *notes) if answer is Answer.OK else visit.then(place, FlashMessage("jobs.same"))
     if answer is Answer.NOT_FOUND:
         raise unknown(job["jobId"])

@@ -24,8 +24,9 @@ def with_link(body: Mapping[str, Any], console: str) -> Mapping[str, Any]:
     about = quote(str(body["data"].get(f"{kind}Id", "")), safe="")
     page = f"{'approval' if event == 'approval' else kind}s/{about}" if about else ""
     if event == "failing":
-        # The start page shows open work.
-        page = "" if any("openWork" in job for job in body["data"]["failing"]) else "jobs?failing=1"
+        # The start page shows open work and pauses.
+        has_open_work = any("openWork" in job for job in body["data"]["failing"])
+        page = "" if has_open_work or "pauses" in body["data"] else "jobs?failing=1"
     if kind == "system":
         page = quote(body["data"].get("page", "").lstrip("/"), safe="/?&=%")
     return {**body, "url": f"{console.rstrip('/')}/{page}"}

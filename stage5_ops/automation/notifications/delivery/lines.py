@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from common.process.catalogue import read_catalogue
 from common.text.decoding import UNSAFE
 from dts_client.run_names import RunName
+from stage5_ops.automation.pauses.texts import author_of
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.translation import in_language
 
@@ -202,6 +203,16 @@ def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) ->
 
 
 def _reminder_lines(words: _Words, data: Mapping[str, Any]) -> list[str]:
+    title, *rows = _failing_lines(words, data) if data["failing"] else [words.title("paused")]
+    for pause in data.get("pauses", [])[:MOST_ROWS]:
+        since = _time(pause["startsAt"])
+        text = words.texts["pause"].format(n=pause["count"], who=author_of(pause), since=since, why=pause["reason"])
+        rows.append(words.row("paused", text, LONGEST_OWN))
+        rows.append(words.command(f"dts job resume --pause {pause['pauseId']}"))
+    return [title, *rows]
+
+
+def _failing_lines(words: _Words, data: Mapping[str, Any]) -> list[str]:
     entries = data["failing"]
     # The schedules of one job share its open work, and so its row.
     with_work = {entry.get("job", entry["name"]): entry for entry in entries if entry.get("openWork")}

@@ -25,6 +25,7 @@ from stage5_ops.automation.notifications.plan import RECORD
 from stage5_ops.automation.notifications.record import Position, Record
 from stage5_ops.automation.notifications.streaks import RUN
 from stage5_ops.automation.open_work.settled import settled_runs
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.jobs import JobHash, read_job, read_jobs
 from stage5_ops.base.work import Work
@@ -103,6 +104,8 @@ def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[Fail
         found.extend(failures)
     now = store.now()
     active = [failing for failing in found if failing and not _is_paused(failing.series.schedule, now)]
+    paused = PauseStore(store).paused_jobs() if active else {}
+    active = [failing for failing in active if failing.series.owner not in paused]
     settled = settled_runs(store, {failing.run_id or failing.run: failing.finished_at for failing in active})
     first: dict[str, FailingJob] = {}
     for failing in active:

@@ -7,6 +7,7 @@ from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.open_work.model import JobWork, OpenWork, days_of
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.pauses.store import PauseStore
 
 MOST_DAYS = 10
 """Of how much work of a job a message names the days."""
@@ -34,6 +35,8 @@ def open_fields(row: JobWork) -> dict[str, object]:
 
 def series_with_work(store: TaskStore, row: JobWork) -> Iterator[tuple[Series, OpenWork]]:
     """Yield the oldest work of each schedule that is not paused, with the series that has its receivers."""
+    if PauseStore(store).active(row["jobId"]):
+        return
     oldest = {work["schedule"]: work for work in reversed(row["work"])}
     own, *schedules = store.schedules([row["jobId"], *oldest])
     for schedule, work in zip(schedules, oldest.values(), strict=True):

@@ -1,4 +1,4 @@
-"""The daily reminder of open work, and of the scheduled jobs that still fail. Internal.
+"""The daily reminder of open work, of forgotten pauses, and of the scheduled jobs that still fail. Internal.
 
 ReminderTimer only leaves a note. So the planner decides on reminders in order with the ends of runs, and exactly once.
 """
@@ -22,6 +22,7 @@ from stage5_ops.automation.notifications.defaults import DefaultReceivers
 from stage5_ops.automation.notifications.failing.branches import Branches
 from stage5_ops.automation.notifications.failing.jobs import FailingJob, find_failing
 from stage5_ops.automation.notifications.failing.open_work import open_fields, read_open_work, series_with_work
+from stage5_ops.automation.notifications.failing.pauses import endless_pauses, forgotten_pauses, pause_fields
 from stage5_ops.automation.notifications.failing.rule import DAY
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.keys import NotificationKeys
@@ -30,6 +31,7 @@ from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Recor
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.automation.open_work.model import JobWork, OpenWork
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.pauses.documents import Pause
 
 CHECK_EVERY = 900.0
 MOST_NAMED = 200
@@ -65,12 +67,13 @@ class ReminderTimer(Service):
         return True
 
     def check(self) -> None:
-        """Leave a note for each project in which work is open, or a scheduled job fails."""
+        """Leave a note for each project in which work is open, many jobs are paused, or a scheduled job fails."""
         if self._store.hold():
             return
         names = Names(self._store)
         failing = [job.series.id for job in _scheduled(self._store, None)]
-        for project in sorted({*map(names.project, [*failing, *OpenWorkStore(self._store).job_ids()])}):
+        paused = [job_id for pause in endless_pauses(self._store, None) for job_id in pause["jobs"]]
+        for project in sorted({*map(names.project, [*failing, *paused, *OpenWorkStore(self._store).job_ids()])}):
             NotificationStore(self._store).request_reminders(project, self._by)
 
 
@@ -100,10 +103,12 @@ class Reminder:
     jobs: list[Subscription] = field(default_factory=list)
     owing: list[tuple[Series, OpenWork]] = field(default_factory=list)
     """Its jobs with open work. Their records stay as they are, or the reminder would hide their next failure."""
+    paused: list[tuple[Series, Pause]] = field(default_factory=list)
 
     @property
     def series(self) -> list[Series]:
-        return [*(job.failing.series for job in self.jobs), *(series for series, _ in self._only_owing())]
+        paused = [series for series, _ in self.paused]
+        return [*(job.failing.series for job in self.jobs), *(series for series, _ in self._only_owing()), *paused]
 
     def _only_owing(self) -> list[tuple[Series, OpenWork]]:
         failing = {job.failing.series.owner for job in self.jobs}
@@ -111,7 +116,7 @@ class Reminder:
 
     def is_due(self, now: float) -> bool:
         has_old_work = any(abs(now - to_seconds(work["since"])) >= DAY for _, work in self._only_owing())
-        return has_old_work or any(job.has_news(now) for job in self.jobs)
+        return has_old_work or bool(self.paused) or any(job.has_news(now) for job in self.jobs)
 
     def document(self, titles: Mapping[str, str]) -> dict[str, object]:
         """Return the data of its message, given the titles of jobs by their ids."""
@@ -119,7 +124,10 @@ class Reminder:
         for series, work in self._only_owing():
             failed = FailingJob(series, work["run"]["name"] if work["run"] else series.id, work["failedAt"])
             entries.setdefault(series.id, {**self._entry(failed, work["failures"], titles), "onlyOpenWork": True})
-        return {"count": len(entries), "failing": list(entries.values())[:MOST_NAMED]}
+        data: dict[str, object] = {"count": len(entries), "failing": list(entries.values())[:MOST_NAMED]}
+        if pauses := {pause["pauseId"]: pause for _, pause in self.paused}:
+            data["pauses"] = list(map(pause_fields, pauses.values()))[:MOST_NAMED]
+        return data
 
     def _entry(self, failing: FailingJob, failures: int, titles: Mapping[str, str]) -> dict[str, object]:
         series = failing.series
@@ -166,7 +174,19 @@ def _find_reminders(
         if defaults.may_use(receiver, series.job_id, project):
             exact = defaults.address_of(receiver).exact
             reminders.setdefault(exact, Reminder(receiver, open_work)).owing.append((series, work))
+    for series, pause, receiver in _receivers_of_pauses(store, defaults, project, now):
+        exact = defaults.address_of(receiver).exact
+        reminders.setdefault(exact, Reminder(receiver, open_work)).paused.append((series, pause))
     return reminders
+
+
+def _receivers_of_pauses(
+    store: TaskStore, defaults: DefaultReceivers, project: str, now: float
+) -> Iterator[tuple[Series, Pause, Notify]]:
+    for pause, series in forgotten_pauses(store, project, now):
+        for receiver in series.definition(store, defaults.of(project)).receivers:
+            if "failed" in receiver.on and defaults.may_use(receiver, series.job_id, project):
+                yield series, pause, receiver
 
 
 def _receivers_of_work(

@@ -121,7 +121,7 @@ class ScheduleCheck:
         if suspect.run not in self._first_skips:
             first = now
             for entry in reversed(self._records.schedule_history(suspect.id)):
-                if entry.get("outcome") == "fired":
+                if entry.get("outcome") == "fired" or "pauseId" in entry:
                     break
                 if entry.get("outcome") in ("skipped", "missed"):
                     first = to_seconds_or_zero(entry.get("at"))

@@ -7,6 +7,7 @@ import pytest
 from common.domain.errors import InvalidSchedule
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.pauses.store import PauseStore
 from tests.stage5.automation.late_runs.conftest import HOOK, HOUR, MINUTE, LateHarness
 
 NINE = "hourly.20270115T090000Z"
@@ -228,3 +229,13 @@ def test_a_run_that_waits_is_late_whatever_its_calendar_says_by_then(harness: La
     harness.looks(after=10 * MINUTE)
     harness.looks(after=11 * MINUTE)
     assert told(harness) == [("task.late", "09:00", ""), ("schedule.late", "10:00", "waiting")]
+
+
+@pytest.mark.parametrize("with_scheduler", [True, False])
+def test_times_in_the_pause_of_a_job_are_not_late(harness: LateHarness, with_scheduler: bool) -> None:
+    harness.schedule(lateAfter="30m")
+    PauseStore(harness.store).put(["hourly"], "upgrade", "ops", None, "2027-01-15T12:00:00Z")
+    if with_scheduler:
+        harness.leads(after=2 * HOUR)
+    harness.looks(after=5 * HOUR)
+    assert told(harness) == [("schedule.late", "12:00", "no-scheduler")]

@@ -3,8 +3,11 @@
 import pytest
 
 from common.domain.result import Result, success
+from common.features.schedules.operations import StoreSchedules
+from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.notifications.delivery.lines import message_lines
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.reruns.operations import Reruns
@@ -38,6 +41,25 @@ def test_a_job_that_works_again_is_reminded_of_until_its_day_is_done(site: FlowS
     assert (site.reminded(60), site.reminded(), site.reminded(60)) == ([], REMINDED, [])
     assert message_lines(site.body)[:2] == ["dts: reminder: job backup has open work", "still open: 2027-01-15"]
     assert (site.by_hand(success(), day="2027-01-15"), site.reminded()) == ([], [])
+
+
+def test_only_a_pause_of_many_jobs_without_an_end_is_reminded_of(site: FlowSite) -> None:
+    site.job(params=PARAMS)
+    site.scheduled(broken())
+    jobs = ["backup", "eu", "us"]
+    for name in jobs[1:]:
+        StoreSchedules(site.store).put_schedule(name, Schedule.of({**HOURLY, "task": {"content": "true"}}), ANN)
+    pauses = PauseStore(site.store)
+    pauses.put(["backup"], "retired", ANN, None, None)
+    pauses.put(jobs, "freeze", ANN, None, "2099-01-01T00:00:00Z")
+    assert (site.reminded(), site.failing()) == ([], [])
+    pause_id = pauses.put(jobs, "database upgrade", ANN, None, None)["pauseId"]
+    assert (site.reminded(60), site.reminded(), site.reminded(60)) == ([], REMINDED, [])
+    title, row, advice = message_lines(site.body)
+    assert title == "dts: reminder: jobs are still paused"
+    assert row.startswith("paused: 3 jobs, by ann, since 2027-01-")
+    assert advice == f"next: dts job resume --pause {pause_id}"
+    assert message_lines(site.body, "zh-CN")[1].endswith("起暂停：database upgrade")
 
 
 def test_a_reminder_of_an_old_day_hides_no_new_failure(site: FlowSite) -> None:

@@ -7,8 +7,10 @@ import pytest
 from common.domain.errors import InvalidJob
 from common.features.audit.entry import AuditQuery
 from common.features.schedules.schedule import Schedule
+from stage5_ops.automation.pauses.operations import StorePauses
 from tests.stage5.automation.open_work.nights import MONDAY, NIGHTLY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
+from tests.stage5.projects import add_projects, member
 
 
 def test_a_maintenance_leaves_earlier_pauses_alone(ops: Maintenance) -> None:
@@ -79,3 +81,19 @@ def test_a_scheduler_that_would_ignore_a_pause_prevents_it(ops: Maintenance) -> 
     ops.store.announce("scheduler old", ["jobs"], [], 600)
     with pytest.raises(InvalidJob, match="scheduler old"):
         ops.pause("pay")
+
+
+def test_a_team_sees_and_resumes_only_its_own_jobs(ops: Maintenance) -> None:
+    add_projects(ops.store, "billing", "shop")
+    ops.nightly("billing-pay")
+    ops.nightly("shop-sync")
+    pause_id = ops.pause("billing-pay", "shop-sync")["pauseId"]
+    service = member(ops.service, billing="admin")
+    billing = StorePauses.on(service)
+    assert [pause["jobs"] for pause in billing.pauses()["pauses"]] == [["billing-pay"]]
+    assert billing.pauses("shop-sync")["pauses"] == []
+    assert [entry["ids"] for entry in service.audit_page(AuditQuery(verb="job.pause"), 10, "")[0]] == [["billing-pay"]]
+    with pytest.raises(InvalidJob, match="no job or schedule"):
+        billing.resume_jobs(["shop-sync"], pause_id, OPS)
+    assert billing.resume_jobs([], pause_id, OPS)["resumed"] == ["billing-pay"]
+    assert ops.listed() == [["shop-sync"]]

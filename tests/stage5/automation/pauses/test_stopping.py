@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from common.features.schedules.schedule import Schedule
+from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.starting import JobStarter
 from stage5_ops.automation.repairs.operations import StoreRepairs
@@ -65,7 +66,7 @@ def test_waiting_runs_are_left_out_but_a_run_by_hand_starts(ops: Maintenance) ->
     ops.finish(running)
     asked = ops.service.run_schedule("sync", OPS).document
     assert asked
-    assert "although it is paused by ops: database upgrade" in asked["warnings"][0]
+    assert "although the job is paused by ops: database upgrade" in asked["warnings"][0]
     ops.lead()
     assert ops.ready() == [asked["taskId"]]
     assert ops.outcomes("sync") == ["fired", "skipped", "skipped", "fired"]
@@ -85,6 +86,8 @@ def test_a_paused_follower_does_not_start(
         ops.pause("mail")
     ops.finish(ops.fire("pay", MONDAY))
     if moment == "only at the end of the leader":
+        ended = ops.store.now()
+        until(lambda: ops.store.now() > ended + 0.001)
         ops.resume("mail")
     Followers(ops.store, "manager-1").step()
     assert ops.ready() == []
@@ -97,7 +100,7 @@ def test_a_paused_job_runs_as_a_step_and_by_hand_with_warnings(ops: Maintenance)
     ops.put_flow("close", {"a": {"job": "pay"}})
     assert ops.pause("pay")["warnings"] == ["close still runs pay as a step, unless it is paused too"]
     ops.run("close")
-    assert "although it is paused by ops" in ops.jobs.run_job("pay", {}, OPS)["warning"]
+    assert "although the job is paused by ops" in ops.jobs.run_job("pay", {}, OPS)["paused"]
     assert len(ops.ready()) == 2
 
 
@@ -110,3 +113,11 @@ def test_a_repair_leaves_a_paused_job_out_even_after_its_start(ops: Maintenance)
     Repairer(ops.store).step()
     assert ops.ready() == []
     assert [work["reason"]["code"] for work in repairs.plan_repair()["leftOut"]] == ["paused"]
+
+
+def test_the_times_of_a_long_pause_share_one_entry_and_raise_no_alert(ops: Maintenance) -> None:
+    times = ops.hourly("sync", 250)
+    ops.move_pause(ops.pause("sync"), times[0])
+    ops.lead()
+    assert [entry.get("count") for entry in ops.store.schedule_history("sync")] == [None, 250]
+    assert ops.store.schedule_outcomes() == {"fired": 0, "skipped": 0, "missed": 0}

@@ -204,3 +204,16 @@ def test_a_push_of_bitbucket_is_a_push(api: ApiClient, wanted: str, event: str, 
     change(api, events=[wanted])
     headers = headers_of(SECRET)["bitbucket"] | {"X-Event-Key": event, "X-Request-Id": "first"}
     assert (post(api, BODY, headers).status, deliveries(api)[0]["deliveryId"]) == (status, "first")
+
+
+def test_a_paused_job_refuses_a_delivery_until_it_is_resumed(api: ApiClient) -> None:
+    assert api("POST", "/api/v1/pauses", {"jobs": ["build"], "reason": "upgrade"}).status == 200
+    refused = post(api, BODY, github(BODY))
+    assert (refused.status, refused.json["code"]) == (409, "JOB_PAUSED")
+    assert post(api, BODY, github(BODY, secret=OTHER)).status == 401
+    # GitLab would suspend the hook after several errors.
+    refused = post(api, BODY + b" ", GITLAB)
+    assert (refused.status, refused.json["outcome"]) == (200, "failed")
+    assert runs(api) == []
+    api("POST", "/api/v1/pauses/resume", {"jobs": ["build"]})
+    assert post(api, BODY, github(BODY)).status == 201

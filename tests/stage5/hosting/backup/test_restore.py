@@ -17,6 +17,7 @@ from common.startup.announcer import FeatureAnnouncer
 from common.startup.resources import Resources
 from common.store.assign import Deferral, Wake
 from common.store.tasks import TaskStore
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.hosting.backup import file as backup_file
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup
 from stage5_ops.hosting.backup.file import open_backup
@@ -47,14 +48,17 @@ def test_it_prints_what_it_restored_and_which_tasks_were_unfinished(backup: Path
     assert [(one["taskId"], one["status"]) for one in found] == [("runs", "RUNNING"), ("waits", "PENDING")]
 
 
-def test_open_work_is_restored_with_a_warning(source: RedisProcess, target: RedisProcess, file: Path) -> None:
+def test_open_work_and_pauses_are_restored(source: RedisProcess, target: RedisProcess, file: Path) -> None:
     old = Nights(source.client())
     old.nightly("pay", params=DAY)
     old.fail("pay", MONDAY)
+    pause = PauseStore(old.store).put(["pay"], "upgrade", "ann", None, None)
     dts("backup", file, "--redis-url", source.url)
     assert "Open work may have been done since" in dts("restore", file, "--redis-url", target.url)
     new = Nights(target.client())
     assert new.owed() == [f"pay {MONDAY}"]
+    assert PauseStore(new.store).active("pay") == pause
+    assert PauseStore(new.store).stopped_times("pay", [1]) == {1}
     new.operations.close_work("pay", None, "paid after the backup", "ann")
     assert new.owed() == []
 

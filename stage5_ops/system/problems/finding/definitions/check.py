@@ -1,11 +1,13 @@
 """DefinitionCheck: checks the stored jobs and schedules when one of them, a calendar or a secret changes. Internal."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import Project
 from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.definitions import mistakes
 from stage5_ops.system.problems.finding.definitions.outlines import Outline, read_outlines
@@ -22,6 +24,8 @@ class DefinitionCheck:
     def __init__(self) -> None:
         self._versions: set[str] = set()
         self._day = 0.0
+        self._retired: set[str] = set()
+        """The jobs whose pause has no end."""
         self._keys: dict[str, frozenset[str]] = {}
         self._outlines: dict[str, Outline] = {}
         """By their versions."""
@@ -34,6 +38,7 @@ class DefinitionCheck:
         if survey.project not in self._found:
             read = partial(self._read, survey, self._versions)
             outlines = survey.own("outlines", read, lambda outline: survey.project_of(outline.id))
+            outlines = list(map(self._with_pause, outlines))
             self._found[survey.project] = [
                 *(lost_keys(survey, self._keys) if survey.project == DEFAULT_PROJECT else ()),
                 *unusable_secrets(survey, outlines),
@@ -44,7 +49,14 @@ class DefinitionCheck:
             ]
         return self._found[survey.project]
 
+    def _with_pause(self, outline: Outline) -> Outline:
+        return replace(outline, automatic=False) if (outline.job or outline.id) in self._retired else outline
+
     def _forget_if_changed(self, survey: Survey) -> None:
+        retired = {job_id for job_id, pause in PauseStore(survey.store).paused_jobs().items() if not pause["endsAt"]}
+        if retired != self._retired:
+            self._retired = retired
+            self._found = {}
         # The day counts, because calendars are checked for a year from today.
         versions, day = SurveyStore(survey.store).versions(), survey.now // DAY
         keys = SecretStore(survey.store).managers()

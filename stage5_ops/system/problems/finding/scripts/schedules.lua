@@ -11,7 +11,7 @@ local overdue_ms = tonumber(ARGV[3])
 local count = #ARGV - 3
 local function schedule_id(n) return ARGV[3 + n] end
 
--- Returns whether the newest time of a schedule got no run. Changes and manual runs don't count.
+-- Returns whether the newest time of a schedule got no run, except for a pause. Changes and manual runs don't count.
 local function skips(history)
   for back = 1, 20 do
     local text = redis.pcall('LINDEX', history, -back)
@@ -19,7 +19,7 @@ local function skips(history)
       return false
     end
     local outcome = string.match(text, '"outcome":"(%a+)"')
-    if outcome == 'fired' then
+    if outcome == 'fired' or string.find(text, '"run.paused"', 1, true) then
       return false
     elseif (outcome == 'skipped' or outcome == 'missed') and not string.find(text, '"manual":true', 1, true) then
       return true

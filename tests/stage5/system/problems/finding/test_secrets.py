@@ -16,6 +16,7 @@ from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.notifications.keys import NotificationKeys
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.system.problems.doctor import checks
 from stage5_ops.system.problems.finding.definitions import check
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
@@ -153,3 +154,12 @@ def test_a_lost_key_is_a_problem_until_the_secrets_can_be_read(system: System, t
     else:
         system.put_secret(anyTask=True)
     assert system.problems() == []
+
+
+def test_a_job_counts_unless_its_pause_has_no_end(system: System) -> None:
+    system.put_secret(jobs=["ship"])
+    system.put_jobs(**USERS["scheduled"])
+    system.put_secret(jobs=["other"])
+    for end, problems in (("2099-01-01T00:00:00Z", [PROBLEM]), (None, [])):
+        PauseStore(system.store).put(["ship"], "retired", "ops", None, end)
+        assert system.problems() == problems

@@ -20,6 +20,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.automation.late_runs.model import LateRun
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.system.problems.finding.finder import ProblemFinder
 from stage5_ops.system.problems.finding.nodes import NodeCheck
@@ -222,6 +223,16 @@ def test_a_schedule_at_its_limit_skips_times_and_is_one_problem_while_its_runs_h
     for task in (second, third):
         system.end(task, Result(Status.SUCCESS))
     assert not system.finder.find(reported)
+
+
+def test_times_that_a_pause_leaves_out_make_no_schedule_stuck(system: Watched) -> None:
+    system.add_schedule("sync", task={"content": "true"})
+    system.fire("sync")
+    system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    PauseStore(system.store).put(["sync"], "upgrade", "ops", None, None)
+    system.fire("sync")
+    system.ahead = DAY + 1
+    assert system.problems() == []
 
 
 def test_a_paused_schedule_is_not_stuck(system: Watched) -> None:

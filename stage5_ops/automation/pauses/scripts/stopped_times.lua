@@ -1,0 +1,12 @@
+-- stopped_times: finds the scheduled times of a job whose runs a pause would leave out now. Writes nothing.
+-- Returns those times, in seconds
+local Pauses = require 'stage5.pauses'
+
+local job, times = ARGV[3], cjson.decode(ARGV[4])
+
+local periods = Pauses.periods_of(job)
+local found = {}
+for _, time in ipairs(times) do
+  found[#found + 1] = Pauses.stopping(periods, time * 1000) and time or nil
+end
+return found
