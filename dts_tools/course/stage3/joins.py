@@ -103,6 +103,12 @@ def _beats(trial: CheckRun, task: JournaledTask) -> Expectation:
     return Expectation(f"{held}  2 ×", look, TOPIC, lambda: HEARTBEAT.mistake_in(bus_of(trial).heartbeats()))
 
 
+def last_report_number(messages: Iterable[bytes]) -> int:
+    """Return the number of the student's last report. The leader numbers markers of its own in the same topic."""
+    reports = map(StatusUpdate.decode, messages)
+    return max((report.number for report in reports if report.agent == "agent-1"), default=0)
+
+
 def _current(trial: CheckRun, task: JournaledTask) -> Expectation:
     """Expect that the last heartbeat has only this task, and the number of the last report. Call it after `_beats`."""
     bus = bus_of(trial)
@@ -110,9 +116,7 @@ def _current(trial: CheckRun, task: JournaledTask) -> Expectation:
     def shown(told: int, held: Iterable[tuple[str, int]]) -> str:
         return f"told={told}  held={','.join(sorted(task_id for task_id, _ in held))}"
 
-    last = max(
-        (StatusUpdate.decode(message.body).number for message in bus.reports() if not message.mistake), default=0
-    )
+    last = last_report_number(message.body for message in bus.reports() if not message.mistake)
     expected = shown(last, [(task.id, 1)])
 
     def look() -> tuple[bool, str]:

@@ -2,6 +2,8 @@
 
 import pytest
 
+from common.domain.messages import MARKER, StatusUpdate
+from dts_tools.course.stage3.joins import last_report_number
 from tests.tools.course.conftest import Done
 from tests.tools.course.parallel import Check, Demonstration, assert_verdict, played, shown, solved, wrong
 
@@ -113,6 +115,11 @@ MORE = [
     ("looks after live agents only", "3.6", 6, 'redis.smembers("agents:known")', LIVE, "unseen"),
 ]
 """Only `python -m benchmarks.course_verdicts` checks these, because they take long to fail."""
+
+
+def test_the_markers_of_the_leader_are_not_the_students_reports() -> None:
+    sent = [StatusUpdate("agent-1", "boot", 7, ()), StatusUpdate(MARKER + "agent-1", "term", 10, ())]
+    assert last_report_number(message.encode() for message in sent) == 7
 
 
 @pytest.mark.parametrize("job", solved(3))
