@@ -33,7 +33,8 @@ UP_WITHIN, DEMO_WITHIN = 2.5, 11.0
 """Seconds until `up` has been running for a while, and until a demo has ended."""
 BY_SIGNAL = -2
 """The exit code of a program that SIGINT ended before it could handle the signal."""
-PYTHON_STARTS = re.compile(r"\^C(Traceback|Fatal Python error)")
+PYTHON_STARTS = re.compile(r"\^C(Traceback|Fatal Python error|KeyboardInterrupt\s*$)")
+BEFORE_ANY_CODE = re.compile(r"\^C(Fatal Python error: init_|KeyboardInterrupt\s*$)")
 WILD = ("Traceback", "Exception ignored", "KeyboardInterrupt")
 
 
@@ -155,7 +156,7 @@ def ctrl_c(screen: Screen, dts: Dts, moment: Moment) -> int:
     code = screen.ends()
     until(lambda: all(is_free(port) for port in ports), what=f"ports {ports} to be free")
     # If the signal comes while Python sets itself up, its exit code is 1.
-    return BY_SIGNAL if code == 1 and screen.raw.startswith("^CFatal Python error: init_") else code
+    return BY_SIGNAL if code == 1 and BEFORE_ANY_CODE.match(screen.raw) else code
 
 
 def assert_clean_exit(screen: Screen) -> None:
