@@ -111,8 +111,14 @@ def shown(stage: int) -> list[ParameterSet]:
 
 
 def wrong(mistakes: Sequence[Mistake]) -> list[ParameterSet]:
-    """Return the parameters `job` and `claim` for tests of wrong programs."""
-    return [pytest.param(Check(*one[1:5]), one[5], id=one[0], marks=PLAYED) for one in mistakes]
+    """Return the parameters `job` and `claim` for tests of wrong programs. CI has the first one of each step."""
+    parameters = []
+    seen_steps = set()
+    for name, step, solution, old, new, claim in mistakes:
+        marks = (*PLAYED, pytest.mark.exhaustive) if step in seen_steps else PLAYED
+        seen_steps.add(step)
+        parameters.append(pytest.param(Check(step, solution, old, new), claim, id=name, marks=marks))
+    return parameters
 
 
 def assert_verdict(verdict: StepResult, claim: str | None = None) -> None:
