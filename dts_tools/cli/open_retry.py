@@ -32,12 +32,10 @@ def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping
     as_json = options["as_json"]
     plan = connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
     if not as_json:
-        _print_plan(plan)
+        print_plan(plan)
     repair = None
     if plan["runs"] and (options["yes"] or (not as_json and _agrees(plan))):
-        request = {"work": [work["key"] for work in plan["runs"]], "oneAtATime": options["one_at_a_time"]}
-        repair = connection.http.ask("POST", PATH, request)
-        _note_start(connection, repair, one_at_a_time=options["one_at_a_time"])
+        repair = start_plan(connection, plan, one_at_a_time=options["one_at_a_time"])
     if repair and wait:
         repair = _wait(connection, repair)
     if as_json:
@@ -52,15 +50,20 @@ def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping
     return ExitCode.OK if is_complete else ExitCode.REFUSED
 
 
-def _note_start(connection: TaskConnection, repair: Document, *, one_at_a_time: bool) -> None:
+def start_plan(connection: TaskConnection, plan: Document, *, one_at_a_time: bool) -> Document:
+    """Start and return the repair, and say where to watch it."""
+    request = {"work": [work["key"] for work in plan["runs"]], "oneAtATime": one_at_a_time}
+    repair = connection.http.ask("POST", PATH, request)
     server = without_login(connection.api.urls.split(",")[0].strip()).rstrip("/") if connection.api else ""
     print_note(f"The server runs this repair. Watch or stop it at {server}/repairs/{repair['repairId']}")
     if repair["oneAtATime"] != one_at_a_time:
         how = "with" if repair["oneAtATime"] else "without"
         print_note(f"warning: this repair was already under way, and it goes on {how} --one-at-a-time.")
+    return repair
 
 
-def _print_plan(plan: Document) -> None:
+def print_plan(plan: Document) -> None:
+    """Print what will run, and what is left out."""
     if plan["runs"]:
         print_line("Will run, in this order:")
     for work in plan["runs"]:
@@ -93,7 +96,8 @@ def _local_time(stamp: str) -> str:
 def _title(work: Document) -> str:
     values = [f"{key}={as_text(value)}" for key, value in work["params"].items()]
     planned = [f"(planned {_local_time(work['plannedAt'])})"] if work["plannedAt"] else []
-    return " ".join([_name(work), *values, *planned])
+    paused = ["(due during a pause)"] if work["leftOutByPause"] else []
+    return " ".join([_name(work), *values, *planned, *paused])
 
 
 def _agrees(plan: Document) -> bool:

@@ -257,13 +257,19 @@ class ScheduleOperations(ResultReader):
         again = None if first in ("", "inf") else float(first) / 1000
         return float(now) / 1000, again, [decode_due(*row) for row in found]
 
-    def act_on_schedules(self, acts: Sequence[ScheduleChange], by: str, epoch: int = 0) -> list[ScheduleChangeResult]:
-        """Store the outcomes of scheduled times, and start the due runs. A leading scheduler passes its epoch."""
+    def act_on_schedules(
+        self, acts: Sequence[ScheduleChange], by: str, epoch: int = 0, *, repair: str = ""
+    ) -> list[ScheduleChangeResult]:
+        """Store the outcomes of scheduled times, and start the due runs. A leading scheduler passes its epoch.
+
+        `repair` is internal; see scripts/fire.lua.
+        """
         keys = self.keys
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
         shared += [keys.epoch, keys.schedules, keys.task_prefix, keys.schedule_outcomes]
         shared += [keys.workflows, keys.workflow_prefix]
-        answers = self._batch("fire", by, shared, [encode_epoch(epoch), self._limits.pending], map(self._act, acts))
+        args: list[str | int] = [encode_epoch(epoch), self._limits.pending, repair]
+        answers = self._batch("fire", by, shared, args, map(self._act, acts))
         return [
             ScheduleChangeResult(
                 Answer(answer),

@@ -20,9 +20,10 @@ local Time = require 'lib.time'
 local keys = { epoch = KEYS[13], schedules = KEYS[14], task_prefix = KEYS[15], outcomes = KEYS[16], index = KEYS[17],
   workflow_prefix = KEYS[18] }
 local epoch, bounds = ARGV[3], { waiting = tonumber(ARGV[4]) }
+local repair = ARGV[5] -- '', or a ticket for the hooks. Then the run starts now or never, and the answer is its own
 local FIELDS = { 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing', 'ranEarly',
   unpack(Hooks.fields.fire) }
-local count, next_argument = (#KEYS - 18) / 4, 5
+local count, next_argument = (#KEYS - 18) / 4, 6
 local function request(n)
   local at, key, history, run_key, run_history = next_argument, unpack(KEYS, 15 + 4 * n, 18 + 4 * n)
   local change = {
@@ -196,6 +197,24 @@ local function start(schedule, run)
   note(schedule, 'fired', time, (run.tasks and ',"workflowId":' or ',"taskId":') .. cjson.encode(id))
 end
 
+-- Starts a run that must not wait, because the hooks can check its ticket only now. Returns the answer of its creation.
+local function start_with_ticket(schedule, run)
+  local id = run_of(schedule.id, run.fired_for)
+  if exists(id) then
+    return 'CONFLICT'
+  elseif room <= 0 then
+    return 'FULL'
+  end
+  run.repair = repair
+  local answer = unpack(run.tasks and NewWorkflow.create(run, bounds, room) or create_task(run, id))
+  if answer == 'OK' then
+    table.insert(schedule.runs, id)
+    redis.call('HSET', schedule.key, 'runs', table.concat(schedule.runs, ' '))
+    note(schedule, 'fired', run.fired_for, (run.tasks and ',"workflowId":' or ',"taskId":') .. cjson.encode(id))
+  end
+  return answer
+end
+
 -- Stores the schedule's counts and runs, and when the leader checks it again.
 local function save(schedule, stored, change, why_full)
   for _, outcome in ipairs({ 'fired', 'skipped', 'missed' }) do
@@ -233,6 +252,9 @@ local function fire(change)
   local schedule = { id = change.id, key = change.key, history = change.history, overlap = change.overlap,
     waiting = words(stored.waiting), runs = under_way(stored.runs), replacing = stored.replacing or '',
     ran_early = stored.ranEarly or '', taken = {}, fired = 0, skipped = 0, missed = 0 }
+  if repair ~= '' then
+    return { change.run and start_with_ticket(schedule, change.run) or 'STALE_STATE', 0, 0, 0, '', '' }
+  end
   if change.seen ~= '' then
     redis.call('HSET', schedule.key, 'next', change.next, 'last', change.last, 'looksAt', change.looks_at)
   end

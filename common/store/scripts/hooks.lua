@@ -135,6 +135,9 @@ function Hooks.refuse.new_task(task)
 end
 
 function Hooks.refuse.new_workflow(workflow)
+  if workflow.repair and Repairs.obstacle(workflow.repair) then
+    return { 'FENCED', workflow.id }
+  end
   return Runs.refuse_workflow(workflow)
 end
 
@@ -209,7 +212,7 @@ function Hooks.created.task(task, all)
     OpenWork.on_create(task)
   end
   if task.repair then
-    Repairs.on_create(task)
+    Repairs.on_create(task, 'task:' .. task.id)
   end
   if task.lateAfter then
     Runs.watch_lateness(task, 'task:' .. task.id)
@@ -240,6 +243,9 @@ function Hooks.created.workflow(workflow)
   Runs.on_create_workflow(workflow)
   if workflow.job or workflow.fired_for then
     OpenWork.on_create_workflow(workflow)
+  end
+  if workflow.repair then
+    Repairs.on_create(workflow, 'workflow:' .. workflow.id)
   end
   if Used.has_project_indexes() then
     ProjectIndexes.index_by_project(workflow.key, workflow.id, workflow.index, Time.now_text)

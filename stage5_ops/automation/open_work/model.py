@@ -43,7 +43,10 @@ class OpenWork(TypedDict):
     """Whether it has a date: in a parameter, or because its command reads TASK_SCHEDULED_AT."""
     plannedAt: str
     schedule: str
+    """Empty for the follower of a run that no schedule has started."""
     run: WorkRun | None
+    leftOutByPause: bool
+    """Then it has no run yet, and `failedAt` is when it became open."""
     failures: int
     since: str
     failedAt: str
@@ -87,6 +90,7 @@ class WorkState(TypedDict):
     workId: str
     dated: bool
     open: bool
+    leftOutByPause: bool
     doneBy: WorkRun | None
     running: WorkRun | None
     closed: Closing | None

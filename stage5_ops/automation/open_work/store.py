@@ -16,7 +16,7 @@ from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
 from common.text.timestamps import from_seconds
 from common.transports.redis.client import redis_errors
-from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, WorkCause, WorkRun, WorkState
+from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, OwnerKind, WorkCause, WorkRun, WorkState
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.scheduled_ids import SCHEDULED_ID
@@ -84,9 +84,9 @@ class OpenWorkStore:
                 questions[ref] = question
         return dict(zip(questions, self._states(list(questions.values())), strict=True))
 
-    def of_planned(self, job_id: str, runs: Sequence[PlannedRun]) -> list[WorkState]:
+    def of_planned(self, job_id: str, runs: Sequence[PlannedRun], kind: OwnerKind = "job") -> list[WorkState]:
         """Return the state of the work that these runs would do. Without a date, `doneBy` is just the last success."""
-        owner = {"id": job_id, "kind": "job"}
+        owner = {"id": job_id, "kind": kind}
         return self._states(
             [{"owner": owner, "params": json.dumps(params), "scheduledAt": from_seconds(at)} for params, at in runs]
         )
@@ -141,6 +141,7 @@ class OpenWorkStore:
             plannedAt=record["plannedAt"],
             schedule=record["schedule"],
             run=_decode_run(job_id, details),
+            leftOutByPause="run" not in record,
             failures=int(record["failures"]),
             since=record["since"],
             failedAt=record["failedAt"],
@@ -166,6 +167,7 @@ def _decode_state(asked: _Json, state: _Json) -> WorkState:
         running=_decode_run(job_id, state.get("running", {})),
         closed=state.get("closed"),
         partlyDoneBy=record.get("partlyDoneBy", "") if record.get("run") == asked.get("run") else "",
+        leftOutByPause=bool(record) and "run" not in record,
         run=asked.get("run", ""),
     )
 

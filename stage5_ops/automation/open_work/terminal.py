@@ -33,7 +33,9 @@ def note_open_work(found: OpenWorkList | None, shown: set[str]) -> None:
         print_note(Cell(f"The {row['kind']} {row['jobId']} has open work: {describe_row(row)}", "yellow"))
     if more := found["total"] - len(found["jobs"]) + len(rows[MOST_LINES:]):
         print_note(Cell(f"Further jobs with open work: {more:,}", "yellow"))
-    print_note("`dts retry --open` repairs open work, and `dts job close RUN --note TEXT` closes it without a run.")
+    lacks_runs = any(work["leftOutByPause"] for row in found["jobs"] for work in row["work"])
+    what = "JOB" if lacks_runs else "RUN"
+    print_note(f"`dts retry --open` repairs open work, and `dts job close {what} --note TEXT` closes it without a run.")
 
 
 def describe_row(row: JobWork) -> str:
@@ -52,6 +54,8 @@ def describe_work(work: OpenWork) -> str:
     text = work["run"]["name"] if work["run"] else "a run"
     if days := days_of(work):
         text += f" for {' '.join(days)}"
+    if work["leftOutByPause"]:
+        text += " (left out by a pause)"
     if work["running"]:
         text += f" ({work['running']['name']} is in progress)"
     return text

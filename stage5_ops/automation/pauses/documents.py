@@ -42,5 +42,7 @@ class Resumed(TypedDict):
     """The pause as it was, with only the jobs that have left it. None if the jobs had no pause."""
     resumed: list[str]
     """Those jobs that no pause covers any more. Empty if the pause had not begun."""
+    leftOut: list[str]
+    """Those of `resumed` that now have open work which a pause has left out."""
     warnings: list[str]
     """What stays paused, and why."""

@@ -15,6 +15,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import in_sequence, phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.open_work.left_out import open_after_resume
 from stage5_ops.automation.pauses.documents import LONGEST_REASON, MOST_JOBS, PATH, NewPause, Pause, PauseList, Resumed
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.pauses.texts import describe, no_such_job
@@ -64,9 +65,10 @@ class StorePauses(Operations):
         left = store.resume(pause["pauseId"], jobs or pause["jobs"], by) if pause else []
         warnings = list(resume_warnings(self._store, jobs or left))
         if not (pause and left):
-            return Resumed(pause=None, resumed=[], warnings=warnings)
+            return Resumed(pause=None, resumed=[], leftOut=[], warnings=warnings)
         resumed = sorted(set(left).difference(store.paused_jobs())) if pause["state"] == "active" else []
-        return Resumed(pause={**pause, "jobs": left}, resumed=resumed, warnings=warnings)
+        left_out = open_after_resume(self._store, resumed)
+        return Resumed(pause={**pause, "jobs": left}, resumed=resumed, leftOut=left_out, warnings=warnings)
 
 
 def _checked_jobs(store: TaskStore, names: Sequence[str]) -> list[str]:

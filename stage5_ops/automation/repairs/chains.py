@@ -28,12 +28,14 @@ class Chains:
             chain.append(leader)
         return chain[1:]
 
-    def followers(self, path: Sequence[str], params: Params | None) -> Iterator[tuple[str, Params | None]]:
+    def followers(
+        self, path: Sequence[str], params: Params | None, *, never_ran: bool = False
+    ) -> Iterator[tuple[str, Params | None]]:
         """Yield the jobs that a success of the last job of `path` starts, at any depth, with their values if known.
 
-        The first job of `path` has failed before, which has started its followers with `when: always`.
+        Unless it `never_ran`, the first job has failed before, which has started its followers with `when: always`.
         """
-        starting = ("success",) if len(path) == 1 else ("success", "always")
+        starting = ("success",) if len(path) == 1 and not never_ran else ("success", "always")
         for job_id in self._followers(path[-1]):
             if job_id not in path and self._after(job_id).get("when") in starting:
                 values = None if params is None else self._values(job_id, params)

@@ -63,7 +63,7 @@ class ChangedParams:
             if run.status is Status.SUCCESS:
                 english = "{} succeeded for the same dates, with other parameters. If that did this work, close it."
                 yield phrase("repairs.same-dates", english, name)
-            elif run.ref.kind == "workflow" and run.number < item.number and not run.from_step:
+            elif run.ref.kind == "workflow" and (item.never_ran or run.number < item.number) and not run.from_step:
                 english = "{} ran earlier for the same dates, and may have done some of the steps. Check it first."
                 yield phrase("repairs.earlier-run", english, name)
 

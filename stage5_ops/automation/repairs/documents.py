@@ -18,9 +18,11 @@ class RepairReason(TypedDict):
 
 
 class RepairWork(TypedDict):
-    """A piece of open work, with its failed run."""
+    """A piece of open work, with its failed run unless a pause has left it out."""
 
     jobId: str
+    workId: str
+    leftOutByPause: bool
     params: dict[str, Any]
     plannedAt: str | None
     run: RunId | None
@@ -81,3 +83,13 @@ class Repair(RepairSummary):
     """A repair with its work, in order."""
 
     items: list[RepairItem]
+
+
+def declinable_work(plan: RepairPlan) -> dict[str, list[str]]:
+    """Return the ids of the work in a plan that a pause has left out and nobody has taken on, by job."""
+    idle = [work for work in plan["leftOut"] if work["reason"]["code"] not in ("running", "in-repair")]
+    found: dict[str, list[str]] = {}
+    for work in (*plan["runs"], *idle):
+        if work["leftOutByPause"]:
+            found.setdefault(work["jobId"], []).append(work["workId"])
+    return found

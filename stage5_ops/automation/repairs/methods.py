@@ -17,6 +17,7 @@ from common.text.phrases import find_phrase, phrase
 from stage5_ops.automation.open_work.model import WorkCause
 from stage5_ops.automation.repairs.chains import Chains
 from stage5_ops.automation.repairs.documents import RepairReason
+from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.starting import INTERRUPTED, must_keep_id, new_run, retried_ids
 from stage5_ops.automation.repairs.store import Item
@@ -51,6 +52,8 @@ class Methods:
         self._known: dict[Hashable, Method] = {}
 
     def of(self, item: Item, cause: WorkCause | None) -> Method:
+        if item.never_ran:
+            return self._first_run(item)
         ref = RunRef.parse(item.run)
         run = self._runs.get(ref)
         step = cause["taskId"].removeprefix(ref.id) if cause else ""
@@ -69,6 +72,16 @@ class Methods:
             # The text can name the other run in a command.
             return Method(refusal=reason("refused-alike"))
         return method
+
+    def _first_run(self, item: Item) -> Method:
+        alike = (item.job_id, item.schedule, frozenset(Work.without_dates(item.params).digests.items()))
+        if alike not in self._known:
+            try:
+                prepare_first_run(self._store, item)
+                self._known[alike] = Method(as_new_run=True)
+            except Rejected as error:
+                self._known[alike] = Method(refusal=reason("refused", str(error)))
+        return self._known[alike]
 
     def _doubt(self, ref: RunRef, cause: WorkCause | None) -> str:
         """Return a note if the failed run may have done its work, or ''."""

@@ -1,7 +1,8 @@
 """The pages of repairs: the plan, the progress, and the list of earlier ones. Internal."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from urllib.parse import urlencode
 
 from flask import Response, request
 
@@ -13,7 +14,7 @@ from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.open_work.console.questions import needs_no_retry
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.operations import StoreOpenWork
-from stage5_ops.automation.repairs.documents import RepairPlan, RepairSummary
+from stage5_ops.automation.repairs.documents import RepairPlan, RepairSummary, declinable_work
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.caching_service import reset_deadline, use_form_limit
@@ -21,6 +22,7 @@ from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
 RECENT = 86_400
 """For how many seconds the start page shows a repair that has ended."""
+LONGEST_QUERY = 4000
 _NOTHING = RepairPlan(runs=[], leftOut=[], more=0)
 
 
@@ -35,7 +37,25 @@ def show_plan(visit: PageRequest) -> Response:
         jobs = [job["jobId"] for job in groups.get(request.args["cause"], ())]
         if not jobs:
             return visit.then("/", FlashMessage("repairs.cause-gone", "note"))
-    return visit.page("repair-plan.html", live=False, plan=_repairs(visit).plan_repair(jobs), back="/")
+    plan = _repairs(visit).plan_repair(jobs)
+    return visit.page("repair-plan.html", live=False, plan=plan, declinable=declinable_work(plan), back="/")
+
+
+def plan_path(job_ids: Sequence[str]) -> str:
+    """Return the page with the plan for these jobs. If they don't fit into a URL, it is that for all open work."""
+    query = urlencode({"job": job_ids}, doseq=True)
+    return f"/repairs/new?{query}" if len(query) <= LONGEST_QUERY else "/repairs/new"
+
+
+def decline(visit: PageRequest) -> Response:
+    """Close the work that the plan has shown as left out by a pause."""
+    open_work = StoreOpenWork.on(visit.context.service)
+    entries = filter(None, map(str.split, request.form.get("work", "").split(";")))
+    note = visit.words("repairs.declined")
+    answers = [open_work.close_work(job_id, work_ids, note, visit.by) for job_id, *work_ids in entries]
+    # For a job of another project, the service answers None.
+    count = sum(len(answer["closed"]) for answer in filter(None, answers))
+    return visit.then("/", FlashMessage("work.closed-count", values={"n": count}))
 
 
 def show_plan_of_runs(visit: PageRequest, states: Mapping[RunRef, WorkState], back: str) -> Response:
@@ -102,6 +122,7 @@ PAGES = [
     PageRoute("GET", "/repairs", role_of(StoreRepairs.repairs), list_repairs, menu="repairs"),
     PageRoute("GET", "/repairs/new", role_of(StoreRepairs.start_repair), show_plan),
     PageRoute("POST", "/repairs", role_of(StoreRepairs.start_repair), start, tall=True),
+    PageRoute("POST", "/repairs/decline", role_of(StoreOpenWork.close_work), decline, tall=True),
     PageRoute("GET", "/repairs/<repair_id>", role_of(StoreRepairs.repair), show),
     PageRoute("POST", "/repairs/<repair_id>/stop", role_of(StoreRepairs.stop_repair), stop),
 ]

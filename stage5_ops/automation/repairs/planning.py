@@ -97,6 +97,9 @@ class Planner:
             state = states.get(ref)
             work = open_work.get((state["jobId"], state["workId"])) if state and state["open"] else None
             why = _why_not_open(state)
+            if work and work["leftOutByPause"]:
+                chosen[work["jobId"], work["workId"]] = work
+                continue
             if work and (newest := work["run"]):
                 chosen[work["jobId"], work["workId"]] = work
                 if f"{ref.id}.".startswith(f"{RunRef.of(newest).id}."):
@@ -105,6 +108,8 @@ class Planner:
             job = job_runs.get(ref)
             yield LeftOutWork(
                 jobId=state["jobId"] if state else ref.id,
+                workId=state["workId"] if state else "",
+                leftOutByPause=False,
                 params=dict(job.params) if job else {},
                 plannedAt=None,
                 run=ref.document(),
@@ -117,6 +122,8 @@ class Planner:
         job = self._chains.job(job_id) if work["kind"] == "job" else None
         schedule = self._schedule(work["schedule"])
         run = work["run"]
+        never_ran = work["leftOutByPause"]
+        followers = self._chains.followers([job_id], None, never_ran=never_ran) if job else ()
         return Item(
             job_id,
             work["workId"],
@@ -131,8 +138,9 @@ class Planner:
             may_overlap=bool(schedule and schedule.overlap == "allow"),
             run=RunRef.of(run).member if run else "",
             number=(run["number"] or 0) if run else 0,
+            never_ran=never_ran,
             leaders=self._chains.leaders(job_id) if job else (),
-            followers=[follower for follower, _ in self._chains.followers([job_id], None)] if job else (),
+            followers=[follower for follower, _ in followers],
         )
 
     def _add(self, item: Item, work: OpenWork, methods: Methods, planned: list[PlannedWork]) -> RepairReason | None:
@@ -209,7 +217,7 @@ class Planner:
         """Read the state of the work that their followers would do, with one request for each following job."""
         wanted: dict[str, dict[WorkKey, Params]] = defaultdict(dict)
         for item in filter(lambda item: item.followers, items):
-            for job_id, params in self._chains.followers([item.job_id], item.params):
+            for job_id, params in self._chains.followers([item.job_id], item.params, never_ran=item.never_ran):
                 if params is not None:
                     wanted[job_id][item.job_id, item.work_id] = params
         for job_id, values in wanted.items():
@@ -219,7 +227,7 @@ class Planner:
     def _other_days(self, item: Item) -> Iterator[str]:
         """A follower's own `today` or `yesterday` counts from the repair, and not from the day that is repaired."""
         english = "Its follower {} gets {}, which this run does not pass on. Check that this is the right day."
-        for job_id, params in self._chains.followers([item.job_id], item.params):
+        for job_id, params in self._chains.followers([item.job_id], item.params, never_ran=item.never_ran):
             for name, value in (params or {}).items():
                 if DATE.fullmatch(str(value)) and value not in item.params.values():
                     yield phrase("repairs.other-day", english, job_id, f"{name}={value}")
@@ -233,7 +241,7 @@ class Planner:
         schedule = self._schedule(item.schedule)
         if schedule and schedule.paused:
             yield phrase("repairs.paused", "It runs although the schedule {} is paused.", item.schedule)
-        if schedule and not item.revision and schedule.updated_at > item.failed_at:
+        if schedule and not (item.revision or item.never_ran) and schedule.updated_at > item.failed_at:
             yield phrase("repairs.old-schedule", "Its schedule was changed since, but a retry runs the old command.")
 
 
@@ -241,6 +249,8 @@ def work_document(item: Item) -> RepairWork:
     """Return what plans and repairs show of all their work."""
     return RepairWork(
         jobId=item.job_id,
+        workId=item.work_id,
+        leftOutByPause=item.never_ran,
         params=item.params,
         plannedAt=item.planned_at or None,
         run=RunRef.parse(item.run).document() if item.run else None,

@@ -45,21 +45,21 @@ class Repairer(Service):
 
     def _advance(self, repair: StoredRepair) -> None:
         queues: dict[str, list[tuple[Item, Progress]]] = defaultdict(list)
-        failed_schedules = set[tuple[str, str]]()
+        failed_schedules: dict[str, set[str]] = defaultdict(set)
         for position in range(repair.count):
             item = repair.item(position)
             progress = repair.progress(position)
             ticket = repair.ticket(position)
             first_job = (item.job_id, *item.leaders)[-1]
             ahead = queues["" if repair.one_at_a_time else first_job]
-            if progress.state == "waiting" and (item.job_id, item.schedule) in failed_schedules:
+            if progress.state == "waiting" and _is_after_failure(item, failed_schedules[item.job_id]):
                 progress = self._repairs.move(ticket, progress, Progress("skipped", reason("earlier-failed")))
             elif progress.state == "running" or (progress.state == "waiting" and _has_turn(repair, item, ahead)):
                 progress = self._advance_item(item, ticket, progress, repair.created_by)
             if progress.state in UNFINISHED:
                 ahead.append((item, progress))
             elif _is_undone(progress) and not item.may_overlap:
-                failed_schedules.add((item.job_id, item.schedule))
+                failed_schedules[item.job_id].add(item.schedule)
         if not any(queues.values()):
             self._repairs.end(repair.repair_id)
 
@@ -73,6 +73,9 @@ class Repairer(Service):
                 answer = start_item(self._store, item, ticket, by)
                 if answer is Answer.OK:
                     return Progress("running")
+                if item.never_ran and answer is Answer.STALE_STATE:
+                    # The next step builds the run again.
+                    return progress
                 new = self._refused(ticket, progress, answer)
         except (QueueFull, ArchiveUnavailable) as error:
             new = replace(progress, reason=reason("refused", str(error)))
@@ -99,6 +102,11 @@ class Repairer(Service):
         if status and not status.final:
             return progress
         return replace(progress, state="succeeded" if status is Status.SUCCESS else "failed", reason=None)
+
+
+def _is_after_failure(item: Item, failed_schedules: set[str]) -> bool:
+    """The follower of a run by hand has no schedule, so it keeps the order with all work of its job."""
+    return any(failed == item.schedule or "" in (failed, item.schedule) for failed in failed_schedules)
 
 
 def _has_turn(repair: StoredRepair, item: Item, ahead: Sequence[tuple[Item, Progress]]) -> bool:

@@ -1,4 +1,4 @@
-"""Starts one item of a repair: as a retry, or as a new run if its job was changed. Internal."""
+"""Starts one item of a repair: as a retry, or as a new run if its job was changed or it has none. Internal."""
 
 from dataclasses import replace
 
@@ -22,6 +22,7 @@ from stage5_ops.automation.jobs.references.runs import scheduled_run
 from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.changed_params import ChangedParams
+from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.store import Item
 from stage5_ops.base.runs import RunRef
 
@@ -33,6 +34,8 @@ def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
     with acting_as(admin=item.admin):
         if obstacle := ChangedParams(store).obstacle(item):
             raise InvalidJob(obstacle["text"])
+        if item.never_ran:
+            return prepare_first_run(store, item)(ticket, by)
         if item.as_new_run:
             return _start_new_run(store, item, ticket, by)
         task_ids = retried_ids(store, item)

@@ -38,6 +38,8 @@ class Item:
     run: str = ""
     """The `RunRef.member` of the failed run."""
     number: int = 0
+    never_ran: bool = False
+    """Whether a pause has left it out, so that it has no run."""
     leaders: Sequence[str] = ()
     """The jobs that its job follows, the nearest first."""
     followers: Sequence[str] = ()

@@ -2,6 +2,7 @@
 local Cancels = require 'stage5.cancels'
 local Ends = require 'stage5.ends'
 local Steps = require 'stage5.steps'
+local WorkRecords = require 'stage5.work_records'
 
 -- If another run causes a job's new run, that has the field `follows` (a member of after:due), or `parent` (a step) with
 -- `parentRound`. Returns whether that cause is used up or withdrawn.
@@ -11,7 +12,8 @@ local function cause_is_gone(run)
     local served, cancelled = hmget(step, 'childRound', 'cancelRequested')
     return not Steps.step_is(step, 'open', round) or served == round or cancelled == '1' or Cancels.cancel_comes(run.parent)
   end
-  return run.follows and not redis.call('ZSCORE', space .. 'after:due', run.follows)
+  -- A follower that a pause has left out is no longer due. The ticket of its repair lets it start only once.
+  return run.follows and not run.repair and not redis.call('ZSCORE', space .. 'after:due', run.follows)
 end
 
 -- Removes a member of after:due with its details.
@@ -31,7 +33,8 @@ local function link_run(run)
     Ends.pass_people_up(run.key, step)
     return Steps.wake_step(run.parent)
   elseif run.follows then
-    local ended = decoded(hmget(space .. 'after:ends', run.follows))
+    local left_out = run.repair and WorkRecords.read(run.job, 'open', run.work).follower
+    local ended = decoded(left_out and left_out.ended or hmget(space .. 'after:ends', run.follows))
     redis.call('HSET', run.key, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '',
       'followsFirst', ended.first or ended.name or '')
     if ended.planned then

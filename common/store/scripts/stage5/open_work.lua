@@ -10,7 +10,7 @@ local Workflows = require 'lib.workflows'
 
 local LAST_RUNS = 50
 local FIELDS = { 'job', 'jobParams', 'jobNumber', 'jobStartedBy', 'createdAt', 'startedAt', 'work', 'workSince', 'workflow',
-  'parent', 'machine', 'group', 'itemOf', 'unresolved', 'tracked', 'status', 'agent' }
+  'parent', 'machine', 'group', 'itemOf', 'unresolved', 'tracked', 'status', 'agent', 'repair' }
 local unfinished = space .. 'works:unfinished'
 
 -- Returns a run with FIELDS and its `owner`; nil unless it does the whole work of a job or schedule that exists.
@@ -175,7 +175,7 @@ end
 local function record_failure(run)
   local job = run.owner.id
   local schedule = not run.job and job or string.match(run.jobStartedBy or '', '^schedule:(.+)')
-  if not schedule and hmget(run.key, 'rerunOf') then
+  if not schedule and (run.repair or hmget(run.key, 'rerunOf')) then
     -- It takes the place of the failed run, whose retry would repeat the steps that this one has done or waived.
     schedule = (WorkRecords.read(job, 'open', run.work) or {}).schedule
   end
@@ -184,12 +184,24 @@ local function record_failure(run)
   end
   local open = WorkRecords.read(job, 'open', run.work) or { since = Time.stamp, failures = 0, createdAt = '' }
   open.failures = open.failures + 1
-  if run.createdAt >= open.createdAt then
+  if not open.run or run.createdAt >= open.createdAt then
     open = { since = open.since, failures = open.failures, kind = run.owner.kind, schedule = schedule, run = run.name,
       number = run.number, createdAt = run.createdAt, params = run.jobParams, failedAt = Time.stamp, cause = cause_of(run),
       plannedAt = WorkIds.planned_at(run.name) or run.createdAt, partlyDoneBy = open.partlyDoneBy }
   end
   WorkRecords.put_open(job, run.work, open)
+end
+
+-- Work that a pause has left out has no run. If its first one is cancelled, the next repair has to retry that.
+local function record_cancel(run)
+  local open = WorkRecords.read(run.owner.id, 'open', run.work)
+  if open and not open.run and (run.repair or WorkIds.schedule_and_time(run.name)) then
+    open.run = run.name
+    open.number = run.number
+    open.createdAt = run.createdAt
+    open.failedAt = Time.stamp
+    WorkRecords.put_open(run.owner.id, run.work, open)
+  end
 end
 
 -- Lists a run as unfinished. A step can get its parameters late, and other ones after a retry.
@@ -216,6 +228,8 @@ local function finish(name, status)
     record_success(run)
   elseif status == 'FAILED' then
     record_failure(run)
+  elseif status == 'CANCELLED' then
+    record_cancel(run)
   end
   if status ~= 'SUCCESS' then
     record_done_steps(run)

@@ -120,18 +120,26 @@ local function on_start(ticket, name)
   end
 end
 
--- Called with a new run that takes the place of a failed one.
-local function on_create(task)
-  on_start(task.repair, 'task:' .. task.id)
+-- Called with a new task or workflow: one that takes the place of a failed run, or the first run of its work.
+local function on_create(run, name)
+  local item = read_item(run.repair)
+  on_start(run.repair, name)
+  if item.never_ran then
+    -- Whoever has started the repair can't approve the run, or one of its steps.
+    local lineage = decoded(hmget(run.key, 'lineage'))
+    lineage.askers = People.union(lineage.askers or {}, { (hmget(item.key, 'createdBy')) })
+    redis.call('HSET', run.key, 'lineage', cjson.encode(lineage))
+    return
+  end
   -- These people can't approve it.
-  redis.call('HSET', task.key, 'scheduledBy', cjson.encode(People.union(People.schedulers_of(task.key) or {}, { by })))
+  redis.call('HSET', run.key, 'scheduledBy', cjson.encode(People.union(People.schedulers_of(run.key) or {}, { by })))
   -- The failure has started the other followers already.
   local left = {}
-  for follower in string.gmatch(hmget(task.key, 'followers') or '', '%S+') do
+  for follower in string.gmatch(hmget(run.key, 'followers') or '', '%S+') do
     local after = decoded(hmget(space .. 'job:' .. follower, 'summary')).after or {}
     left[#left + 1] = after.when == 'success' and follower or nil
   end
-  redis.call('HSET', task.key, 'followers', table.concat(left, ' '))
+  redis.call('HSET', run.key, 'followers', table.concat(left, ' '))
 end
 
 return {

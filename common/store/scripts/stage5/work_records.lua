@@ -52,8 +52,9 @@ end
 local function forget(job, other_kind)
   local key = space .. 'work:' .. job
   if redis.call('EXISTS', space .. other_kind .. ':' .. job) == 0 then
-    redis.call('UNLINK', key, key .. ':open', key .. ':settled')
+    redis.call('UNLINK', key, key .. ':open', key .. ':settled', key .. ':left-out', key .. ':left-out:order')
     redis.call('ZREM', space .. 'works:open', job)
+    redis.call('SREM', space .. 'works:left-out', job)
   end
 end
 

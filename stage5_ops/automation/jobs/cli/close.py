@@ -17,10 +17,11 @@ if TYPE_CHECKING:
 @click.command(short_help="Close open work that need not run.")
 @click.argument("name", metavar="JOB|RUN", shell_complete=job_ids)
 @click.option("--note", required=True, metavar="TEXT", help="Why it need not run.")
+@click.option("--day", metavar="DATE", help="Close only the work for this date, as `dts status` shows it.")
 @json_option
 @api_option
 @click.pass_context
-def close(ctx: click.Context, name: str, note: str, as_json: bool) -> None:
+def close(ctx: click.Context, name: str, note: str, day: str | None, as_json: bool) -> None:
     """Close the open work of a failed run, or all of a job or schedule. `dts status` lists open work.
 
     `dts retry --open` leaves closed work out. Its runs stay as they are.
@@ -29,18 +30,22 @@ def close(ctx: click.Context, name: str, note: str, as_json: bool) -> None:
     Examples:
       dts job close payout#41 --note 'paid by hand at the bank'
       dts job close report --note 'nobody needs the old reports'
+      dts job close report --day 2027-03-02 --note 'the shop was closed'
 
     \b
     Exit codes: 0 closed · 2 wrong usage · 3 it has no open work · 4 not allowed · 5 no server
     """
     from stage5_ops.automation.jobs.cli.connection import open_jobs
-    from stage5_ops.automation.open_work.model import LONGEST_NOTE
+    from stage5_ops.automation.open_work.model import LONGEST_NOTE, days_of
     from stage5_ops.automation.open_work.terminal import PATH, describe_work
 
     if not note.strip() or len(note) > LONGEST_NOTE:
         raise click.UsageError(f"--note takes a text of 1 to {LONGEST_NOTE} characters.")
     with open_jobs(ctx) as api:
         chosen = _open_work_of(api, name) or _work_of_run(api, name)
+        chosen = [work for work in chosen if day is None or day in days_of(work)]
+        if not chosen:
+            raise NotFound(f"{name} has no open work for {day!r}. `dts status` lists what is open")
         body = {"jobId": chosen[0]["jobId"], "workIds": [work["workId"] for work in chosen], "note": note}
         answer = api.http.ask("POST", f"{PATH}/close", body, again=False)
     if as_json:

@@ -61,6 +61,7 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str, as_json: bool
     """End one pause, for all its jobs or for those that you name. Their other pauses stay.
 
     --pause is needed if the jobs have several pauses, and for one that has not begun.
+    Dated runs that the pause has left out become open work. At a terminal, it asks whether to run or close them.
 
     \b
     Examples:
@@ -71,6 +72,7 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str, as_json: bool
     Exit codes: 0 ended · 2 an unknown job, or several pauses · 3 no such pause · 4 not allowed · 5 no server
     """
     from stage5_ops.automation.jobs.cli.connection import open_jobs
+    from stage5_ops.automation.repairs.terminal import offer_left_out
 
     if not (jobs or pause_id):
         raise click.UsageError("name jobs, or a pause with --pause ID. `dts status` lists the pauses.")
@@ -80,6 +82,8 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str, as_json: bool
             print_json(answer)
         else:
             _note_resumed(answer)
+            if answer["leftOut"]:
+                offer_left_out(api.connection, answer["leftOut"])
         if not answer["pause"]:
             missing = "such pause" if pause_id else "active pause of these jobs"
             raise NotFound(f"nothing was resumed: there is no {missing}. `dts status` lists the pauses")

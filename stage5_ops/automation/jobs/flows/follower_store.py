@@ -1,6 +1,8 @@
 """FollowerStore: the starts of jobs with `after` that are due. Internal."""
 
 import json
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -8,6 +10,14 @@ from common.text.phrases import decode_phrases, encode_phrases
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.base.job_keys import JobKeys
+
+
+class FollowerValues(NamedTuple):
+    """All values of a follower's run, those that its `after` gives it, and the names of the untrusted ones."""
+
+    params: Mapping[str, object]
+    given: Mapping[str, object]
+    untrusted: Sequence[str]
 
 
 class FollowerStore:
@@ -49,6 +59,7 @@ class FollowerStore:
         keys = [self._keys.after_due, self._keys.job(job_id), self._keys.after_troubles]
         return bool(self._scripts.call("skip_follower", self._by, keys, [member, json.dumps(skip)]) == "OK")
 
-    def leave_out_if_paused(self, member: str, job_id: str, skip: SkippedStart) -> bool:
+    def leave_out_if_paused(self, member: str, job_id: str, skip: SkippedStart, values: FollowerValues) -> bool:
         """Like `skip`, but only if a pause stops this start. Returns whether one does."""
-        return bool(self._scripts.call("leave_out_follower", self._by, [], [member, job_id, json.dumps(skip)]) == "OK")
+        args = [member, job_id, json.dumps(skip), *map(json.dumps, values)]
+        return bool(self._scripts.call("leave_out_follower", self._by, [], args) == "OK")

@@ -6,11 +6,12 @@ The script that ends a run adds its followers to after:due, and the script that 
 
 import json
 import logging
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Self
 
-from common.domain.errors import DtsError, InvalidJob
+from common.domain.errors import DtsError, InvalidJob, Rejected
 from common.domain.status import Answer
 from common.features.stage5.flows.references import BadValue, Reference
 from common.features.stage5.run_warnings import encode_warnings
@@ -22,12 +23,14 @@ from common.text.phrases import find_phrase, phrase
 from common.text.timestamps import from_seconds, to_seconds
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.documents import SkippedStart
-from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
+from stage5_ops.automation.jobs.flows.follower_store import FollowerStore, FollowerValues
 from stage5_ops.automation.jobs.flows.run_values import RunValues, Sources, read_run_values, sources_of
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, value_for, with_advice
 from stage5_ops.automation.jobs.follower_days import day_warnings
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.jobs.values import read_params
 from stage5_ops.base.runs import RunRef
 
 log = logging.getLogger("dts.after")
@@ -64,6 +67,7 @@ class RunEnd:
     jobs: list[str]
     untrusted: list[str]
     """The parameters whose values come from untrusted tasks."""
+    planned_at: str = ""
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -72,7 +76,29 @@ class RunEnd:
         jobs = json.loads(note["lineage"])["jobs"]
         params, names = json.loads(note["params"]), note.get("untrusted", "")
         untrusted = list(params) if names == "*" else names.split()
-        return cls(note["job"], params, note["startedBy"], to_seconds(note["at"]), jobs, untrusted)
+        return cls(
+            note["job"], params, note["startedBy"], to_seconds(note["at"]), jobs, untrusted, note.get("planned", "")
+        )
+
+
+def follower_params(revision: Revision, given: Mapping[str, Any], end: RunEnd) -> Mapping[str, Any]:
+    """Return all values of a follower's run, with its defaults. Returns none if it refuses the given ones."""
+    try:
+        request = RunRequest(revision.job_id, "", end.time, read_params(revision.job.params, given))
+        run = build_run(revision, request).job_run
+    except Rejected:
+        return {}
+    return run.params if run else {}
+
+
+def follower_fields(
+    jobs: JobStore, revision: Revision, member: str, given: Mapping[str, Any], end: RunEnd
+) -> list[str]:
+    """Return the fields and values with which a follower's run records its cause, and its warnings."""
+    fields = [StoredRun.due_start.name, member]
+    if warnings := encode_warnings(day_warnings(revision.job, given, end.time, end.params, jobs.definition)):
+        fields += [StoredRun.warnings_json.name, warnings]
+    return fields
 
 
 class Followers(Service):
@@ -121,16 +147,15 @@ class Followers(Service):
             log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
             return ""
         paused = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=_PAUSED)
-        if self._starts.leave_out_if_paused(member, due.follower, paused):
+        values = FollowerValues(follower_params(stored.current, params, end) or params, params, untrusted)
+        if self._starts.leave_out_if_paused(member, due.follower, paused, values):
             return ""
-        fields = [StoredRun.due_start.name, member]
-        if warnings := encode_warnings(day_warnings(stored.job, params, end.time, end.params, self._jobs.definition)):
-            fields += [StoredRun.warnings_json.name, warnings]
+        fields = follower_fields(self._jobs, stored.current, member, params, end)
         cause = Cause(tuple(fields), end.jobs, end.time, untrusted=untrusted)
         start = Start(due.follower, params, end.started_by, revision=stored.revision)
         answer = self._starter.start_caused(start, cause)
         failpoint("follower-started")
-        if answer is Answer.SHUT and self._starts.leave_out_if_paused(member, due.follower, paused):
+        if answer is Answer.SHUT and self._starts.leave_out_if_paused(member, due.follower, paused, values):
             return ""
         if answer is Answer.FULL:
             return phrase("flow.full", "too many tasks wait")

@@ -222,6 +222,8 @@ def _failing_lines(words: _Words, data: Mapping[str, Any]) -> list[str]:
     event = "open" if any(entry.get("onlyOpenWork") for entry in entries) else "failing"
     if data["count"] == 1:
         title = words.title(event, first["kind"], _titled(first["name"], first))
+        if first.get("leftOutByPause"):
+            return [title, *_open_lines(words, first)]
         ended = words.row("finishedAt", _time(first["finishedAt"]))
         return [title, *_open_lines(words, first), ended, *_cause_lines(words, {}, first["run"])]
     title = words.title(event, "job", _titled(first.get("job", first["name"]), first), count)

@@ -123,7 +123,10 @@ class Reminder:
         entries = {job.failing.series.id: self._entry(job.failing, job.record.failures, titles) for job in self.jobs}
         for series, work in self._only_owing():
             failed = FailingJob(series, work["run"]["name"] if work["run"] else series.id, work["failedAt"])
-            entries.setdefault(series.id, {**self._entry(failed, work["failures"], titles), "onlyOpenWork": True})
+            entry = {**self._entry(failed, work["failures"], titles), "onlyOpenWork": True}
+            if work["leftOutByPause"]:
+                entry["leftOutByPause"] = True
+            entries.setdefault(series.id, entry)
         data: dict[str, object] = {"count": len(entries), "failing": list(entries.values())[:MOST_NAMED]}
         if pauses := {pause["pauseId"]: pause for _, pause in self.paused}:
             data["pauses"] = list(map(pause_fields, pauses.values()))[:MOST_NAMED]

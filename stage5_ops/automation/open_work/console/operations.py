@@ -9,7 +9,7 @@ from common.domain.task import Task
 from common.features.operations.declarations import From, Operations, reads
 from common.process.tokens import Role
 from common.text.error_line import error_line
-from stage5_ops.automation.open_work.model import JobWork
+from stage5_ops.automation.open_work.model import JobWork, OpenWork
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.causes import cause_key
@@ -17,6 +17,8 @@ from stage5_ops.history.runs.recent import Cause
 
 JOBS_READ = 100
 WORK_PER_JOB = 4
+PAUSED = "paused"
+"""The group of the jobs whose listed work was all left out by pauses."""
 
 
 class FailedJob(JobWork):
@@ -41,16 +43,17 @@ class StoreWorkPages(Operations):
         found = StoreOpenWork(self._store).open_work("", JOBS_READ, WORK_PER_JOB, patterns)
         jobs = [FailedJob(**job, cause=_recorded_cause(job)) for job in found["jobs"]]
         with suppress(ArchiveUnavailable):
-            self._add_errors([job for job in jobs if job["work"][-1]["cause"]], for_runner=patterns is not None)
+            self._add_errors([job for job in jobs if _last_failure(job)["cause"]], for_runner=patterns is not None)
         groups: dict[str, list[FailedJob]] = {}
         for job in sorted(jobs, key=lambda job: job["work"][0]["plannedAt"]):
-            groups.setdefault(cause_key(job["cause"]), []).append(job)
+            key = PAUSED if _last_failure(job)["leftOutByPause"] else cause_key(job["cause"])
+            groups.setdefault(key, []).append(job)
         return OpenCauses(groups=dict(sorted(groups.items(), key=lambda group: -len(group[1]))), total=found["total"])
 
     def _add_errors(self, jobs: Sequence[FailedJob], *, for_runner: bool) -> None:
         for job, task in zip(jobs, self._store.each([job["cause"]["taskId"] for job in jobs]), strict=True):
             # After its retention, somebody else may have reused the id.
-            if not isinstance(task, Task) or task.created_at > job["work"][-1]["failedAt"] or not task.result:
+            if not isinstance(task, Task) or task.created_at > _last_failure(job)["failedAt"] or not task.result:
                 continue
             job["cause"]["agent"] = task.agent
             job["cause"]["result"] = error_line(task.result.output)
@@ -58,8 +61,14 @@ class StoreWorkPages(Operations):
                 job["cause"]["error"] = task.result.error
 
 
+def _last_failure(job: JobWork) -> OpenWork:
+    """Return the last of the listed work that has failed, or else the last of all."""
+    failed = [work for work in job["work"] if not work["leftOutByPause"]]
+    return (failed or job["work"])[-1]
+
+
 def _recorded_cause(job: JobWork) -> Cause:
-    recorded = job["work"][-1]["cause"] or {"taskId": job["jobId"], "reason": None, "exitCode": None}
+    recorded = _last_failure(job)["cause"] or {"taskId": job["jobId"], "reason": None, "exitCode": None}
     return Cause(**recorded, agent="", result="", error="", recovered=False)
 
 

@@ -67,7 +67,7 @@ def ask_before_work(
     """Ask before a new run of this work. Work without a date is meant to be repeated, except during its repair."""
     if not state or is_confirmed():
         return None
-    if has_steps and state["dated"] and state["open"]:
+    if has_steps and state["dated"] and state["open"] and not state["leftOutByPause"]:
         return _question(visit, state, back, [visit.words("work.all-steps")])
     repeats = needs_no_retry(state) if state["dated"] else state["open"] and state["running"]
     return _question(visit, state, back) if repeats else None

@@ -73,6 +73,8 @@ copy_steps      job   operator   refused  new       new    not-sent   asks      
 from_step       job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
 repair          task  operator   refused  no-job    old    not-sent   no-job    no-job  earlier   exempt   author
 repair          job   operator   refused  new       new    not-sent   asks      no-job  earlier   exempt   author
+left_out_time   job   operator   refused  new       new    not-sent   asks      no-job  earlier   waits    author
+left_out_after  job   operator   refused  new       new    not-sent   asks      runs    earlier   waits    author
 push            task  no-caller  refused  no-job    old    refused    no-job    no-job  refused   waits    always
 replay          task  admin      refused  no-job    old    refused    no-job    no-job  refused   waits    always
 """
@@ -137,6 +139,9 @@ CALLERS = {
     "stage5_ops/automation/jobs/operations.py run_job": "run run_steps",
     "stage5_ops/automation/jobs/resolver.py _put": "workflow copy_steps",
     "stage5_ops/automation/jobs/starting.py _create": "run run_steps hook after child",
+    "stage5_ops/automation/repairs/first_runs.py _as_follower": "left_out_after",
+    "stage5_ops/automation/repairs/first_runs.py _as_scheduled_run": "left_out_time",
+    "stage5_ops/automation/repairs/first_runs.py start_run": "left_out_after",
     "stage5_ops/automation/repairs/starting.py _start_new_run": "repair",
     "stage5_ops/automation/repairs/starting.py start_item": "repair",
     "stage5_ops/automation/reruns/starting.py start_rerun": "from_step",

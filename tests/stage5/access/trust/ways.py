@@ -284,7 +284,28 @@ def from_step(work: Work) -> Enter:
 
 def repair(work: Work) -> Enter:
     _failed(work, backfill)
+    return _repair(work)
 
+
+def left_out_time(work: Work) -> Enter:
+    return _left_out(work, schedule_time(work))
+
+
+def left_out_after(work: Work) -> Enter:
+    return _left_out(work, after(work))
+
+
+def _left_out(work: Work, make_due: Enter) -> Enter:
+    job = work.job or {}
+    params = job.get("params", {}) | {"day": {"type": "date", "default": "today"}}
+    work.store_job(**job | {"params": params})
+    work.post("pauses", jobs=[work.name], reason="upgrade")(ADMIN)
+    make_due(ADMIN)
+    work.post("pauses/resume", jobs=[work.name])(ADMIN)
+    return _repair(work)
+
+
+def _repair(work: Work) -> Enter:
     def start(who: str) -> None:
         plan = work.site.do(who, "POST", "repairs/plan", jobs=[work.name])
         if plan["leftOut"]:

@@ -28,6 +28,7 @@ from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.notifications.services import manager_services
+from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
@@ -76,10 +77,11 @@ class Site(Team):
         return bundle_id(entries)
 
     def lead(self) -> None:
-        """Start the runs of schedules, and take pushed messages. Raises Refused for a dead letter."""
+        """Start the runs of schedules and repairs, and take pushed messages. Raises Refused for a dead letter."""
         for schedule_id in self.store.schedule_ids():
             self.redis.zadd(self.keys.schedules, {schedule_id: 0})
         ScheduleScan(self.store, Term("leader", 1), SystemClock()).step()
+        Repairer(self.store).step()
         self._start_caused_runs()
         if self._intake_waits or self.redis.llen(self.keys.tasks_queue):
             self._intake_waits = bool(self.intake.step())

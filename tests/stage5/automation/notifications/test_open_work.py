@@ -7,6 +7,7 @@ from common.features.schedules.operations import StoreSchedules
 from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.notifications.delivery.lines import message_lines
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.pauses.operations import StorePauses
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
@@ -139,3 +140,13 @@ def test_a_receiver_that_waits_for_three_failures_learns_of_a_lost_day(site: Flo
     assert (site.scheduled(broken()), site.reminded()) == ([], REMINDED)
     site.service.pause_schedule("backup", ANN)
     assert site.reminded() == []
+
+
+def test_a_reminder_of_work_that_a_pause_has_left_out_names_no_log(site: FlowSite) -> None:
+    site.job(params=PARAMS)
+    pauses = StorePauses.on(site.service)
+    pauses.pause_jobs(["backup"], "upgrade", ANN)
+    site.fire()
+    pauses.resume_jobs(["backup"], "", ANN)
+    assert site.reminded() == REMINDED
+    assert message_lines(site.body)[1:] == ["still open: 2027-01-15", "next: dts retry --open"]

@@ -10,6 +10,7 @@ from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.open_work.model import OpenWork, WorkState, days_of
 from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.pauses.operations import StorePauses
 from tests.stage5.automation.jobs.flows.stepped import Flows
 
 NIGHTLY = {"cron": "0 2 * * *", "timezone": "UTC", "overlap": "allow"}
@@ -22,6 +23,10 @@ class Nights(Flows):
     @property
     def operations(self) -> StoreOpenWork:
         return StoreOpenWork.on(self.service)
+
+    @property
+    def pauses(self) -> StorePauses:
+        return StorePauses.on(self.service)
 
     def nightly(self, job_id: str, **fields: Any) -> None:
         task = {} if "workflow" in fields else {"task": {"content": "./work"}}
@@ -42,6 +47,11 @@ class Nights(Flows):
         run_id = self.fire(name, day)
         self.finish(run_id, ok=False)
         return run_id
+
+    def leave_out(self, name: str, day: str) -> None:
+        """Pause a job, and let its time of this day pass."""
+        self.pauses.pause_jobs([name], "upgrade", "ann")
+        self.fire(name, day)
 
     def follow(self) -> str:
         Followers(self.store, "manager-1").step()

@@ -83,3 +83,27 @@ def test_joining_a_repair_that_fails(dts: Dts, nights: Nights, monkeypatch: pyte
     printed = dts("retry", "--open", "--one-at-a-time", "--wait").stderr
     for part in ("at http", "goes on without --one-at-a-time", "dts logs 'pay#2'", "still open in 1 job"):
         assert part in printed
+
+
+def test_without_a_terminal_left_out_work_stays_open_and_is_closed_by_its_day(dts: Dts, nights: Nights) -> None:
+    nights.leave_out("pay", "2026-06-04")
+    resumed = dts("job", "resume", "pay")
+    assert resumed.exit_code == ExitCode.OK
+    assert "day=2026-06-04" in resumed.stdout
+    assert "To run it: dts retry --open pay" in resumed.stderr
+    assert "a run for 2026-06-04 (left out by a pause)" in dts("status").stderr
+
+    assert dts("job", "close", "pay", "--day", "", "--note", "holiday").exit_code == ExitCode.NOT_FOUND
+    dts("job", "close", "pay", "--day", "2026-06-04", "--note", "holiday")
+    assert nights.owed() == [f"pay {MONDAY}", f"pay {TUESDAY}"]
+
+
+@pytest.mark.parametrize(("answer", "still_open", "repairs"), [("run", 3, 1), ("close", 2, 0), ("", 3, 0)])
+def test_a_resume_at_a_terminal_asks_once(
+    dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch, *, answer: str, still_open: int, repairs: int
+) -> None:
+    monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True, raising=False)
+    nights.leave_out("pay", "2026-06-04")
+    assert dts("job", "resume", "pay", stdin=f"{answer}\n").exit_code == ExitCode.OK
+    assert len(nights.owed()) == still_open
+    assert len(StoreRepairs.on(nights.service).repairs()) == repairs

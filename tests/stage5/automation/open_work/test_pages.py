@@ -173,3 +173,17 @@ def test_a_viewer_sees_open_work_without_its_buttons(nights: Nights, guarded: Co
         page = viewer.get(path).text
         assert "Open work" in page
         assert not re.search("/repairs/new|/close", page)
+
+
+def test_one_click_closes_what_a_pause_has_left_out_but_no_failed_day(nights: Nights, browser: Browser) -> None:
+    nights.nightly("report", params=DAY)
+    nights.fail("pay", MONDAY)
+    for job_id in ("pay", "report"):
+        nights.leave_out(job_id, TUESDAY)
+        nights.pauses.resume_jobs([job_id], "", "ann")
+    for path in ("/", "/jobs/report", "/jobs/report/close", "/repairs/new?cause=paused"):
+        assert "due during a pause</small>" in browser.get(path).text
+
+    browser.post("/repairs/decline", **hidden(browser.get("/repairs/new").text))
+
+    assert nights.owed() == [f"pay {MONDAY}"]

@@ -1,0 +1,99 @@
+"""The notes of what pauses have left out. Internal. common/store/scripts/stage5/left_out.lua writes them."""
+
+import json
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from typing import Any, NamedTuple
+
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.open_work.model import OwnerKind
+
+
+@dataclass(frozen=True, slots=True)
+class LeftOutTimes:
+    """The times of a schedule from `first` to `last`, by the `timetable` (JSON) that it had then."""
+
+    schedule: str
+    timetable: str
+    first: str
+    last: str
+
+
+@dataclass(frozen=True, slots=True)
+class LeftOutFollower:
+    """The start of a follower, with its `member` of after:due. The other fields are JSON."""
+
+    member: str
+    ended: str
+    """Its value in after:ends."""
+    params: str
+    """All values that its run would have had."""
+    given: str
+    """The values that its `after` gave it."""
+    untrusted: str
+    """The names of those that come from untrusted tasks."""
+
+
+class Note(NamedTuple):
+    """A field of a job's hash of notes."""
+
+    job_id: str
+    name: str
+    text: str
+
+    def decode(self) -> LeftOutTimes | LeftOutFollower:
+        values = json.loads(self.text)
+        return LeftOutFollower(**values) if "member" in values else LeftOutTimes(**values)
+
+
+@dataclass(frozen=True, slots=True)
+class OwedRun:
+    """A run that was left out. `params` is JSON. A follower has no `run_id`."""
+
+    params: str
+    planned_at: str
+    run_id: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Owed:
+    """The runs of one note. The script decides which of them are still owed."""
+
+    kind: OwnerKind = "job"
+    schedule: str = ""
+    runs: Sequence[OwedRun] = ()
+    dropped: int = 0
+    """How many older runs exceed the limit of open work."""
+    rest: str = ""
+    """The first of the times that stay in the note, if it has too many for one step."""
+
+
+class LeftOutStore:
+    """Thread-safe; raises Unavailable. Repeating a call is safe."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis = store.redis
+        self._space = store.keys.namespace
+        self._reads = Scripts(store.redis, store.keys, f"{__package__}.scripts", only_read=True)
+        self._writes = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def resumed_jobs(self) -> list[str]:
+        """Return the jobs that have notes, and are no longer paused."""
+        return sorted(self._reads.call("resumed_jobs", "", [], []))
+
+    def notes(self, job_id: str) -> list[Note]:
+        with redis_errors():
+            found: dict[Any, Any] = self._redis.hgetall(f"{self._space}work:{job_id}:left-out")
+        return [Note(job_id, name, text) for name, text in sorted(found.items())]
+
+    def open(self, note: Note, owed: Owed) -> None:
+        """Replace a note by open work, unless it has changed or its job is paused again."""
+        self._writes.call("open_left_out", "", [], [*note, json.dumps(asdict(owed))])
+
+    def follower(self, job_id: str, work_id: str) -> LeftOutFollower | None:
+        """Return the start of a follower that this open work stands for, if it does."""
+        with redis_errors():
+            record = json.loads(str(self._redis.hget(f"{self._space}work:{job_id}", f"open:{work_id}") or "{}"))
+        return LeftOutFollower(**record["follower"]) if "follower" in record else None

@@ -1,0 +1,46 @@
+-- open_left_out: opens the work of one note of what a pause has left out, and uses up the note.
+-- Returns OK; STALE_STATE: the job is paused again, or the note has changed
+local LeftOut = require 'stage5.left_out'
+local OpenWork = require 'stage5.open_work'
+local Pauses = require 'stage5.pauses'
+local Time = require 'lib.time'
+local WorkIds = require 'stage5.work_ids'
+local WorkRecords = require 'stage5.work_records'
+
+-- `seen` is the note as the caller read it. `owed` is an Owed (left_out_store.py).
+local job, name, seen = unpack(ARGV, 3, 5)
+local owed = decoded(ARGV[6])
+
+if Pauses.is_paused(job) or hmget(LeftOut.notes_key(job), name) ~= seen then
+  return 'STALE_STATE'
+end
+local note = decoded(seen)
+local owner = { id = job, kind = owed.kind }
+local left_out_at = note.ended and decoded(note.ended).at
+
+local function is_owed(id, run)
+  local known = OpenWork.state(job, id)
+  local is_closed = known.closed and known.closed.at >= (left_out_at or run.planned_at)
+  local was_backfilled = redis.call('EXISTS', space .. 'task:' .. run.run_id, space .. 'workflow:' .. run.run_id) > 0
+  return not (known.open or known.done or is_closed or was_backfilled)
+end
+
+WorkIds.keep_rules(owner)
+for _, run in ipairs(owed.runs) do
+  local id = WorkIds.id_of(owner, run.params, note.schedule and run.planned_at)
+  if WorkIds.is_dated(id) and is_owed(id, run) then
+    WorkRecords.put_open(job, id, { since = Time.stamp, failures = 0, kind = owed.kind, schedule = owed.schedule,
+      createdAt = left_out_at or Time.stamp, failedAt = Time.stamp, params = run.params, plannedAt = run.planned_at,
+      follower = note.ended and note })
+  end
+end
+if owed.dropped > 0 then
+  redis.call('HINCRBY', space .. 'work:' .. job, 'dropped', owed.dropped)
+end
+if owed.rest == '' then
+  LeftOut.remove_note(job, name)
+else
+  note.first = owed.rest
+  LeftOut.put_note(job, name, note)
+end
+return 'OK'

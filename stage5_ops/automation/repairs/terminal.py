@@ -1,0 +1,45 @@
+"""Offers the work that a pause has left out, after `dts job resume`. Internal."""
+
+import sys
+from collections.abc import Sequence
+from typing import cast
+
+import click
+
+from common.text.formatting import plural
+from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.open_retry import print_plan, start_plan
+from dts_tools.output.console import print_note
+from stage5_ops.automation.open_work.terminal import PATH as OPEN_WORK
+from stage5_ops.automation.repairs.documents import PATH, RepairPlan, declinable_work
+
+
+def offer_left_out(connection: TaskConnection, jobs: Sequence[str]) -> None:
+    """Show the repair of these jobs. At a terminal, ask whether to start it, or to close the left-out work."""
+    plan = connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
+    left_out = declinable_work(cast(RepairPlan, plan))
+    if not left_out:
+        return
+    runs = plural(sum(map(len, left_out.values())), "dated run")
+    print_note(f"The pause has left out {runs}. This is the plan to catch up:")
+    print_plan(plan)
+    answer = _ask(["run", "close", "later"] if plan["runs"] else ["close", "later"])
+    if answer == "run":
+        start_plan(connection, plan, one_at_a_time=False)
+    elif answer == "close":
+        closed = 0
+        for job_id, work_ids in left_out.items():
+            body = {"jobId": job_id, "workIds": work_ids, "note": "Not needed after the pause"}
+            closed += len(connection.http.ask("POST", f"{OPEN_WORK}/close", body, again=False)["closed"])
+        print_note(f"Closed the work of {plural(closed, 'run')}.")
+    else:
+        print_note("Nothing was started, and the work stays open. `dts job close JOB --note TEXT` closes it.")
+        print_note(f"To run it: dts retry --open {' '.join(left_out)}")
+
+
+def _ask(choices: Sequence[str]) -> str:
+    if not sys.stdin.isatty():
+        return "later"
+    # Enter alone must neither start work nor give it up.
+    question = "What should happen to the work that was due during the pause?"
+    return str(click.prompt(question, type=click.Choice(choices), default="later", err=True))
