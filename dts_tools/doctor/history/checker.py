@@ -34,6 +34,7 @@ from dts_tools.doctor.history.machine_owners import OwnerLog, check_machine_owne
 from dts_tools.doctor.history.machine_runs import MachineRuns
 from dts_tools.doctor.history.outermost_runs import OutermostRuns
 from dts_tools.doctor.history.owed_work import check_owed_work
+from dts_tools.doctor.history.pauses import check_pauses
 from dts_tools.doctor.history.rates import RateCheck
 from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
@@ -199,6 +200,7 @@ class HistoryChecker:
         self._note(check_job_runs(redis, keys))
         self._note(check_run_numbers(redis, keys))
         self._note(check_owed_work(redis, keys))
+        self._note(check_pauses(redis, keys))
         self._note(check_secret_uses(redis, keys, archive))
 
     @property

@@ -1,4 +1,4 @@
-"""The invariants I1 to I52, and violations of them."""
+"""The invariants I1 to I53, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -92,12 +92,13 @@ I49 = Invariant(
 I50 = Invariant("I50", "a rollback with onEach or after a retry runs only if work has begun; a skip then warns")
 I51 = Invariant("I51", "attempts start no faster than their rates allow")
 I52 = Invariant("I52", "the work of a failed run that a schedule caused is done, open or closed")
+I53 = Invariant("I53", "no schedule, followed run, webhook or repair starts a run of a paused job")
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
     *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I40, I41, I42, I43, I44),
-    *(I45, I46, I47, I48, I49, I50, I51, I52),
+    *(I45, I46, I47, I48, I49, I50, I51, I52, I53),
 )
 """All invariants, in the order of the report."""
 

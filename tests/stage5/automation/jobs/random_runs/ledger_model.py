@@ -38,7 +38,7 @@ class Ledger:
         self.moments = count(1)
         self.runs: dict[str, Run] = {}
         self.open: dict[Work, int] = {}
-        """When the newest failed run of each open work was created."""
+        """When the newest failed run of each open work was created; 0 if a pause has left it out."""
         self._done: dict[Work, int] = {}
         """When the newest successful run of each work began."""
 
@@ -55,6 +55,13 @@ class Ledger:
         self._done[run.work] = max(run.began, self._done.get(run.work, 0))
         if run.work in self.open and self._is_done(run.work, self.open[run.work]):
             del self.open[run.work]
+
+    def opens_without_run(self, work: Work) -> bool:
+        """A pause has left out this day. Returns whether that opens it."""
+        if work in self.open or work in self._done:
+            return False
+        self.open[work] = 0
+        return True
 
     def repair_starts(self, run: Run) -> None:
         assert run.work in self.open, "a repair repeats work that is done or closed"

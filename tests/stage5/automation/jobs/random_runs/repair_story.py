@@ -88,7 +88,8 @@ class RepairStory(Story):
         # A repair leaves out work of which another run has done some steps, and advises to retry that run.
         for run in self.ledger.with_state("failed", "cancelled"):
             others = [other.work for other in self.ledger.runs.values() if other is not run and other.is_owed]
-            if run.finished_steps and run.work in self.ledger.open and run.work in others:
+            was_left_out = self.ledger.open.get(run.work) == 0
+            if run.finished_steps and run.work in self.ledger.open and (run.work in others or was_left_out):
                 self.make(self.retry, run)
                 self.drain()
         if self.ledger.open:
@@ -117,6 +118,9 @@ class RepairStory(Story):
             if any(old.was_retried for old in run.sources) and self.cluster.status(run.id).final:
                 assert "was retried" in self.cluster.error(f"{run.id}.read"), "a run from a step ends without a reason"
                 run.state = "refused"
+        self.compare_open_work()
+
+    def compare_open_work(self) -> None:
         self.listed = {
             Work(row["jobId"], str(work["params"].get("day", ""))): work["workId"]
             for row in self.open_work.open_work(per_job=100)["jobs"]
@@ -233,12 +237,15 @@ class RepairStory(Story):
         self.service.step()
         ended = self.ledger.with_state("failed", "cancelled", "succeeded")
         for run in [run for run in ended if not self.cluster.status(run.id).final] + self.enter_new_runs():
-            self.note(f"it starts {run}")
-            self.ledger.repair_starts(run)
-            job = run.work.job
-            if self.jobs[job].get("schedule", {}).get("overlap") in ("skip", "queue"):
-                together = [other for other in self.ledger.with_state("unfinished") if other.work.job == job]
-                assert not any(other.is_owed for other in together if other is not run), "a repair ignores `overlap`"
+            self.started_by_repair(run)
+
+    def started_by_repair(self, run: Run) -> None:
+        self.note(f"it starts {run}")
+        self.ledger.repair_starts(run)
+        job = run.work.job
+        if self.jobs[job].get("schedule", {}).get("overlap") in ("skip", "queue"):
+            together = [other for other in self.ledger.with_state("unfinished") if other.work.job == job]
+            assert not any(other.is_owed for other in together if other is not run), "a repair ignores `overlap`"
 
     def name(self, target: Any) -> str:
         return f"plan {self.plans.index(target)}" if isinstance(target, list) else str(target)

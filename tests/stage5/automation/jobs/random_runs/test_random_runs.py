@@ -7,6 +7,7 @@ import pytest
 from redis import Redis
 
 from tests.stage5.automation.jobs.random_runs.cluster import Cluster
+from tests.stage5.automation.jobs.random_runs.pause_story import PauseStory
 from tests.stage5.automation.jobs.random_runs.release_story import NeglectedReleaseStory, ReleaseStory
 from tests.stage5.automation.jobs.random_runs.repair_story import RepairStory
 from tests.stage5.automation.jobs.random_runs.schedule_story import ScheduleStory
@@ -27,6 +28,12 @@ def test_machines_and_receivers_get_what_the_model_says(redis: Redis, seed: int)
 @pytest.mark.parametrize("seed", SEEDS[::4])
 def test_owed_work_is_done_open_or_closed_and_a_repair_repeats_none(redis: Redis, seed: int) -> None:
     play(RepairStory, redis, seed)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", SEEDS[::8])
+def test_a_pause_starts_nothing_and_each_day_that_it_left_out_runs_once(redis: Redis, seed: int) -> None:
+    play(PauseStory, redis, seed)
 
 
 def play(kind: type[Story], redis: Redis, seed: int) -> None:
