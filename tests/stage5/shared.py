@@ -1,15 +1,26 @@
-"""The `dts server` and the browser that tests share. `conftest.py` gives them to all, and runs their tests in a row."""
+"""The `dts server`, the browser and the earlier releases that tests share. `conftest.py` gives them to all."""
 
-from collections.abc import Iterator
+import os
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from dts_tools.lab.errors import MissingServer
 from tests.stage5.agents.joined.servers import Site
-from tests.support.needs import skip_or_fail
+from tests.support.needs import require, skip_or_fail
+from tests.upgrade.releases import unpack
 
-__all__ = ["chrome", "own_site", "shared_browser", "shared_site", "site"]
+__all__ = ["chrome", "own_site", "shared_browser", "shared_site", "site", "source_of", "still_pages"]
+
+NO_UPDATES = """{
+  const usual = fetch;
+  const isUpdate = (options) => options?.headers?.["X-Live-Since"];
+  const signOfLife = () => new ReadableStream({ start: (stream) => stream.enqueue(new TextEncoder().encode("\\n")) });
+  fetch = async (url, options) => (isUpdate(options) ? new Response(signOfLife()) : usual(url, options));
+}"""
 
 
 class SharedSite:
@@ -47,6 +58,24 @@ def own_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 
 @pytest.fixture(scope="session")
+def source_of(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Path]:
+    """Returns the folder with an earlier release. All workers share it, so that Python compiles it once."""
+    own = tmp_path_factory.getbasetemp()
+    shared = own.parent if "PYTEST_XDIST_WORKER" in os.environ else own
+
+    def find(release: str) -> Path:
+        require("git history")
+        if not (shared / release).exists():
+            unpacked = unpack(release, tmp_path_factory.mktemp("release"))
+            # Another worker may have been quicker.
+            with suppress(OSError):
+                unpacked.rename(shared / release)
+        return shared / release
+
+    return find
+
+
+@pytest.fixture(scope="session")
 def shared_browser() -> Iterator[Any]:
     # Only now, because Selenium loads slowly, and conftest.py imports this module.
     from tests.stage5.console.chromium import chromium
@@ -67,3 +96,11 @@ def chrome(shared_browser: Any) -> Iterator[Any]:
     shared_browser.execute_cdp_cmd("Network.clearBrowserCookies", {})
     shared_browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
     shared_browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": []})
+
+
+@pytest.fixture
+def still_pages(chrome: Any) -> Iterator[None]:
+    """Pages ask for no updates, for tests that only look at them. Otherwise each is rendered several times."""
+    script = chrome.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": NO_UPDATES})
+    yield
+    chrome.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script)

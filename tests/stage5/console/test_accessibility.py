@@ -3,6 +3,7 @@
 from importlib.resources import files
 
 import pytest
+from redis import Redis
 from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
@@ -48,11 +49,10 @@ SERVERS = (
 COLOURS = "\x1b[31mred\x1b[0m \x1b[34mblue\x1b[0m \x1b[90mgrey\x1b[0m \x1b[2mdim\x1b[0m \x1b[30;43mwarning\x1b[0m\n"
 LOOK = """
 const [options, done] = arguments;
-axe.run(document, { resultTypes: ["violations"], ...options }).then(({ violations }) =>
+axe.run({ exclude: [["[data-repeat]"]] }, { resultTypes: ["violations"], ...options }).then(({ violations }) =>
   done(violations.flatMap(({ id, nodes }) => nodes.map(({ html, any }) => [id, html, any.map((one) => one.message)]))));
 """
 PREPARE = """
-for (const id of ["main", "alarms"]) document.getElementById(id).dataset.keep = "";
 for (const body of document.querySelectorAll("tbody")) {
   const seen = {};
   for (const row of [...body.rows]) {
@@ -61,8 +61,39 @@ for (const body of document.querySelectorAll("tbody")) {
   }
 }
 """
-"""Stops the page's updates. Of a table's rows with the same elements and classes, it keeps two."""
+"""Of a table's rows with the same elements and classes, it keeps two."""
+MARK_REPEATS = """
+const [seen] = arguments;
+const parts = [...document.querySelectorAll("header.top a, #alarms > p")];
+for (const part of parts) part.toggleAttribute("data-repeat", seen.includes(part.outerHTML));
+return parts.filter((part) => !part.hasAttribute("data-repeat")).map((part) => part.outerHTML);
+"""
+"""Marks the links of the menu and the banners that were checked on an earlier page. Returns the HTML of the others."""
 CONTRAST = "color-contrast"
+CHECK_NEW_COLOURS = """
+const [readable, done] = arguments;
+const layers = new Map([[null, ""]]);
+const looks = new Map();
+for (const element of document.querySelectorAll("*")) {
+  const style = getComputedStyle(element);
+  const layer = [style.backgroundColor, style.backgroundImage, style.opacity].join();
+  layers.set(element, layers.get(element.parentElement) + (layer === "rgba(0, 0, 0, 0),none,1" ? "" : layer));
+  looks.set(element, [style.color, style.fontSize, style.fontWeight, layers.get(element)].join());
+}
+for (const [element, look] of looks) element.toggleAttribute("data-new-look", !readable.includes(look));
+axe.configure({ rules: [{ id: "color-contrast", selector: "[data-new-look]" }] });
+axe.run({ runOnly: ["color-contrast"], elementRef: true, selectors: false }).then(({ passes, violations }) => {
+  const measured = passes.flatMap(({ nodes }) => nodes).filter(({ any }) => any[0].data?.contrastRatio);
+  done([
+    [...new Set(measured.map(({ element }) => looks.get(element)))],
+    violations.flatMap(({ nodes }) => nodes.map(({ html, any }) => `${html}: ${any[0].message}`)),
+  ]);
+});
+"""
+"""Checks the contrast of each text whose look (colour, font and backgrounds) has not passed yet.
+
+Returns the looks that have passed now, and the violations.
+"""
 EXTRA_RULES = {"label-content-name-mismatch": {"enabled": True}, "link-in-text-block": {"enabled": True}}
 
 WATCH = """
@@ -78,9 +109,20 @@ document.addEventListener("focusin", ({ target }) => {
   const marked = style.outlineStyle !== "none" && parseFloat(style.outlineWidth) > 0;
   if (!marked || box.bottom <= 0 || box.top >= innerHeight) unseen.push(target.outerHTML);
 });
-return left.size;
+const count = left.size;
+for (const action of [...left].filter((one) => one.closest("[data-repeat]"))) {
+  action.tabIndex = -1;
+  left.delete(action);
+}
+return [count, left.size];
 """
-"""Notes which actions have not had the focus yet, and which don't show it."""
+"""Notes which actions have not had the focus yet, and which don't show it. Counts all, and the new ones."""
+
+
+@pytest.fixture
+def backend(redis: Redis) -> ConsoleBackend:
+    """On a real Redis, which plays the sample runs much faster than the fake one."""
+    return ConsoleBackend(redis)
 
 
 @pytest.fixture
@@ -117,27 +159,47 @@ def busy(backend: ConsoleBackend) -> ConsoleBackend:
     return backend
 
 
-@pytest.mark.usefixtures("busy")
-@pytest.mark.parametrize("language", ["en", "zh-CN"])
+@pytest.mark.usefixtures("busy", "still_pages")
+@pytest.mark.parametrize("language", ["en", pytest.param("zh-CN", marks=pytest.mark.exhaustive)])
 def test_the_pages_have_no_barriers(chrome: Chrome, make_api: MakeApi, language: str) -> None:
     page, found = Page(chrome, make_api()), list[str]()
     # Colours, and the order and the marks of actions, are the same in Chinese.
     everything = language == "en"
     page.open(f"/language?to={language}")
     script = (files("axe_core_python") / "axe.min.js").read_text()
+    frame: list[str] = []
+    readable: list[str] = []
     for path in PAGES if everything else IN_CHINESE:
         page.open(path)
         assert page.run("return document.querySelector('main .code')") is None, f"{path} shows an error"
-        page.run(PREPARE)
-        page.run(script)
-        found += _violations(chrome, path, {"rules": {CONTRAST: {"enabled": everything}, **EXTRA_RULES}})
+        frame += page.run(PREPARE + MARK_REPEATS, frame)
+        # Unlike with `run`, the browser compiles it only once.
+        chrome.execute_cdp_cmd("Runtime.evaluate", {"expression": script})
+        found += _violations(chrome, path, {"rules": {CONTRAST: {"enabled": False}, **EXTRA_RULES}})
         if everything:
             # Only colours differ in the dark.
-            _show(chrome, "dark")
-            found += _violations(chrome, f"{path} in the dark", {"runOnly": [CONTRAST]})
-            _show(chrome, "light")
+            for scheme in ("dark", "light"):
+                _show(chrome, scheme)
+                passed, failed_texts = chrome.execute_async_script(CHECK_NEW_COLOURS, readable)
+                readable += passed
+                found += [f"{path}, {scheme}: {text}" for text in failed_texts]
+            assert readable
             found += _unreachable(page, path)
     assert not found, "\n".join(found)
+
+
+@pytest.mark.usefixtures("still_pages")
+def test_the_shortcuts_hide_no_new_barrier(chrome: Chrome, make_api: MakeApi) -> None:
+    page = Page(chrome, make_api())
+    page.open("/audit")
+    page.run((files("axe_core_python") / "axe.min.js").read_text())
+    frame = page.run(MARK_REPEATS, [])
+    readable, _ = chrome.execute_async_script(CHECK_NEW_COLOURS, [])
+    page.run("document.querySelector('main').style.background = '#333'; document.title = ''")
+    page.run("document.querySelector('.languages a').textContent = ''")
+    page.run(MARK_REPEATS, frame)
+    assert "<h1" in str(chrome.execute_async_script(CHECK_NEW_COLOURS, readable)[1])
+    assert len(_violations(chrome, "", {"runOnly": ["document-title", "link-name"]})) == 2
 
 
 def _violations(chrome: Chrome, where: str, options: dict[str, object]) -> list[str]:
@@ -153,9 +215,12 @@ def _show(chrome: Chrome, scheme: str) -> None:
 
 def _unreachable(page: Page, path: str) -> list[str]:
     """Return the actions that can't be reached or seen with the keyboard."""
-    actions = page.run(WATCH)
+    actions, new = page.run(WATCH)
     assert actions > 5, path
-    page.press(Keys.TAB * (actions + 15))
+    page.press(Keys.TAB * (new + 1))
+    if page.run("return left.size"):
+        # Some fields take several presses, like those for dates.
+        page.press(Keys.TAB * 14)
     return [
         f"{path}: {problem}: {one}"
         for problem in ("left", "unseen")
