@@ -17,7 +17,9 @@ from common.text.timestamps import to_seconds
 from stage5_ops.automation.followers.documents import Follower, FollowerStart, State
 from stage5_ops.automation.jobs.console.operations import cursor_before
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
+from stage5_ops.automation.jobs.flows.followers import PAUSED
 from stage5_ops.automation.jobs.store import StoredJob
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.runs.reader import RunReader
@@ -46,6 +48,7 @@ class Starts:
         self._job = job
         self._link = follower_of(job)
         self._due = FollowerStore(store, "")
+        self._pauses = PauseStore(store)
         self._reader = RunReader(store, scope())
         self._by_cause = cache(self._read_page)
 
@@ -53,7 +56,7 @@ class Starts:
         """`stored` has the FIELDS of the followed run."""
         cause = f"{self._job.job_id} {followed.ref.member} {followed.created_at}"
         state, reason = self._state(followed, stored, cause)
-        run = next(self._runs(followed, cause), None) if state in ("skipped", "unknown") else None
+        run = next(self._runs(followed, cause), None) if state in ("paused", "skipped", "unknown") else None
         return FollowerStart(
             **self._link,
             followed=followed.brief(),
@@ -76,8 +79,9 @@ class Starts:
             return "stuck" if trouble else "due", trouble
         skip = json.loads(self._job.last_skip_json or "{}")
         if skip.get("after") == followed.ref.id:
-            return "skipped", skip["reason"]
-        return "unknown", ""
+            return "paused" if skip["reason"] == PAUSED else "skipped", ""
+        was_paused = followed.finished_at and self._pauses.was_paused(self._job.job_id, followed.finished_at)
+        return "paused" if was_paused else "unknown", ""
 
     def _runs(self, followed: Run, cause: str) -> Iterator[Run]:
         cursors = [""]

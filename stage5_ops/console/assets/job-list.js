@@ -1,11 +1,13 @@
 "use strict";
 // Sends a switch of the list of jobs without leaving the page, so that the scroll position, focus and ticks stay.
 
-const sendSwitch = async (button) => {
+const sendSwitch = async (button, reason) => {
   const body = new URLSearchParams(new FormData(button.form));
   body.set(button.name, button.value);
+  if (reason) body.set("reason", reason);
   const answer = await fetch(button.formAction, { method: "POST", body });
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  if (answer.ok && answer.redirected && /^\/(pauses|repairs)\//.test(new URL(answer.url).pathname)) return location.assign(answer.url);
   if (!answer.ok || new URL(answer.url).pathname !== "/jobs") throw new Error(answer.status);
   show(page);
   document.querySelector("body > .messages")?.remove();
@@ -23,6 +25,8 @@ document.addEventListener("click", (event) => {
   if (!button) return;
   event.preventDefault();
   const action = button.formAction;
-  // The ordinary form shows the error or the login. If an update has turned the switch meanwhile, it would undo that.
-  sendSwitch(button).catch(() => button.formAction === action && button.form?.requestSubmit(button));
+  const reason = button.dataset.ask ? prompt(button.dataset.ask) : "";
+  if (reason === null) return;
+  // The ordinary form shows a question, an error or the login. If an update has turned the switch meanwhile, it would undo that.
+  sendSwitch(button, reason).catch(() => button.formAction === action && button.form?.requestSubmit(button));
 });

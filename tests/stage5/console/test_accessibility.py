@@ -12,7 +12,7 @@ from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
-from tests.stage5.automation.jobs.console.sample_jobs import add_sample_jobs, start
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, add_sample_jobs, play, put, start
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
@@ -200,6 +200,37 @@ def test_the_shortcuts_hide_no_new_barrier(chrome: Chrome, make_api: MakeApi) ->
     page.run(MARK_REPEATS, frame)
     assert "<h1" in str(chrome.execute_async_script(CHECK_NEW_COLOURS, readable)[1])
     assert len(_violations(chrome, "", {"runOnly": ["document-title", "link-name"]})) == 2
+
+
+@pytest.mark.usefixtures("still_pages")
+def test_pauses_and_followers_have_no_barriers(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> None:
+    put(backend, "load", PLAIN | {"schedule": {"cron": "@daily", "paused": True}})
+    put(backend, "mail", PLAIN | {"after": {"job": "load"}})
+    put(backend, "tidy", PLAIN | {"after": {"job": "mail"}})
+    play(backend, "load", "-")
+    page = Page(chrome, make_api())
+    script = (files("axe_core_python") / "axe.min.js").read_text()
+
+    def check(text: str) -> None:
+        page.shows("main", text)
+        page.run(PREPARE)
+        page.run(script)
+        assert _violations(chrome, text, {"rules": EXTRA_RULES}) == []
+
+    def press_for_all(button: str) -> None:
+        page.open("/jobs")
+        page.click("[data-all] input")
+        page.click(button)
+
+    press_for_all("#pause")
+    check("Pause jobs")
+    page.type("[name=reason]", "upgrade", Keys.ENTER)
+    check("3 paused by")
+    press_for_all("#resume")
+    check("Which pause")
+    for path in ("/", "/jobs/mail"):
+        page.open(path)
+        check("upgrade")
 
 
 def _violations(chrome: Chrome, where: str, options: dict[str, object]) -> list[str]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from common.features.schedules.store import StoredSchedule
 from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import StoredJob
+from stage5_ops.automation.pauses.warnings import owner_of
 
 BY_NEXT_RUN = "next"
 _NEVER = "~"
@@ -26,20 +27,26 @@ class Entry:
     match: str = ""
     """The line of its definition that the search has found."""
 
-    def is_paused(self, now: float) -> bool:
-        """Return whether it is paused now. A damaged schedule must not break the list."""
-        with suppress(ValueError):
-            return is_paused(self.schedule.paused, now)
-        return False
+    @property
+    def owner(self) -> str:
+        """Its name in pauses."""
+        return self.id if self.job else owner_of(self.schedule)
 
-    def position(self, sort: str) -> str:
+    def position(self, sort: str, *, paused: bool = False) -> str:
         """Return a unique text by which the list is sorted. It is also the cursor for the rows after this one."""
         name = (self.job and self.job.title) or self.id
         # A job and a schedule can have the same id. A tab sorts before all characters of names.
         parts = [_sort_text(name), self.id, "job" if self.job else "schedule"]
         if sort == BY_NEXT_RUN:
-            parts.insert(0, self.schedule.next or _NEVER)
+            parts.insert(0, _NEVER if paused else self.schedule.next or _NEVER)
         return "\t".join(parts)
+
+
+def has_own_pause(schedule: StoredSchedule, now: float) -> bool:
+    """Return whether its field `paused` holds now. A damaged schedule must not break the list."""
+    with suppress(ValueError):
+        return is_paused(schedule.paused, now)
+    return False
 
 
 def _sort_text(name: str) -> str:

@@ -1,7 +1,7 @@
 """The operation behind the list of jobs, which also has the schedules that are not part of a job. Internal."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Literal, NotRequired, TypedDict
@@ -18,12 +18,13 @@ from common.features.stage5.teams.projects import InProject
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.text.name_patterns import matches
-from stage5_ops.automation.jobs.console.list_order import Entry
+from stage5_ops.automation.jobs.console.list_order import Entry, has_own_pause
 from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import brief_documents
 from stage5_ops.automation.jobs.search import DefinitionTexts, UrlProjects, matching_jobs, matching_line, missing_words
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.automation.open_work.settled import settled_runs
+from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.machines import Placement, machines_of, placements_of
 from stage5_ops.base.runs import BriefRunDocument, Kind, Run
 from stage5_ops.base.store.schedules import read_histories, read_schedules
@@ -73,6 +74,7 @@ class ScheduleRow(InProject, TypedDict):
     """A schedule that is not part of a job."""
 
     scheduleId: str
+    job: str | None
     source: str | None
     paused: bool | str | None
     trouble: str | None
@@ -95,6 +97,8 @@ class Listing(TypedDict):
     total: int
     failing: int
     paused: int
+    pausedSchedules: NotRequired[int]
+    """How many of the paused rows have a schedule with a pause of its own."""
 
 
 class StoreJobListing(Operations):
@@ -122,18 +126,20 @@ class StoreJobListing(Operations):
         if patterns is None:
             entries += self._schedule_entries(words, texts)
         now = self._store.now()
+        paused = PauseStore(self._store, scope()).paused_jobs()
         groups = {
             "failing": [entry for entry in entries if entry.is_failing],
-            "paused": [entry for entry in entries if entry.is_paused(now)],
+            "paused": [entry for entry in entries if entry.owner in paused or has_own_pause(entry.schedule, now)],
         }
-        by_position = {entry.position(sort): entry for entry in groups.get(only, entries)}
+        by_position = {entry.position(sort, paused=entry.owner in paused): entry for entry in groups.get(only, entries)}
         rest = sorted(position for position in by_position if position > cursor)
         return {
-            "jobs": self._rows([by_position[position] for position in rest[:limit]], now),
+            "jobs": self._rows([by_position[position] for position in rest[:limit]], paused, now),
             "cursor": rest[limit - 1] if len(rest) > limit else "",
             "total": len(entries),
             "failing": len(groups["failing"]),
             "paused": len(groups["paused"]),
+            "pausedSchedules": sum(has_own_pause(entry.schedule, now) for entry in groups["paused"]),
         }
 
     @reads(Role.VIEWER, project=From.SCOPE)
@@ -179,7 +185,7 @@ class StoreJobListing(Operations):
                 entries.append(Entry(name, None, record, name in failing, line))
         return entries
 
-    def _rows(self, entries: Sequence[Entry], now: float) -> list[JobRow | ScheduleRow]:
+    def _rows(self, entries: Sequence[Entry], paused: Container[str], now: float) -> list[JobRow | ScheduleRow]:
         jobs = self._job_rows([entry.id for entry in entries if entry.job])
         separate = self._schedule_rows([entry.schedule for entry in entries if not entry.job])
         schedules = {row["scheduleId"]: row for row in separate}
@@ -189,7 +195,10 @@ class StoreJobListing(Operations):
             if row is None:
                 # It was deleted meanwhile.
                 continue
-            if not entry.is_paused(now):
+            if entry.owner in paused:
+                row["paused"] = True
+                row["next"] = None
+            elif not has_own_pause(entry.schedule, now):
                 row["paused"] = False
             if entry.match:
                 row["match"] = entry.match
@@ -242,6 +251,7 @@ def _fired(schedule_id: str, history: Sequence[Document], names: Names) -> list[
 def _schedule_row(schedule: ScheduleDocument, runs: list[BriefRunDocument]) -> ScheduleRow:
     return {
         "scheduleId": schedule["scheduleId"],
+        "job": schedule.get("job"),
         "source": schedule.get("source"),
         "paused": schedule.get("paused"),
         "trouble": schedule["trouble"],

@@ -1,7 +1,6 @@
 """The addresses of the pages of jobs. Internal."""
 
 from common.features.operations.declarations import role_of
-from common.features.schedules.operations import StoreSchedules
 from common.features.schedules.summary import steps_by_timeout, timeouts_of
 from common.features.stage5.jobs.revisions import commit_text
 from stage5_ops.automation.jobs.console import editor
@@ -10,7 +9,6 @@ from stage5_ops.automation.jobs.console.definition import show_definition
 from stage5_ops.automation.jobs.console.job import run_job, show_job
 from stage5_ops.automation.jobs.console.job_list import list_jobs
 from stage5_ops.automation.jobs.console.lookup import child_job, job_title, open_run
-from stage5_ops.automation.jobs.console.pausing import pause_selected, resume_selected
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
 from stage5_ops.automation.jobs.console.step_grid import step_grid
 from stage5_ops.automation.jobs.console.year import slowness
@@ -37,8 +35,6 @@ TEMPLATE_GLOBALS |= {"commit_text": commit_text, "commits_of": commits_of, "retr
 PAGES = [
     PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),
     PageRoute("GET", "/schedules", role_of(StoreJobs.jobs), list_jobs),
-    PageRoute("POST", "/jobs/pause", role_of(StoreSchedules.pause_schedule), pause_selected),
-    PageRoute("POST", "/jobs/resume", role_of(StoreSchedules.resume_schedule), resume_selected),
     PageRoute("GET", "/jobs/<job_id>", role_of(StoreJobs.job), show_job),
     PageRoute("POST", "/jobs/<job_id>/run", role_of(StoreJobs.run_job), run_job, tall=True),
     PageRoute("GET", "/jobs/<job_id>/runs/<number>", role_of(StoreJobs.job_run), open_run),

@@ -38,7 +38,7 @@ log = logging.getLogger("dts.after")
 BATCH = 50
 REST, AGAIN, AGAIN_AT_MOST = 0.5, 15, 900
 """In seconds: between two looks at the store, and the least and the most between two tries of a start."""
-_PAUSED = phrase("run.paused", "the job was paused")
+PAUSED = phrase("run.paused", "the job was paused")
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,7 +146,7 @@ class Followers(Service):
                 return with_advice(error)
             log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
             return ""
-        paused = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=_PAUSED)
+        paused = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=PAUSED)
         values = FollowerValues(follower_params(stored.current, params, end) or params, params, untrusted)
         if self._starts.leave_out_if_paused(member, due.follower, paused, values):
             return ""

@@ -61,3 +61,20 @@ def test_a_follower_says_why_it_did_not_start(office: Nesting) -> None:
     page = text(office, "/jobs/mail")
 
     assert re.search(r"load #3 .* is tried again: after.params.tag.*#2 .* A step of .*#1 .* only after a success", page)
+
+
+def test_a_paused_follower_says_so_and_resume_offers_its_days(office: Nesting) -> None:
+    day = {"day": {"type": "date"}}
+    office.put("ann", "jobs/load", task=PLAIN, params=day)
+    office.put("ann", "jobs/mail", task=PLAIN, params=day, after={"job": "load", "params": {"day": {"from": "day"}}})
+    browser = office.browser("ann")
+    browser.post("/jobs/pause", one="mail", reason="new template")
+    for date in ("2026-03-08", "2026-03-09"):
+        office.finish(office.start("load", day=date))
+    assert office.runs_of("mail") == []
+    assert text(office, "/jobs/mail").count("It was paused.") == 2
+
+    plan = browser.followed(browser.post("/jobs/resume", one="mail")).text
+
+    for expected in ('action="/repairs"', "2026-03-08", "2026-03-09"):
+        assert expected in plan

@@ -48,8 +48,8 @@ def test_the_list_of_jobs_pauses_only_the_own_schedules(teams: Teams) -> None:
     ann = teams.visitor("ann")
     for name, is_own in (("billing-nightly", True), ("zebra-nightly", False)):
         assert (f'name="one" value="{name}"' in ann.page("/jobs").text) is is_own
-        assert ann.page("/jobs/pause", "POST", {"one": name}).status == 303
-        assert bool((teams.service.schedule(name) or {})["paused"]) is is_own
+        assert ann.page("/jobs/pause", "POST", {"one": name, "reason": "upgrade"}).status == (303 if is_own else 422)
+        assert (f'value="{name}"' in teams.visitor("root").page("/jobs?paused=1").text) is is_own
 
 
 def test_only_people_with_several_projects_choose_one_and_it_stays_in_the_address(teams: Teams) -> None:

@@ -48,11 +48,14 @@ def test_a_switch_keeps_the_ticks_and_the_focus(page: Page, backend: ConsoleBack
     page.click("[data-all] input")
     page.type(".tick [value=c]", Keys.SPACE, Keys.ENTER)
     page.type(".switch[value=c]", Keys.SPACE)
-    page.shows("#switched", "The schedule of c is paused.")
+    page.chrome.switch_to.alert.send_keys("retired")
+    page.chrome.switch_to.alert.accept()
+    page.shows("#switched", "c is paused.")
     page.shows("#paused", "1")
     assert page.run("return document.activeElement.matches('.switch[value=c]')")
     page.click("#pause")
-    page.shows(".messages", "2 schedules are paused.")
+    page.type("[name=reason]", "upgrade", Keys.ENTER)
+    page.shows(".messages", "2 jobs are paused.")
     assert page.complaints() == []
 
 

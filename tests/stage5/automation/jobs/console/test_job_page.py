@@ -40,8 +40,9 @@ def stored(backend: ConsoleBackend) -> tuple[int, str]:
 
 def test_a_job_is_paused_resumed_and_run_on_its_page(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", SCHEDULED | {"title": "每日<对账>"})
-    page = press(browser, browser.get("/jobs/tidy").text, "Pause").text
-    for text in ("Schedule paused", 'id="paused"', "每日&lt;对账&gt;"):
+    form = press(browser, browser.get("/jobs/tidy").text, "Pause").text
+    page = press(browser, form.replace('name="reason" value=""', 'name="reason" value="new disk"'), "Pause").text
+    for text in ("new disk", "This job is paused. Run it anyway?", 'id="paused"', "每日&lt;对账&gt;"):
         assert text in page
     page = press(browser, page, "Resume").text
     assert 'id="paused"' not in page

@@ -6,12 +6,13 @@ import re
 import pytest
 
 from common.domain.errors import Unanswered
-from common.domain.responses import ChangeResult
 from common.features.schedules.schedule import Schedule
 from stage5_ops.access.tokens.operations import issue
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
 from tests.stage5.automation.jobs.console.test_list import listed
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
+
+ALL = ["audit", "backup", "line", "pause"]
 
 
 def starting(year: int) -> dict[str, str]:
@@ -31,20 +32,62 @@ def jobs(backend: ConsoleBackend) -> None:
     backend.service.put_schedule("line", Schedule.of(starting(2092) | {"task": {"content": "true"}}), "ann")
 
 
-def test_ticked_rows_are_paused_found_and_resumed(browser: Browser) -> None:
-    page = browser.followed(browser.post("/jobs/pause", schedule=["backup", "gone", "line"])).text
-    assert "2 schedules are paused." in page
-    assert "Not changed: 1, starting with gone." in page
-    assert switches(page) == {"audit": "pause", "backup": "resume", "line": "resume"}
-    assert listed(browser.get("/jobs?paused=1").text) == ["backup", "/schedules/line"]
-    resumed = browser.post("/jobs/resume", schedule=["backup", "line"], back="/jobs?paused=1")
-    assert "No job is paused." in browser.followed(resumed).text
+def pause_paths(page: str) -> list[str]:
+    """Return where the Resume buttons of a page lead, that of the newest pause first."""
+    return re.findall(r'action="(/pauses/\w+/resume)"', page)
+
+
+def test_select_all_and_resume_leaves_earlier_pauses_alone(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.service.pause_schedule("backup", "ann", "2095-01-01T00:00:00Z")
+    assert "All is well" not in browser.get("/").text
+    assert "Schedules with a pause of their own: 1" in browser.get("/").text
+    browser.post("/jobs/pause", one="audit", reason="retired")
+    assert 'name="reason"' in browser.post("/jobs/pause", schedule=ALL).text
+
+    page = browser.followed(browser.post("/jobs/pause", schedule=ALL, reason="<i>upgrade")).text
+    assert "4 jobs are paused." in page
+    assert "audit: already paused" in page
+    assert re.search("4 paused by .*: &lt;i&gt;upgrade", browser.get("/").text)
+    assert switches(browser.get("/jobs").text) == dict.fromkeys(ALL, "resume")
+    assert len(pause_paths(browser.post("/jobs/resume", one="audit").text)) == 2
+
+    upgrade, retired = pause_paths(browser.post("/jobs/resume", schedule=ALL).text)
+    assert "Select at least one job." in browser.followed(browser.post(upgrade)).text
+    assert "audit: still paused" in browser.followed(browser.post(upgrade, all="1")).text
+    assert pause_paths(browser.post("/jobs/resume", schedule=ALL).text) == [retired]
+    assert listed(browser.get("/jobs?paused=1").text) == ["backup", "audit"]
+    assert (backend.service.schedule("backup") or {})["paused"] == "2095-01-01T00:00:00.000Z"
+    browser.post("/jobs/resume", one="audit")
+    browser.post("/jobs/resume", one="backup")
+    assert "No job is paused." in browser.get("/jobs?paused=1").text
+
+
+def test_a_pause_is_planned_in_the_zone_of_the_form_and_called_off(browser: Browser) -> None:
+    form = {"reason": "upgrade", "from": "2090-01-02T01:00", "until": "2090-01-02T00:00", "zone": "Asia/Shanghai"}
+    refused = browser.post("/jobs/pause", schedule=ALL, **form)
+    assert refused.status == 422
+    assert 'value="2090-01-02T01:00"' in refused.text
+
+    for _ in range(2):
+        browser.post("/jobs/pause", schedule=ALL, **form | {"until": "2090-01-02T05:00"})
+
+    assert "2090-01-01T17:00" in browser.get("/jobs/audit").text
+    assert listed(browser.get("/jobs?paused=1").text) == []
+    (planned,) = pause_paths(browser.get("/").text)
+    assert "called off for 4 jobs" in browser.followed(browser.post(planned, all="1")).text
+
+
+def test_the_switch_of_an_extra_schedule_does_not_pause_its_job(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.service.put_schedule("extra", Schedule.of({"cron": "@daily", "job": "backup"}), "tester")
+    assert 'name="own" value="extra"' in browser.get("/jobs").text
+    browser.post("/jobs/pause", own="extra")
+    assert listed(browser.get("/jobs?paused=1").text) == ["/schedules/extra"]
 
 
 def test_a_switch_changes_only_its_row_and_warns_of_its_runs(browser: Browser, backend: ConsoleBackend) -> None:
     backend.service.run_schedule("audit", "ann")
-    page = browser.followed(browser.post("/jobs/pause", one="audit", schedule=["line"])).text
-    assert "The schedule of 每日对账 &lt;b&gt; is paused." in page
+    page = browser.followed(browser.post("/jobs/pause", one="audit", schedule=["line"], reason="audit")).text
+    assert "每日对账 &lt;b&gt; is paused." in page
     assert "unfinished runs of audit continue" in page
     assert "<b>" not in page
     assert listed(browser.get("/jobs?paused=1").text) == ["audit"]
@@ -60,32 +103,23 @@ def test_a_pause_counts_until_its_end(browser: Browser, backend: ConsoleBackend)
     ended = {"paused": "2020-01-01T00:00:00Z"}
     put(backend, "backup", PLAIN | {"schedule": starting(2093) | ended}, source="ops")
     backend.service.put_schedule("line", Schedule.of(starting(2092) | ended | {"task": PLAIN["task"]}), "ann")
-    assert switches(browser.get("/jobs").text) == {"audit": "resume", "backup": "pause", "line": "pause"}
+    assert switches(browser.get("/jobs").text) == dict.fromkeys(ALL, "pause") | {"audit": "resume"}
     assert listed(browser.get("/jobs?paused=1").text) == ["audit"]
 
 
 def test_a_damaged_schedule_does_not_stop_the_others(browser: Browser, backend: ConsoleBackend) -> None:
     backend.redis.hset(backend.keys.schedule("line"), "spec", "{")
-    page = browser.followed(browser.post("/jobs/pause", schedule=["line", "backup"])).text
-    assert "Not changed: 1, starting with line." in page
-    assert switches(page)["backup"] == "resume"
+    browser.post("/jobs/pause", schedule=["line", "backup"], reason="upgrade")
+    assert switches(browser.get("/jobs").text)["backup"] == "resume"
 
 
-def test_a_lost_answer_is_not_called_a_failure(
-    browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    pause = backend.service.pause_schedule
+def test_a_lost_answer_is_not_called_a_failure(browser: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
+    def lose_answer(*_: object) -> None:
+        raise Unanswered("no answer")
 
-    def lose_answer(schedule_id: str, *more: str) -> ChangeResult:
-        changed = pause(schedule_id, *more)
-        if schedule_id == "line":
-            raise Unanswered("no answer")
-        return changed
-
-    monkeypatch.setattr(backend.service, "pause_schedule", lose_answer)
-    page = browser.followed(browser.post("/jobs/pause", schedule=["backup", "line", "audit"])).text
-    assert "The schedule of backup is paused." in page
-    assert "Not confirmed by the server: 2." in page
+    monkeypatch.setattr("stage5_ops.automation.pauses.operations.pause_warnings", lose_answer)
+    assert "It is safe to send this form again." in browser.post("/jobs/pause", schedule=ALL, reason="upgrade").text
+    assert "already exists" in browser.followed(browser.post("/jobs/pause", schedule=ALL, reason="upgrade")).text
 
 
 @pytest.mark.parametrize(
@@ -128,5 +162,5 @@ def test_a_paused_job_names_the_schedules_that_still_start_it(browser: Browser, 
     put(backend, "twice", {"task": {"content": "date"}, "schedule": {"cron": "@daily"}})
     backend.service.put_schedule("extra", Schedule.of({"cron": "@daily", "job": "twice"}), "tester")
     backend.service.put_schedule("off", Schedule.of({"cron": "@daily", "job": "twice", "paused": True}), "tester")
-    browser.post("/jobs/pause", one="twice")
+    browser.post("/schedules/twice/pause")
     assert 'still start it: <a href="/schedules/extra">extra</a></p>' in browser.get("/jobs/twice").text

@@ -53,7 +53,9 @@ def test_a_follower_of_a_skipped_step_is_skipped_or_gets_the_default(office: Nes
     assert doctor(office).count("is skipped") == 2
     skip = office.get("jobs/plain")["lastSkip"]
     assert skip["reason"] == "{task: a} has no value, because its step was skipped"
-    assert f'happened: <a href="/workflows/{skip["after"]}">' in office.browser("ann").get("/jobs/plain").text
+    page = office.browser("ann").get("/jobs/plain").text
+    assert f'href="/workflows/{skip["after"]}">' in page
+    assert "A step with one of its values was skipped." in page
     assert office.get("jobs/load/runs")["runs"][0]["warnings"][0]["kind"] == "clean-up-skipped"
 
 

@@ -1,22 +1,19 @@
-"""Pauses and resumes schedules from the list of jobs: one by its switch, or all that are ticked. Internal."""
+"""Sets and clears the field `paused` of schedules, which is separate from the pauses of jobs. Internal."""
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from flask import Response, request
+from flask import Response
 
 from common.domain.errors import Rejected, Unavailable
 from common.domain.status import Answer
-from common.features.schedules.schedule import ID
 from common.features.schedules.unfinished import schedule_stop_warnings
 from common.text.phrases import phrase
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.job_list import LISTED
-from stage5_ops.automation.jobs.console.lookup import job_title
+from stage5_ops.automation.pauses.console.forms import back_path, count_message, sent_ids, warning_messages
 from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import FlashMessage, PageRequest
-from stage5_ops.console.security import safe_return_path
 
 Change = Callable[[PageRequest, str], tuple[Answer, list[str]]]
 """Changes one schedule, and returns the answer and its warnings."""
@@ -29,14 +26,14 @@ class _Outcome:
     warnings: list[str] = field(default_factory=list)
 
 
-def pause_selected(visit: PageRequest) -> Response:
-    """Pause the schedules until they are resumed."""
-    return _change_selected(visit, _pause, "paused")
+def pause_schedules(visit: PageRequest) -> Response:
+    """Pause an extra schedule of a job by its switch. The job's other schedules go on."""
+    return _change_selected(visit, sent_ids("own"), _pause, "paused")
 
 
-def resume_selected(visit: PageRequest) -> Response:
+def resume_schedules(visit: PageRequest, schedule_ids: list[str]) -> Response:
     """Resume the schedules."""
-    return _change_selected(visit, _resume, "resumed")
+    return _change_selected(visit, schedule_ids, _resume, "resumed")
 
 
 def _pause(visit: PageRequest, schedule_id: str) -> tuple[Answer, list[str]]:
@@ -47,18 +44,13 @@ def _pause(visit: PageRequest, schedule_id: str) -> tuple[Answer, list[str]]:
 
 
 def _resume(visit: PageRequest, schedule_id: str) -> tuple[Answer, list[str]]:
-    return retry_once(lambda: visit.context.service.resume_schedule(schedule_id, visit.by)).answer, []
+    changed = retry_once(lambda: visit.context.service.resume_schedule(schedule_id, visit.by))
+    return changed.answer, list((changed.document or {}).get("warnings", ()))
 
 
-def _change_selected(visit: PageRequest, change: Change, verb: str) -> Response:
-    back = safe_return_path(request.form.get("back", "/jobs"))
-    # A switch sends the ticks too, but means only its own row.
-    sent = request.form.getlist("one") or request.form.getlist("schedule")
-    selected = [schedule_id for schedule_id in dict.fromkeys(sent) if re.fullmatch(ID, schedule_id)]
-    if not selected:
-        return visit.then(back, FlashMessage("jobs.none-ticked", "note"))
+def _change_selected(visit: PageRequest, selected: list[str], change: Change, verb: str) -> Response:
     outcome = _change_each(visit, change, selected[:LISTED])
-    return visit.then(back, *_messages(visit, outcome, verb, len(selected)))
+    return visit.then(back_path(), *_messages(visit, outcome, verb, len(selected)))
 
 
 def _change_each(visit: PageRequest, change: Change, schedule_ids: list[str]) -> _Outcome:
@@ -84,15 +76,10 @@ def _change_each(visit: PageRequest, change: Change, schedule_ids: list[str]) ->
 
 def _messages(visit: PageRequest, outcome: _Outcome, verb: str, selected: int) -> list[FlashMessage]:
     messages = []
-    if len(outcome.done) == 1:
-        messages.append(FlashMessage(f"jobs.{verb}-one", values={"name": job_title(visit, outcome.done[0])}))
-    elif outcome.done:
-        messages.append(FlashMessage(f"jobs.{verb}-many", values={"n": len(outcome.done)}))
+    if outcome.done:
+        messages.append(count_message(visit, outcome.done, f"jobs.{verb}-one", f"jobs.{verb}-many"))
     if outcome.refused:
         messages.append(FlashMessage("jobs.refused", "note", {"n": len(outcome.refused), "id": outcome.refused[0]}))
     if unknown := selected - len(outcome.done) - len(outcome.refused):
         messages.append(FlashMessage("jobs.unconfirmed", "note", {"n": unknown}))
-    warnings = visit.warnings(outcome.warnings)
-    if more := len(outcome.warnings) - len(warnings):
-        warnings.append(FlashMessage("jobs.more-warnings", "note", {"n": more}))
-    return messages + warnings
+    return messages + warning_messages(visit, outcome.warnings)

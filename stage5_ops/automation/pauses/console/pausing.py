@@ -1,0 +1,68 @@
+"""Pauses jobs: one by its switch or button, or all that are ticked. Internal."""
+
+from collections.abc import Sequence
+
+from flask import Response, request
+
+from common.domain.errors import Rejected, Unavailable
+from stage5_ops.automation.pauses.console.forms import NONE_TICKED, back_path, count_message, selected_rows
+from stage5_ops.automation.pauses.console.operations import StorePausePages
+from stage5_ops.automation.pauses.console.schedules import pause_schedules
+from stage5_ops.automation.pauses.documents import LONGEST_REASON, NewPause, Pause
+from stage5_ops.automation.pauses.operations import StorePauses
+from stage5_ops.automation.pauses.texts import short_time
+from stage5_ops.console.page_request import FlashMessage, PageRequest
+from stage5_ops.console.zones import named_zone, with_zone
+
+
+def pause_selected(visit: PageRequest) -> Response:
+    """Ask for the reason and the times or, if the form has them, store the pause."""
+    if "own" in request.form:
+        return pause_schedules(visit)
+    if not (rows := selected_rows()):
+        return visit.then(back_path(), NONE_TICKED)
+    if "reason" not in request.form:
+        return _form(visit, rows)
+    reason = " ".join(request.form["reason"].split())
+    zone = named_zone(request.form)
+    start = with_zone(request.form.get("from", "")[:100], zone) or None
+    end = with_zone(request.form.get("until", "")[:100], zone, end=True) or None
+    try:
+        if earlier := _equal_pause(visit, rows, reason, start, end):
+            return visit.then(f"/pauses/{earlier['pauseId']}", FlashMessage("pausing.same", "note"))
+        pause = StorePauses.on(visit.context.service).pause_jobs(rows, reason, visit.by, start, end)
+    except Unavailable as error:
+        return _form(visit, rows, visit.words("pausing.unanswered") if error.may_have_happened else str(error), 503)
+    except Rejected as error:
+        return _form(visit, rows, str(error), 422)
+    return _report(visit, pause)
+
+
+def _form(visit: PageRequest, rows: Sequence[str], wrong: str = "", status: int = 200) -> Response:
+    values = {"rows": rows, "sent": request.form, "back": back_path(), "longest": LONGEST_REASON}
+    return visit.page("pause-form.html", status, live=False, wrong=wrong, **values)
+
+
+def _equal_pause(
+    visit: PageRequest, rows: Sequence[str], reason: str, start: str | None, end: str | None
+) -> Pause | None:
+    """A form that is sent twice must not make two pauses, because Resume would end only one."""
+    service = visit.context.service
+    for pause in StorePauses.on(service).pauses()["pauses"]:
+        same_start = short_time(pause["startsAt"]) == start if start else pause["state"] == "active"
+        same_end = (pause["endsAt"] and short_time(pause["endsAt"])) == end
+        is_alike = same_start and same_end and pause["reason"] == reason
+        if is_alike and pause["jobs"] == StorePausePages.on(service).pause_selection(rows)["jobs"]:
+            return pause
+    return None
+
+
+def _report(visit: PageRequest, pause: NewPause) -> Response:
+    """Go back after a pause of one job. Otherwise go to the pause's page, which has room for all warnings."""
+    message = count_message(visit, pause["jobs"], "pausing.paused-one", "pausing.paused-many")
+    if pause["state"] == "planned":
+        message = FlashMessage("pausing.is-planned")
+    warnings = visit.warnings(pause["warnings"])
+    if len(pause["jobs"]) == 1 and len(warnings) == len(pause["warnings"]):
+        return visit.then(back_path(), message, *warnings)
+    return visit.then(f"/pauses/{pause['pauseId']}", message)

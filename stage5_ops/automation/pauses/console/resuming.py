@@ -1,0 +1,93 @@
+"""Ends one pause at a time, and leads to the work that it has left out. Internal."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, Rejected, UnknownMethod
+from stage5_ops.automation.pauses.console.forms import (
+    NONE_TICKED,
+    back_path,
+    count_message,
+    selected_rows,
+    sent_ids,
+    warning_messages,
+)
+from stage5_ops.automation.pauses.console.operations import StorePausePages
+from stage5_ops.automation.pauses.console.schedules import resume_schedules
+from stage5_ops.automation.pauses.documents import Pause
+from stage5_ops.automation.pauses.operations import StorePauses
+from stage5_ops.automation.repairs.documents import declinable_work
+from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.automation.repairs.pages import plan_path
+from stage5_ops.console.caching_service import reset_deadline
+from stage5_ops.console.page_request import FlashMessage, PageRequest
+
+
+def resume_selected(visit: PageRequest) -> Response:
+    """Resume one row if only one thing pauses it. Otherwise ask: "Select all" also ticks the jobs that are retired."""
+    if "own" in request.form:
+        return resume_schedules(visit, sent_ids("own"))
+    if not (rows := selected_rows()):
+        return visit.then(back_path(), NONE_TICKED)
+    try:
+        selection = StorePausePages.on(visit.context.service).pause_selection(rows)
+    except UnknownMethod:
+        if len(rows) > 1:
+            raise
+        # Task-managers before 0.21.0 pause only schedules.
+        return resume_schedules(visit, rows)
+    pauses = _active_pauses(visit, selection["jobs"])
+    schedules = selection["pausedSchedules"]
+    if not (pauses or schedules):
+        return visit.then(back_path(), FlashMessage("pausing.not-paused", "note"))
+    if len(rows) == 1 and not pauses:
+        return resume_schedules(visit, rows)
+    if len(rows) == 1 and not schedules and [pause["jobs"] for pause in pauses] == [rows]:
+        return _resume(visit, pauses[0]["pauseId"], rows)
+    return visit.page("pause-choice.html", live=False, pauses=pauses, schedules=schedules, back=back_path())
+
+
+def resume_pause(visit: PageRequest) -> Response:
+    """End the pause in the path, for all its jobs or for the chosen ones."""
+    pause_id = visit.path["pause_id"]
+    if "all" in request.form:
+        return _resume(visit, pause_id, [])
+    if not (rows := selected_rows()):
+        return visit.then(back_path(), NONE_TICKED)
+    return _resume(visit, pause_id, rows)
+
+
+def _active_pauses(visit: PageRequest, jobs: Sequence[str]) -> list[Pause]:
+    """Return the pauses of these jobs, each without its other jobs."""
+    found: list[Pause] = []
+    for pause in StorePauses.on(visit.context.service).pauses()["pauses"]:
+        shared = sorted(set(jobs).intersection(pause["jobs"]))
+        if shared and pause["state"] == "active":
+            found.append({**pause, "jobs": shared})
+    return found
+
+
+def _resume(visit: PageRequest, pause_id: str, jobs: Sequence[str]) -> Response:
+    try:
+        answer = StorePauses.on(visit.context.service).resume_jobs(jobs, pause_id, visit.by)
+    except Rejected as error:
+        return visit.then(back_path(), *visit.warnings([str(error)]))
+    if not (pause := answer["pause"]):
+        message = FlashMessage("pausing.gone", "note")
+    elif pause["state"] == "planned":
+        message = count_message(visit, pause["jobs"], "pausing.called-off-one", "pausing.called-off-many")
+    else:
+        message = count_message(visit, pause["jobs"], "pausing.ended-one", "pausing.ended-many")
+    place = _catch_up_path(visit, answer["resumed"]) or back_path()
+    return visit.then(place, message, *warning_messages(visit, answer["warnings"]))
+
+
+def _catch_up_path(visit: PageRequest, jobs: Sequence[str]) -> str:
+    """Return the plan of a repair if pauses have left out work of these jobs. It is on the start page anyway."""
+    reset_deadline()
+    with suppress(DtsError):
+        if jobs and (owed := declinable_work(StoreRepairs.on(visit.context.service).plan_repair(jobs))):
+            return plan_path(list(owed))
+    return ""
