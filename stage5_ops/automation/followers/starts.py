@@ -19,8 +19,8 @@ from stage5_ops.automation.jobs.console.operations import cursor_before
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.followers import PAUSED
 from stage5_ops.automation.jobs.store import StoredJob
-from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.runs import Run
+from stage5_ops.base.store.pauses import read_paused_times
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.runs.reader import RunReader
 
@@ -48,7 +48,7 @@ class Starts:
         self._job = job
         self._link = follower_of(job)
         self._due = FollowerStore(store, "")
-        self._pauses = PauseStore(store)
+        (self._paused,) = read_paused_times(store, [job.job_id])
         self._reader = RunReader(store, scope())
         self._by_cause = cache(self._read_page)
 
@@ -80,7 +80,7 @@ class Starts:
         skip = json.loads(self._job.last_skip_json or "{}")
         if skip.get("after") == followed.ref.id:
             return "paused" if skip["reason"] == PAUSED else "skipped", ""
-        was_paused = followed.finished_at and self._pauses.was_paused(self._job.job_id, followed.finished_at)
+        was_paused = followed.finished_at and self._paused.end_of(to_seconds(followed.finished_at))
         return "paused" if was_paused else "unknown", ""
 
     def _runs(self, followed: Run, cause: str) -> Iterator[Run]:

@@ -1,7 +1,6 @@
 """PauseStore: pauses in Redis. common/store/scripts/stage5/pauses.lua enforces them. Internal."""
 
 import json
-import math
 import secrets
 from collections.abc import Sequence
 
@@ -12,7 +11,6 @@ from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import from_ms, to_ms
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.pauses.documents import Pause
 from stage5_ops.automation.pauses.texts import no_such_job
 
@@ -49,12 +47,6 @@ class PauseStore:
     def stopped_times(self, job_id: str, times: Sequence[int]) -> set[int]:
         """Return those scheduled times whose runs a pause would leave out now."""
         return set(self._scripts.call("stopped_times", "", [], [job_id, json.dumps(times)])) if times else set()
-
-    def was_paused(self, job_id: str, time: str) -> bool:
-        """Return whether one of the job's last pauses covered this time."""
-        with redis_errors():
-            periods = json.loads(self._store.redis.hget(f"{self._store.keys.namespace}pauses:periods", job_id) or "[]")
-        return any(period["starts"] <= to_ms(time) < period.get("ends", math.inf) for period in periods)
 
     def put(self, jobs: Sequence[str], reason: str, by: str, starts_at: str | None, ends_at: str | None) -> Pause:
         """Store a new pause. Raises InvalidJob."""

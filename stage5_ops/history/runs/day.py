@@ -19,6 +19,7 @@ from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import shown_state
 from stage5_ops.base.store.jobs import JobHash, read_jobs
+from stage5_ops.base.store.pauses import PausedTimes, read_paused_times
 from stage5_ops.base.store.schedules import read_schedules
 from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
@@ -157,11 +158,12 @@ class DayReader:
                 bar["agents"] = sorted({task.agent for task in failed if task.agent and task.run.page == bar["page"]})
         failed_on = list(dict.fromkeys(task.agent for task in failed if task.agent))
         named = [*failed_on, *sorted(agents.difference(failed_on))] or self._places(owner)
+        (paused,) = read_paused_times(self._store, [owner.id])
         for stored in filter(None, self._store.schedules(schedule_ids[:SCHEDULES_OF_A_JOB])):
             # A schedule that can't be read is listed as failing.
             with suppress(InvalidSchedule):
                 # A runner may see the next time of its job, but not its schedule.
-                times.update(islice(self._times(stored), None if self._patterns is None else 1))
+                times.update(islice(self._times(stored, paused), None if self._patterns is None else 1))
         return Row(kind=owner.kind, id=owner.id, bars=bars, next=sorted(times), agents=named, failedOn=failed_on)
 
     def _places(self, owner: Owner) -> list[str]:
@@ -191,10 +193,10 @@ class DayReader:
                 agents=sorted(filter(None, found["agents"])),
             )
 
-    def _times(self, stored: StoredSchedule) -> Iterator[int]:
+    def _times(self, stored: StoredSchedule, paused: PausedTimes) -> Iterator[int]:
         """Yield the first time in each period."""
         timing = stored.schedule.loaded(self._calendars).timing
         time = parse_time(stored.next) if stored.next else None
-        while time is not None and time < self._now + DAY:
+        while (time := paused.first_free(timing, time)) is not None and time < self._now + DAY:
             yield time
             time = timing.next(max(self._now, time - time % PERIOD + PERIOD - 1))

@@ -1,8 +1,8 @@
 """The runs that schedules will start in the next 24 hours. Internal."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from itertools import islice, takewhile
+from itertools import islice
 from typing import TypedDict
 
 from common.domain.errors import InvalidSchedule
@@ -10,6 +10,7 @@ from common.features.schedules import stage5
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import WorkingDays, format_time, parse_time
 from common.store.tasks import TaskStore
+from stage5_ops.base.store.pauses import PausedTimes, read_paused_times
 from stage5_ops.base.store.schedules import read_schedules
 from stage5_ops.history.runs.recent import Owner
 
@@ -47,18 +48,26 @@ def read_planned(store: TaskStore, owners: Mapping[Owner, Sequence[str]], now: i
     due.sort(key=lambda stored: (stored.next, stored.schedule_id))
     calendars = stage5.stored_calendars(store.redis, store.keys)
     rows = []
-    for stored in due[:MOST_SCHEDULES]:
+    shown = due[:MOST_SCHEDULES]
+    pauses = read_paused_times(store, [owner_of[stored.schedule_id].id for stored in shown])
+    for stored, paused in zip(shown, pauses, strict=True):
         owner = owner_of[stored.schedule_id]
         # A schedule that can't be read is listed as failing.
         with suppress(InvalidSchedule, ValueError):
-            later = [] if only_next else _later_times(stored, calendars, now)
-            frequent = len(later) >= MOST_TIMES
-            times = [parse_time(stored.next), *([] if frequent else later)]
-            rows.append(PlannedRow(owner=owner.id, kind=owner.kind, times=times, frequent=frequent))
+            if times := list(islice(_times(stored, calendars, paused, now), 1 if only_next else MOST_TIMES + 1)):
+                frequent = len(times) > MOST_TIMES
+                listed = times[:1] if frequent else times
+                rows.append(PlannedRow(owner=owner.id, kind=owner.kind, times=listed, frequent=frequent))
+    rows.sort(key=lambda row: row["times"][0])
     return Planned(rows=rows, more=len(due[MOST_SCHEDULES:]))
 
 
-def _later_times(stored: StoredSchedule, calendars: Callable[[str], WorkingDays], now: int) -> list[int]:
-    """Return up to MOST_TIMES times that follow the schedule's next one."""
-    times = stored.schedule.loaded(calendars).timing.times(max(now, parse_time(stored.next)))
-    return list(islice(takewhile(lambda time: time < now + DAY, times), MOST_TIMES))
+def _times(
+    stored: StoredSchedule, calendars: Callable[[str], WorkingDays], paused: PausedTimes, now: int
+) -> Iterator[int]:
+    """Yield the schedule's times in the next 24 hours, except those that a pause will leave out."""
+    timing = stored.schedule.loaded(calendars).timing
+    time = paused.first_free(timing, parse_time(stored.next))
+    while time is not None and time < now + DAY:
+        yield time
+        time = paused.first_free(timing, timing.next(max(now, time)))

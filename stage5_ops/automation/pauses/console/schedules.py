@@ -40,7 +40,8 @@ def _pause(visit: PageRequest, schedule_id: str) -> tuple[Answer, list[str]]:
     service = visit.context.service
     before = service.schedule(schedule_id)
     changed = retry_once(lambda: service.pause_schedule(schedule_id, visit.by))
-    return changed.answer, schedule_stop_warnings(before, changed.document) if changed.answer.done else []
+    unfinished = schedule_stop_warnings(before, changed.document) if changed.answer.done else []
+    return changed.answer, [*unfinished, *(changed.document or {}).get("warnings", ())]
 
 
 def _resume(visit: PageRequest, schedule_id: str) -> tuple[Answer, list[str]]:

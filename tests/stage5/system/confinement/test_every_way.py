@@ -89,7 +89,7 @@ def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any
     if operation.name in ("open_work", "done_by", "close_work"):
         runs = [f"{kind}:{run_id}" for kind in ("task", "workflow") for run_id in ids[kind]]
         known |= {"job": ids["job"], "runs": [runs], "work": [None], "note": ["done"]}
-    if operation.name in ("pauses", "pause_jobs", "resume_jobs"):
+    if operation.name in ("pauses", "pause_jobs", "resume_jobs", "pause_selection", "pause_with_warnings"):
         known |= {"job": ids["job"], "jobs": [ids["job"]], "reason": ["upgrade"], "pause_id": [""]}
     if operation.name.endswith("repair"):
         named = [{f"{kind}Id": run_id} for kind in ("task", "workflow") for run_id in ids[kind]]

@@ -55,7 +55,7 @@ def test_a_switch_keeps_the_ticks_and_the_focus(page: Page, backend: ConsoleBack
     assert page.run("return document.activeElement.matches('.switch[value=c]')")
     page.click("#pause")
     page.type("[name=reason]", "upgrade", Keys.ENTER)
-    page.shows(".messages", "2 jobs are paused.")
+    page.shows(".messages", "3 jobs are paused.")
     assert page.complaints() == []
 
 

@@ -7,7 +7,9 @@ import pytest
 
 from common.domain.errors import Unanswered
 from common.features.schedules.schedule import Schedule
+from common.features.schedules.timing import format_time
 from stage5_ops.access.tokens.operations import issue
+from stage5_ops.history.runs.operations import StoreRuns
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
 from tests.stage5.automation.jobs.console.test_list import listed
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
@@ -75,6 +77,21 @@ def test_a_pause_is_planned_in_the_zone_of_the_form_and_called_off(browser: Brow
     assert listed(browser.get("/jobs?paused=1").text) == []
     (planned,) = pause_paths(browser.get("/").text)
     assert "called off for 4 jobs" in browser.followed(browser.post(planned, all="1")).text
+
+
+def test_the_start_page_plans_no_run_inside_a_pause(browser: Browser, backend: ConsoleBackend) -> None:
+    for job_id in ("back", "retired"):
+        put(backend, job_id, PLAIN | {"schedule": {"cron": "@hourly"}})
+    end = int(backend.store.now()) // 3600 * 3600 + 5 * 3600
+    browser.post("/jobs/pause", one="back", reason="upgrade", until=format_time(end))
+    browser.post("/jobs/pause", one="retired", reason="over")
+    # An hour may have begun before the pauses.
+    for job_id in ("back", "retired"):
+        backend.redis.hset(backend.keys.schedule(job_id), "next", format_time(end - 3600))
+
+    runs = StoreRuns.on(backend.service)
+    assert [(row["owner"], row["times"]) for row in runs.planned_runs()["rows"]] == [("back", [end])]
+    assert [row["next"][0] for row in runs.runs_of_day(1)["rows"] if row["next"]] == [end]
 
 
 def test_the_switch_of_an_extra_schedule_does_not_pause_its_job(browser: Browser, backend: ConsoleBackend) -> None:
