@@ -108,7 +108,11 @@ def test_a_task_runs_once_if_its_old_agent_stops_before_the_result_is_stored(
 
 @pytest.mark.parametrize(
     ("earlier", "system"),
-    [("0.2.0", "Redis alone"), ("0.3.0", "ZooKeeper and Kafka"), ("0.13.2", "Redis alone")],
+    [
+        pytest.param("0.2.0", "Redis alone", marks=pytest.mark.exhaustive),
+        ("0.3.0", "ZooKeeper and Kafka"),
+        ("0.13.2", "Redis alone"),
+    ],
     indirect=["system"],
 )
 def test_a_rolling_upgrade_and_the_way_back_lose_nothing(

@@ -1,6 +1,7 @@
 """On a desktop and on a phone, pages fit the screen, headers stand above their columns, and names can be read."""
 
 import pytest
+from redis import Redis
 from selenium.webdriver import Chrome
 
 from tests.stage5.automation.jobs.console.sample_jobs import REPORT, play, put
@@ -39,6 +40,12 @@ return found;
 """
 
 
+@pytest.fixture
+def backend(redis: Redis) -> ConsoleBackend:
+    """On a real Redis, which plays the sample runs much faster than the fake one."""
+    return ConsoleBackend(redis)
+
+
 def fill(backend: ConsoleBackend) -> list[str]:
     """Give each page long names to show, and return the paths."""
     add_sample_schedules(backend)
@@ -66,7 +73,10 @@ def fill(backend: ConsoleBackend) -> list[str]:
     ]
 
 
-@pytest.mark.parametrize(("width", "language"), [(1400, "en"), (390, "en"), (390, "zh-CN")])
+@pytest.mark.usefixtures("still_pages")
+@pytest.mark.parametrize(
+    ("width", "language"), [(1400, "en"), (390, "en"), pytest.param(390, "zh-CN", marks=pytest.mark.exhaustive)]
+)
 def test_all_pages_can_be_read(
     chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend, width: int, language: str
 ) -> None:
