@@ -8,7 +8,7 @@ from common.features.operations.declarations import Document
 from common.text.yaml_files import MAX_FILE, yaml_text
 from stage5_ops.automation.apply.kinds import Stored
 from stage5_ops.automation.jobs.console.definition import file_fields
-from stage5_ops.automation.jobs.own_schedule import is_paused
+from stage5_ops.base.store.schedules import is_paused
 from stage5_ops.console.catalogue import Catalogue
 
 LACKS = ("projects", "jobs", "calendars", "secrets", "files", "headers", "pauses")

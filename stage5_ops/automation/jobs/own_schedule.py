@@ -10,7 +10,6 @@ from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import format_time, parse_time
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, with_phrases
-from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.automation.jobs.documents import Timetable
 from stage5_ops.automation.jobs.model import Job
 
@@ -63,11 +62,6 @@ def timetable(zone: str, stored: StoredSchedule) -> Timetable:
         local = datetime.fromtimestamp(time, load_zone(zone).info).isoformat()
         found["next"] = {"utc": format_time(time), "local": local}
     return found
-
-
-def is_paused(paused: bool | str | None, now: float) -> bool:
-    """Return whether a schedule is paused now. Its field `paused` keeps the end of a pause after that has passed."""
-    return to_seconds_or_zero(paused) > now if isinstance(paused, str) else bool(paused)
 
 
 def keeps_pause(old: Job | None, new: Job) -> bool:

@@ -14,12 +14,12 @@ from common.process.tokens import Role
 from common.store.tasks import TaskStore
 from common.text.phrases import in_sequence, phrase
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.open_work.left_out import open_after_resume
 from stage5_ops.automation.pauses.documents import LONGEST_REASON, MOST_JOBS, PATH, NewPause, Pause, PauseList, Resumed
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.pauses.texts import describe, no_such_job
 from stage5_ops.automation.pauses.warnings import owner_of, pause_warnings, resume_warnings
+from stage5_ops.base.store.jobs import JobHash, read_jobs
 
 RECENT = 300
 """A start that has passed by at most so many seconds means now."""
@@ -76,7 +76,7 @@ def _checked_jobs(store: TaskStore, names: Sequence[str]) -> list[str]:
     if not 0 < len(names) <= MOST_JOBS:
         raise InvalidJob(phrase("pauses.count", "name 1 to {} jobs", MOST_JOBS))
     own = Names(store, scope()).among(name for name in names if re.fullmatch(ID, name))
-    jobs = {job.job_id for job in JobStore(store).summaries(own)}
+    jobs = {job.job_id for job in read_jobs(store, own, JobHash.job_id, strict=False) if job.job_id}
     schedules = store.schedules([name for name in own if name not in jobs])
     owners = {schedule.schedule_id: owner_of(schedule) for schedule in schedules if schedule}
     for name in names:
@@ -89,11 +89,8 @@ def _checked_jobs(store: TaskStore, names: Sequence[str]) -> list[str]:
 
 
 def _checked_period(starts_at: str | None, ends_at: str | None, now: float) -> tuple[str | None, str | None]:
-    try:
-        start = None if starts_at is None else to_utc(starts_at)
-        end = None if ends_at is None else to_utc(ends_at)
-    except InvalidSchedule as error:
-        raise InvalidJob(str(error)) from None
+    start = _checked_time(starts_at)
+    end = _checked_time(ends_at)
     if end and to_seconds(end) <= now:
         raise InvalidJob(phrase("pauses.over", "the end, {}, has passed; nothing was paused", end))
     if start and end and to_seconds(end) <= to_seconds(start):
@@ -102,6 +99,15 @@ def _checked_period(starts_at: str | None, ends_at: str | None, now: float) -> t
         # It may be a mistake in the date, and must not stop the jobs a day early.
         raise InvalidJob(phrase("pauses.begun", "the start, {}, has passed. To pause now, leave it out", start))
     return start, end
+
+
+def _checked_time(text: str | None) -> str | None:
+    if text is None:
+        return None
+    try:
+        return to_utc(text)
+    except InvalidSchedule as error:
+        raise InvalidJob(phrase("in-field", "{}: {}", repr(text[:50]), str(error))) from None
 
 
 def _chosen_pause(pauses: Sequence[Pause], jobs: Sequence[str], pause_id: str) -> Pause | None:

@@ -1,21 +1,19 @@
 """Says what a pause does not stop, and what a resume does not start. All functions raise Unavailable. Internal."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 
-from common.domain.errors import InvalidJob
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.unfinished import unfinished_warnings
+from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.phrases import in_sequence, phrase
-from stage5_ops.automation.jobs.own_schedule import is_paused
-from stage5_ops.automation.jobs.references.checks import jobs_naming, schedules_naming
-from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.pauses.documents import Pause
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.pauses.texts import describe, runs_anyway, short_time, some_names
+from stage5_ops.base.store.jobs import JobHash, field_of_jobs, read_job
+from stage5_ops.base.store.schedules import is_paused, read_schedules
 from stage5_ops.history.runs.reader import RunReader
 
 
@@ -70,12 +68,11 @@ def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:
     for schedule in schedules_of(store, [job_id]):
         if not is_paused(schedule.paused, now):
             yield phrase("pauses.way-schedule", "the schedule {}", schedule.schedule_id), job_id
-    with suppress(InvalidJob):
-        stored = JobStore(store).get(job_id)
-        if stored and stored.job.after:
-            yield phrase("pauses.way-after", "the end of {}", stored.job.after.job), job_id
-        if stored and stored.job.hook:
-            yield phrase("pauses.way-hook", "its webhook"), job_id
+    job = json_object(read_job(store, job_id, JobHash.spec_json).spec_json)
+    if job.get("after"):
+        yield phrase("pauses.way-after", "the end of {}", job["after"]["job"]), job_id
+    if job.get("hook"):
+        yield phrase("pauses.way-hook", "its webhook"), job_id
     for workflow, _ in _workflows_with(store, [job_id]):
         yield phrase("pauses.way-step", "a step of {}", workflow), workflow
 
@@ -83,18 +80,29 @@ def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:
 def _workflows_with(store: TaskStore, jobs: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
     """Yield the jobs and schedules that have some of these jobs as steps, each with those jobs."""
     wanted = set(jobs)
-    steps = [(name, job.step_jobs) for name, job in jobs_naming(store, wanted)]
-    steps += [(name, schedule.jobs) for name, schedule in schedules_naming(store, wanted) if schedule.workflow]
-    for name, named in steps:
-        if found := wanted.intersection(named):
+    specs = list(field_of_jobs(store, JobHash.spec_json, _projects_of(store, jobs)).items())
+    specs += [(schedule.schedule_id, schedule.spec_json) for schedule in _schedules_beside(store, jobs)]
+    for name, spec in specs:
+        steps = (json_object(spec).get("workflow") or {}).get("tasks", {})
+        if found := wanted.intersection(step.get("job") for step in steps.values()):
             yield name, sorted(found)
 
 
 def schedules_of(store: TaskStore, jobs: Sequence[str]) -> list[StoredSchedule]:
     """Return the schedules that a pause of these jobs stops."""
     wanted = set(jobs)
-    names = wanted.union(name for name, _ in schedules_naming(store, wanted))
-    return [schedule for schedule in store.schedules(sorted(names)) if schedule and owner_of(schedule) in wanted]
+    names = [schedule.schedule_id for schedule in _schedules_beside(store, jobs) if owner_of(schedule) in wanted]
+    return list(filter(None, store.schedules(names)))
+
+
+def _schedules_beside(store: TaskStore, jobs: Sequence[str]) -> list[StoredSchedule]:
+    """Return the ids and definitions of the schedules in the projects of these jobs."""
+    names = Names(store, _projects_of(store, jobs)).listed(store.keys.schedules, "zset")
+    return read_schedules(store, names, StoredSchedule.schedule_id, StoredSchedule.spec_json, strict=False)
+
+
+def _projects_of(store: TaskStore, jobs: Sequence[str]) -> frozenset[str]:
+    return frozenset(map(Names(store).project, jobs))
 
 
 def _unfinished(store: TaskStore, jobs: Sequence[str], schedules: Sequence[StoredSchedule]) -> Iterator[str]:

@@ -6,6 +6,7 @@ from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
 from common.store.reasons import decode_entry
 from common.store.tasks import TaskStore
+from common.text.timestamps import to_seconds_or_zero
 from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import Field
 from stage5_ops.base.store.field_reads import read_fields
@@ -31,3 +32,8 @@ def read_schedules(
     """Return these fields of each schedule, in one round trip. See `read_fields` for `strict` and the errors."""
     keys = map(store.keys.schedule, schedule_ids)
     return [*map(StoredSchedule, read_fields(store.redis, keys, fields, strict=strict))]
+
+
+def is_paused(paused: bool | str | None, now: float) -> bool:
+    """Return whether a schedule is paused now. Its field `paused` keeps the end of a pause after that has passed."""
+    return to_seconds_or_zero(paused) > now if isinstance(paused, str) else bool(paused)

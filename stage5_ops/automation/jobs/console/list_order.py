@@ -5,9 +5,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from common.features.schedules.store import StoredSchedule
-from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import StoredJob
 from stage5_ops.automation.pauses.warnings import owner_of
+from stage5_ops.base.store.schedules import is_paused
 
 BY_NEXT_RUN = "next"
 _NEVER = "~"

@@ -14,8 +14,8 @@ from stage5_ops.automation.jobs.console.step_grid import step_grid
 from stage5_ops.automation.jobs.console.year import slowness
 from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.operations import StoreJobs
-from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.base.machines import placements_of
+from stage5_ops.base.store.schedules import is_paused
 from stage5_ops.console.page_request import PageRoute
 
 TEMPLATE_GLOBALS = {

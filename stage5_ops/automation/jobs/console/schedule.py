@@ -5,7 +5,7 @@ from contextlib import suppress
 from common.domain.errors import Unavailable
 from common.features.operations.declarations import Document
 from stage5_ops.automation.jobs.documents import JobDocument
-from stage5_ops.automation.jobs.own_schedule import is_paused
+from stage5_ops.base.store.schedules import is_paused
 from stage5_ops.console.page_request import PageRequest
 
 _SEARCHED = 200

@@ -98,10 +98,10 @@ def problems_after(
     changed = {name for name, job in jobs.items() if _affects_others(before, name, job)}
     if not changed:
         return problems
-    users = {name: job for name, job in jobs_naming(store, changed) if name not in jobs}
+    users = {name: job for name, job in _jobs_naming(store, changed) if name not in jobs}
     affected = changed | users.keys()
     others: list[tuple[str, Job | Schedule]] = [*users.items()]
-    others += [(name, definition) for name, definition in schedules_naming(store, affected) if name not in schedules]
+    others += [(name, definition) for name, definition in _schedules_naming(store, affected) if name not in schedules]
     for name, definition in others:
         # One that is broken already must not prevent a change, which may be a part of its repair.
         if (found := _check(after, name, definition, empty, unchanged=True)) and not _check(before, name, definition):
@@ -295,8 +295,7 @@ def _why_not_passed_on(source: str, given: Parameter, taken: Parameter) -> str:
     return f"is required, but {source!r} is optional" if given.optional and taken.required else ""
 
 
-def jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Job]]:
-    """Yield the jobs that may name one of these jobs, with their ids."""
+def _jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Job]]:
     jobs = JobStore(store)
     ids = _beside(store, job_ids, jobs.ids())
     ids = _mentioning(ids, read_jobs(store, ids, JobHash.spec_json), job_ids)
@@ -306,8 +305,7 @@ def jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[st
                 yield name, stored.job
 
 
-def schedules_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Schedule]]:
-    """Yield the schedules that may name one of these jobs, with their ids, but not the jobs' own."""
+def _schedules_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Schedule]]:
     ids = _beside(store, job_ids, sorted(store.schedule_ids()))
     ids = _mentioning(ids, read_schedules(store, ids, StoredSchedule.spec_json), job_ids)
     for name, stored in zip(ids, store.schedules(ids), strict=True):

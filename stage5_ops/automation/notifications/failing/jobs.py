@@ -16,7 +16,6 @@ from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds, to_seconds_or_zero
 from common.transports.redis.fields import text_field
 from dts_client.json_types import ApiField
-from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.failing.branches import FAILING, MAIN, is_of_job, is_schedule
 from stage5_ops.automation.notifications.failing.series import Series, own_schedule_id
@@ -28,6 +27,7 @@ from stage5_ops.automation.open_work.settled import settled_runs
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.jobs import JobHash, read_job, read_jobs
+from stage5_ops.base.store.schedules import is_paused
 from stage5_ops.base.work import Work
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader

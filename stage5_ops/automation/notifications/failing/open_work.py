@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from common.store.tasks import TaskStore
-from stage5_ops.automation.jobs.own_schedule import is_paused
 from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.open_work.model import JobWork, OpenWork, days_of
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.pauses.store import PauseStore
+from stage5_ops.base.store.schedules import is_paused
 
 MOST_DAYS = 10
 """Of how much work of a job a message names the days."""

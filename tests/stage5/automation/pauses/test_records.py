@@ -67,7 +67,7 @@ def test_a_wrong_request_pauses_nothing(ops: Maintenance) -> None:
         "the end.*has passed": {"ends_at": "2020-01-01T00:00Z"},
         "the start.*has passed": {"starts_at": "2020-01-01T00:00Z"},
         "later than the start": {"starts_at": FAR, "ends_at": FAR},
-        "zone": {"ends_at": "2099-01-01T00:00"},
+        "'2099-01-01T00:00': .*zone": {"ends_at": "2099-01-01T00:00"},
     }
     valid: dict[str, Any] = {"jobs": ["pay"], "reason": "upgrade", "by": OPS}
     for message, fields in refusals.items():

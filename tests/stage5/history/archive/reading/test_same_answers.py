@@ -84,7 +84,7 @@ class Reader:
         yield from ("counts", "workflows?limit=4", "schedules", "schedules/nightly", "schedules/flow", "jobs")
         for job in ("report", "report-all", "report-nested", "report-removed", "zebra-job"):
             yield from (f"jobs/{job}", f"jobs/{job}/runs?limit=5", f"jobs/{job}/runs/1", f"jobs/{job}/followers")
-        yield from ("jobs?failing=true", "open-work", "repairs", "repairs/unknown")
+        yield from ("jobs?failing=true", "open-work", "pauses", "repairs", "repairs/unknown")
         for asked in ("", "verb=job", "user=ada", "about=cancelled", f"since={since}", f"until={until}"):
             yield f"audit?{asked}&limit=20"
 
