@@ -8,6 +8,7 @@ import pkgutil
 import re
 import sys
 import tempfile
+import traceback
 from contextlib import closing
 from pathlib import Path
 
@@ -45,16 +46,27 @@ def _warm_up() -> None:
 _warm_up()
 
 
+def _run_code() -> None:
+    """Act like `python -c`."""
+    try:
+        exec(sys.argv.pop(1), {"__name__": "__main__"})
+    except Exception:  # noqa: BLE001
+        traceback.print_exc()
+        sys.exit(1)
+    sys.exit(0)
+
+
 def main() -> None:
-    """Run `dts` or `stage5_ops`, whichever the first argument names, in the network namespace $TEST_NETWORK."""
+    """Run `dts …`, `stage5_ops …` or `-c CODE …`, as the arguments say, in the network namespace $TEST_NETWORK."""
     die_with(os.getppid())
     atexit.register(sys.stdout.flush)
     if network := os.environ.pop("TEST_NETWORK", ""):
         with open(network) as namespace:  # noqa: PTH123
             assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
     sys.argv = list(sys.argv[1:])
+    programs = {"dts": dts_start.command, "stage5_ops": sys.modules["stage5_ops.__main__"].main, "-c": _run_code}
     try:
-        (dts_start.command if sys.argv[0] == "dts" else sys.modules["stage5_ops.__main__"].main)()
+        programs[sys.argv[0]]()
     except SystemExit as leaving:
         if isinstance(code := leaving.code or 0, int):
             # To free all these modules would take longer than most commands.

@@ -24,6 +24,7 @@ from stage5_ops.history.archive.sql.records import AuditRecord
 from stage5_ops.history.archive.store.binding import bind, bound_id, switch_off
 from stage5_ops.hosting.server.archive import with_archive
 from tests.stage5.hosting.backup.archived import ArchivedSystem
+from tests.stage5.processes import FORKS
 from tests.support.archives import SQLITE_ONLY, local_variables, opened
 from tests.support.servers import RedisServer
 
@@ -62,9 +63,14 @@ class Machine:
 
     def start(self, variables: Mapping[str, str], first: str = "") -> None:
         """Choose the archive in a new process, because the S3 library hangs in a fork of a process that has used it."""
-        words = [sys.executable, "-c", START.format(first=first), str(self.directory.path)]
+        words = ["-c", START.format(first=first), str(self.directory.path)]
         env = {**without_settings(os.environ), **variables, "DTS_REDIS_URL": self._url}
-        done = subprocess.run(words, env=env, capture_output=True, text=True, timeout=120, check=False)
+        if "sys.modules" in first:
+            # A fork has loaded all libraries already.
+            command = [sys.executable, *words]
+            done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=120, check=False)
+        else:
+            done = FORKS.run(words, env, 120)
         if done.returncode:
             raise BadSetting(done.stderr)
 
