@@ -8,14 +8,13 @@ from common.features.operations.declarations import Document
 from common.text.yaml_files import MAX_FILE, yaml_text
 from stage5_ops.automation.apply.kinds import Stored
 from stage5_ops.automation.jobs.console.definition import file_fields
-from stage5_ops.base.store.schedules import is_paused
 from stage5_ops.console.catalogue import Catalogue
 
 LACKS = ("projects", "jobs", "calendars", "secrets", "files", "headers", "pauses")
 """The kinds of things that definitions need, but that the file does not have."""
 
 
-def file_text(found: Sequence[Stored], missing: Sequence[str], words: Catalogue, now: float) -> str:
+def file_text(found: Sequence[Stored], missing: Sequence[str], paused: set[str], words: Catalogue) -> str:
     """Return the definitions as YAML. `missing` are the ids of those that were asked for, but can't be read."""
     definitions = yaml_text(map(_fields, found))
     notes = [words("download.how", n=len(found))]
@@ -23,7 +22,7 @@ def file_text(found: Sequence[Stored], missing: Sequence[str], words: Catalogue,
         notes.append(words("download.missing", names=_listed(missing)))
     if sources := {stored["source"].partition("//")[0] for stored in found if stored["source"]}:
         notes.append(words("download.sources", names=_listed(sources)))
-    if lacking := _lacking(found, now):
+    if lacking := _lacking(found, paused):
         notes += ["", words("download.elsewhere")]
         notes += [f"- {words(f'download.lacks.{kind}', names=_listed(names))}" for kind, names in lacking.items()]
     if len((_comment(notes) + definitions).encode()) > MAX_FILE:
@@ -38,15 +37,14 @@ def _fields(stored: Stored) -> Document:
     return {"scheduleId": stored["id"], "timezone": "UTC", **stored["definition"]}
 
 
-def _lacking(found: Sequence[Stored], now: float) -> dict[str, set[str]]:
+def _lacking(found: Sequence[Stored], paused: set[str]) -> dict[str, set[str]]:
     lacking: dict[str, set[str]] = {kind: set() for kind in LACKS}
     for stored in found:
         for kind, name in _needs(stored["id"], stored["definition"]):
             lacking[kind].add(name)
         if "project" in stored:
             lacking["projects"].add(stored["project"])
-        paused = stored.get("paused")
-        if is_paused(paused, now) and paused != stored["definition"].get("schedule", {}).get("paused"):
+        if stored["id"] in paused:
             lacking["pauses"].add(stored["id"])
     lacking["jobs"] -= {stored["id"] for stored in found if stored["kind"] == "job"}
     return {kind: names for kind, names in lacking.items() if names}

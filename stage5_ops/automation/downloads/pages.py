@@ -12,6 +12,8 @@ from stage5_ops.automation.apply.kinds import Stored
 from stage5_ops.automation.downloads.file import file_text
 from stage5_ops.automation.downloads.operations import StoreDownloads
 from stage5_ops.automation.jobs.console.job_list import LISTED
+from stage5_ops.automation.pauses.operations import StorePauses
+from stage5_ops.base.store.schedules import is_paused
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
@@ -32,7 +34,7 @@ def download(visit: PageRequest) -> Response:
     if not found:
         return visit.then(back, FlashMessage("download.nothing", "note"))
     missing = sorted(set(ticked) - {stored["id"] for stored in found})
-    text = file_text(found, missing, visit.words, visit.context.clock.time())
+    text = file_text(found, missing, _paused(visit, found), visit.words)
     headers = {"Content-Disposition": "attachment; filename=jobs.yaml"}
     return Response(text, headers=headers, content_type="application/yaml; charset=utf-8")
 
@@ -47,6 +49,18 @@ def _read(visit: PageRequest, ticked: list[str]) -> list[Stored]:
             # Applying old definitions would undo newer changes.
             raise Unavailable(old.why)
     return [stored for stored in found if stored["definition"]]
+
+
+def _paused(visit: PageRequest, found: list[Stored]) -> set[str]:
+    """Return the jobs with a pause that is not a part of their definition."""
+    pauses = StorePauses.on(visit.context.service).pauses()["pauses"]
+    jobs = {job_id for pause in pauses for job_id in pause["jobs"]}
+    for stored in found:
+        paused = stored.get("paused")
+        written = stored["definition"].get("schedule", {}).get("paused")
+        if paused != written and is_paused(paused, visit.context.clock.time()):
+            jobs.add(stored["id"])
+    return jobs
 
 
 PAGES = [PageRoute("POST", "/jobs/download", role_of(StoreDownloads.definitions), download, tall=True)]

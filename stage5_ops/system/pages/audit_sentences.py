@@ -74,6 +74,9 @@ def _split_ids(entry: AuditDocument, words: Catalogue) -> tuple[list[str], list[
 def _sentence(verb: str, ids: Sequence[str], others: Sequence[str], words: Catalogue) -> Sentence:
     noun, _, action = verb.partition(".")
     page = "" if action == "delete" else _PAGES.get(noun, "")
+    if noun == "job" and action in ("pause", "resume"):
+        # A pause can also name schedules without a job, and the list has both.
+        page = "/jobs?search="
     rest = ids[NAMED:]
     names = _listed(ids, NAMED, page, words)
     number = "many" if len(ids) > 1 else "one"

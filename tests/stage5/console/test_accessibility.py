@@ -1,6 +1,7 @@
 """All pages can be read and used by everybody: axe-core finds no violation, and a keyboard is sufficient."""
 
 from importlib.resources import files
+from pathlib import Path
 
 import pytest
 from redis import Redis
@@ -10,8 +11,11 @@ from selenium.webdriver.common.keys import Keys
 from common.domain.result import Reason, failure
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
+from stage5_ops.access.secrets.models import SecretChange
+from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
+from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, add_sample_jobs, play, put, start
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
@@ -27,7 +31,7 @@ PAGES = (
     *("/jobs/release", "/tokens", "/me", "/calendars", "/calendars/office?year=2150"),
     *("/jobs", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),
     *("/jobs/import-prices", "/jobs/report/definition?revision=1"),
-    "/jobs?search=true",
+    *("/jobs?search=make", "/secrets/db"),
     "/new-job?start=url&every=5m&jitter=5",
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
     *("/problems", "/troubleshooting/store-down", "/manual/schedules", "/crontab"),
@@ -126,7 +130,7 @@ def backend(redis: Redis) -> ConsoleBackend:
 
 
 @pytest.fixture
-def busy(backend: ConsoleBackend) -> ConsoleBackend:
+def busy(backend: ConsoleBackend, tmp_path: Path) -> ConsoleBackend:
     """A system in which pages have something to show: failures, output with colours, and trouble."""
     for name in ("fails", "waits", "runs"):
         backend.submit(name, name=name, tags={"team": "blue"}, timeout=60)
@@ -146,6 +150,11 @@ def busy(backend: ConsoleBackend) -> ConsoleBackend:
     start(backend, "release", version="1")
     days = {"holidays": {"2150-01-01": "New Year"}, "workdays": ["2150-01-03"], "validUntil": "2150-06-30"}
     CalendarStore(backend.store).put("office", Calendar.of(days), "tester")
+    add_keyring(backend.store, key_file(tmp_path / "keys"))
+    secrets = StoreSecrets.on(backend.service)
+    secrets.put_secret("db", SecretChange(value="a long password", jobs=["dump"]), "tester")
+    put(backend, "dump", {"title": "Dump", "task": {"content": "true", "secrets": {"KEY": "db"}}})
+    secrets.put_secret("db", SecretChange(jobs=["other"]), "tester")
     backend.store.record_minute()
     backend.store.record_minute()
     traffic = [{"name": "queue:status", "waiting": 3, "sent": 10}]

@@ -28,3 +28,14 @@ def test_a_team_finds_its_own_jobs(teams: Teams) -> None:
     for note in ("the projects billing.", "the calendars billing-thing.", "the secrets billing-thing."):
         assert note in text
     assert "the files of billing-release." in ann.page("/jobs/download", "POST", {"schedule": "billing-release"}).text
+
+
+def test_a_team_reads_only_its_part_of_a_pause_in_the_audit_log(teams: Teams) -> None:
+    root = teams.visitor("root")
+    jobs = {"jobs": ["billing-thing", f"{MARK}-thing"]}
+    root.call("/api/v1/pauses", "POST", jobs | {"reason": "upgrade"})
+    root.call("/api/v1/pauses/resume", "POST", jobs)
+    assert "Set a pause for 2 jobs" in root.page("/audit").text
+    page = teams.visitor("ann").page("/audit").text
+    assert MARK not in page
+    assert "Ended a pause of the job <a" in page

@@ -7,6 +7,7 @@ import pytest
 
 from common.features.schedules.schedule import Schedule
 from dts_client import Client
+from stage5_ops.automation.pauses.operations import StorePauses
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
 from tests.stage5.automation.jobs.console.test_search import NOTIFY
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
@@ -46,10 +47,11 @@ def test_the_file_says_what_it_lacks(browser: Browser, backend: ConsoleBackend) 
     put(backend, "first", PLAIN)
     put(backend, "dump", DUMP)
     put(backend, "second", PLAIN | {"after": {"job": "first"}})
+    assert "lacks" not in browser.post("/jobs/download", schedule=["first", "second"]).text
+    StorePauses.on(backend.service).pause_jobs(["first", "second"], "upgrade", "ann")
     backend.service.pause_schedule("dump", "ann")
     text = browser.post("/jobs/download", schedule=["dump", "second", "gone"]).text
-    for note in ("damaged: gone\n", "the jobs first.", "`notify` of dump.", "the pauses of dump."):
+    for note in ("damaged: gone\n", "the jobs first.", "`notify` of dump.", "the pauses of dump, second."):
         assert note in text
-    assert "lacks" not in browser.post("/jobs/download", schedule=["first", "second"]).text
     assert "Nothing was downloaded" in browser.followed(browser.post("/jobs/download", schedule="gone")).text
     assert "Select at least one job." in browser.followed(browser.post("/jobs/download")).text
