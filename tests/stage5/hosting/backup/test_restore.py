@@ -21,7 +21,7 @@ from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.hosting.backup import file as backup_file
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup
 from stage5_ops.hosting.backup.file import open_backup
-from stage5_ops.hosting.backup.restoring import BATCH, Restore
+from stage5_ops.hosting.backup.restoring import Restore
 from stage5_ops.hosting.backup.store.hold import HoldControl
 from tests.stage5.agents.ownership.conftest import Teams
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, Nights
@@ -133,10 +133,12 @@ def test_a_newer_format_is_refused(source: RedisProcess, file: Path, monkeypatch
 
 @pytest.mark.long
 def test_an_interrupted_restore_is_recognized_and_can_be_repeated(
-    source: RedisProcess, target: RedisProcess, file: Path
+    source: RedisProcess, target: RedisProcess, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     driver, there = driver_on(source.client()), ("--redis-url", target.url)
-    for _ in range(BATCH):
+    # Each task has two keys or more, so they fill more than one batch.
+    monkeypatch.setattr("stage5_ops.hosting.backup.restoring.BATCH", 50)
+    for _ in range(50):
         driver.submit()
     dts("backup", file, "--redis-url", source.url)
 
