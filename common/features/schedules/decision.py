@@ -1,8 +1,7 @@
 """Decides which times of a schedule are run or missed. It has no side effects, so tests can simulate years quickly."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
-from itertools import islice, takewhile
+from dataclasses import dataclass, field
 
 from common.features.schedules.runs import BACKFILL, MANUAL, PendingRun
 from common.features.schedules.schedule import Schedule
@@ -60,25 +59,7 @@ class Decision:
 
 def decide(schedule: Schedule, schedule_id: str, state: ScheduleState, now: float) -> Decision:
     """Return what is due at `now`. `next` is computed again each time, because the rules of time zones change."""
-    if not state.pauses or state.next is None:
-        return _decide(schedule, schedule_id, state, now)
-    given_up = _given_up(schedule, state, now)
-    # A time in a pause is never missed. It is due, and the script leaves it out.
-    paused = takewhile(lambda time: time <= now and state.is_paused(time), schedule.timing.times(state.last))
-    if due := [PendingRun(time) for time in islice(paused, MOST_LATE)]:
-        return replace(_decided_until(schedule, schedule_id, due[-1].time), due=due, given_up=given_up)
-    decision = _decide(schedule, schedule_id, state, now)
-    if missed := decision.missed:
-        times = islice(schedule.timing.times(state.last), missed.count)
-        before_pause = list(takewhile(lambda time: not state.is_paused(time), times))
-        if len(before_pause) < missed.count:
-            missed = replace(missed, last=before_pause[-1], count=len(before_pause))
-            return replace(_decided_until(schedule, schedule_id, missed.last), missed=missed, given_up=given_up)
-    return decision
-
-
-def _decide(schedule: Schedule, schedule_id: str, state: ScheduleState, now: float) -> Decision:
-    given_up = _given_up(schedule, state, now)
+    given_up = given_up_runs(schedule, state, now)
     if state.next is None:
         # The schedule is paused, or has no more times.
         return Decision(state.last, None, None, given_up=given_up)
@@ -112,10 +93,11 @@ def initial_decision(schedule: Schedule, schedule_id: str, now: float) -> Decisi
         return Decision(since, None, None)
     if isinstance(schedule.paused, str):
         since = max(since, parse_time(schedule.paused) - 1)
-    return _decided_until(schedule, schedule_id, since)
+    return decided_until(schedule, schedule_id, since)
 
 
-def _decided_until(schedule: Schedule, schedule_id: str, since: int) -> Decision:
+def decided_until(schedule: Schedule, schedule_id: str, since: int) -> Decision:
+    """Return the decision that only waits for the first time after `since`. Internal."""
     following = schedule.timing.next(since)
     looks_at = None if following is None else following + _spread(schedule, schedule_id, following)
     return Decision(since, following, looks_at)
@@ -165,7 +147,8 @@ def _runs_to_catch_up(schedule: Schedule, passed: Sequence[int], now: float) -> 
     return ()
 
 
-def _given_up(schedule: Schedule, state: ScheduleState, now: float) -> list[PendingRun]:
+def given_up_runs(schedule: Schedule, state: ScheduleState, now: float) -> list[PendingRun]:
+    """Return the waiting runs whose startWithin has passed. Internal."""
     return [turn for turn in state.waiting if not turn.how and _too_late(schedule, turn.time, now)]
 
 

@@ -7,6 +7,7 @@ from typing import Any, Literal, Protocol, TypeVar
 from redis import Redis
 
 from common.domain.task import Submission
+from common.features.schedules.decision import Decision, ScheduleState
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule, Timetable
 from common.features.schedules.store import StoredSchedule
@@ -52,6 +53,9 @@ BACKFILL_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Sequence[PendingRu
     "stage5_ops.automation.retry_checks.backfills:backfill_warnings"
 )
 """Given all times of a period and the missing ones, says which stay undone and which were done by other runs."""
+DECIDE_WITH_PAUSES = Hook[Callable[[Schedule, str, ScheduleState, float], Decision]](
+    "stage5_ops.automation.pauses.decision:decide_with_pauses"
+)
 PAUSE_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Literal["pause", "resume", "run"]], list[str]]](
     "stage5_ops.automation.pauses.warnings:schedule_warnings"
 )

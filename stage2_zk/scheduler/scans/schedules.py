@@ -112,7 +112,8 @@ class ScheduleScan(Service):
             problem = phrase("trouble.unreadable", "this scheduler can't read it: `dts schedule get` says why")
             log.error("schedule %s does not run: %s", due.schedule_id, problem)
             return ScheduleChange(due.schedule_id, due.revisions, "skip", trouble=problem)
-        decision = decide(schedule, due.schedule_id, due.state, now)
+        decide_times = stage5.DECIDE_WITH_PAUSES.target if due.state.pauses else decide
+        decision = decide_times(schedule, due.schedule_id, due.state, now)
         runs_in_line = (run for run in [*due.state.waiting, *decision.due] if run not in decision.given_up)
         next_run = next(runs_in_line, None)
         if schedule.overlap == "replace" and decision.due and not decision.late:
