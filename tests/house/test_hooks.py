@@ -26,6 +26,8 @@ from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.automation.notifications.operations import StoreReceivers
+from stage5_ops.automation.pauses.decision import decide_with_pauses
+from stage5_ops.automation.pauses.warnings import schedule_warnings
 from stage5_ops.automation.retry_checks.backfills import backfill_warnings
 from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
 from stage5_ops.automation.retry_checks.order import retry_in_order
@@ -61,6 +63,8 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(schedules.STUCK_IDS, stuck_ids),
         _loaded(schedules.BACKFILL_WARNINGS, backfill_warnings),
+        _loaded(schedules.DECIDE_WITH_PAUSES, decide_with_pauses),
+        _loaded(schedules.PAUSE_WARNINGS, schedule_warnings),
         _loaded(stage5.RETRY_IN_ORDER, retry_in_order),
         _loaded(IN_PROCESS_HTTP, InProcessHttp),
         _loaded(stage5.COMMAND_STORE, command_store),
