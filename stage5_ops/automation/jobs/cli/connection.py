@@ -19,7 +19,6 @@ from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.groups import command_meant
 from dts_tools.cli.run_names import read_schedule
-from stage5_ops.automation.followers.documents import Follower
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.base.refusals import HOW_TO_GET_ONE, WrongInput, open_api
 from stage5_ops.base.runs import Run
@@ -60,7 +59,7 @@ class JobApi(Jobs):
         revisions = self.job_revisions(job["jobId"]) if job.get("updatedBy") else []
         return next((entry.get("commit", "") for entry in revisions if entry["revision"] == job["revision"]), "")
 
-    def followers(self, job_id: str) -> list[Follower]:
+    def followers(self, job_id: str) -> list[Document]:
         """Return the jobs that a run of this one can start; none if the server is too old to list them."""
         with suppress(http.Refused, errors.Unavailable):
             return list(self._http.ask("GET", f"{item_path(PATH, job_id)}/followers")["followers"])

@@ -25,7 +25,6 @@ from stage5_ops.automation.jobs.cli.completion import job_ids
 from stage5_ops.automation.jobs.cli.pause import pause, resume
 
 if TYPE_CHECKING:
-    from stage5_ops.automation.followers.documents import Follower
     from stage5_ops.automation.jobs.documents import JobDocument
 
 job_argument = click.argument("job_id", metavar="JOB", shell_complete=job_ids)
@@ -310,7 +309,7 @@ def _definition(found: "JobDocument") -> dict[str, object]:
     return _fields(found, *(name for name in found if name not in others))
 
 
-def _print_job(found: "JobDocument", now: float, commit: str, followers: "list[Follower]") -> None:
+def _print_job(found: "JobDocument", now: float, commit: str, followers: "list[dict[str, str]]") -> None:
     from common.text.yaml_files import yaml_text
     from stage5_ops.automation.jobs.cli.values import parameters_of
     from stage5_ops.automation.jobs.cli.views import job_details, parameter_row, parameter_text

@@ -6,7 +6,7 @@ from contextlib import suppress
 from flask import Response, request
 
 from common.domain.errors import DtsError, Rejected, UnknownMethod
-from stage5_ops.automation.pauses.console.forms import (
+from stage5_ops.automation.pause_pages.forms import (
     NONE_TICKED,
     back_path,
     count_message,
@@ -14,8 +14,8 @@ from stage5_ops.automation.pauses.console.forms import (
     sent_ids,
     warning_messages,
 )
-from stage5_ops.automation.pauses.console.operations import StorePausePages
-from stage5_ops.automation.pauses.console.schedules import resume_schedules
+from stage5_ops.automation.pause_pages.operations import StorePausePages
+from stage5_ops.automation.pause_pages.schedules import resume_schedules
 from stage5_ops.automation.pauses.documents import Pause
 from stage5_ops.automation.pauses.operations import StorePauses
 from stage5_ops.automation.repairs.documents import declinable_work

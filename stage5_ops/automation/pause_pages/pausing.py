@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from flask import Response, request
 
 from common.domain.errors import Rejected, Unavailable
-from stage5_ops.automation.pauses.console.forms import NONE_TICKED, back_path, count_message, selected_rows
-from stage5_ops.automation.pauses.console.operations import StorePausePages
-from stage5_ops.automation.pauses.console.schedules import pause_schedules
+from stage5_ops.automation.pause_pages.forms import NONE_TICKED, back_path, count_message, selected_rows
+from stage5_ops.automation.pause_pages.operations import StorePausePages
+from stage5_ops.automation.pause_pages.schedules import pause_schedules
 from stage5_ops.automation.pauses.documents import LONGEST_REASON, NewPause, Pause
 from stage5_ops.automation.pauses.operations import StorePauses
 from stage5_ops.automation.pauses.texts import short_time
