@@ -22,11 +22,13 @@ import psutil
 import psycopg
 
 from dts_tools.lab.until import until
+from stage5_ops.hosting.systemd.systemctl import is_ready
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.support.certificates import create_certificate
 from tests.support.doc_pages import ROOT
 from tests.support.doc_shell import DocumentedCommand, Shell, commands_in
 from tests.support.networks import inside
+from tests.support.small_disk import small_disk
 from tests.support.tls_proxy import forwarding
 
 SERVERS, AGENTS = ("server-1", "server-2", "server-3"), ("agent-1", "agent-2")
@@ -42,13 +44,14 @@ case "$*" in *Version*) echo Version=0; exit ;; *daemon-reload) exit ;; esac
 for name; do :; done
 name=${name%.service}
 unit=~/.config/systemd/user/$name.service state=/dev/shm/$name
-pid=$(cat "$state.pid" 2>/dev/null)
-running() { [ -n "$pid" ] && grep -qs '^State:.[^Z]' "/proc/$pid/status"; }
+# dts asks for the state five times a second, so that starts no further process.
+read -r pid 2>/dev/null <"$state.pid"
+running() { [ -n "$pid" ] && read -r stat 2>/dev/null <"/proc/$pid/stat" && [[ $stat != *") Z "* ]]; }
 family() { echo "$1"; for child in $(pgrep -P "$1"); do family "$child"; done; }
 stop() {
     [ ! -e "$state.keeper" ] || kill "$(cat "$state.keeper")"
     running && kill "$pid"
-    while running; do sleep 0.05; done
+    while running; do sleep 0.2; done
     rm -f "$state".{pid,keeper}
 }
 start() {
@@ -143,10 +146,16 @@ class Site:
     def type(self, machine: str, typed: DocumentedCommand) -> None:
         """Run a command of the page, and compare its output. One that only looks is repeated until it succeeds."""
         run = partial(self.run, machine, typed.command)
-        seen = until(run, within=60) if typed.only_looks else run()
+        seen = until(run, within=180) if typed.only_looks else run()
         assert typed.fits(seen), f"$ {typed.command}\n--- the page says\n{typed.printed}\n--- got\n{seen}"
         if token := re.search(r"https://\S+ (dts_\S+)", seen):
             self.variables["TOKEN"] = token[1]
+        if slow := re.search(r"(\S+) is running, but is not ready yet", seen):
+            self.await_ready(machine, slow[1])
+
+    def await_ready(self, machine: str, unit: str = "dts-server") -> None:
+        log = self.top / machine / f"{unit}.log"
+        until(lambda: is_ready(unit, log.read_text()), within=240, every=0.5, what=f"`ready` in {log}")
 
     def follow(self, step: int) -> None:
         for machine, typed in commands_of(step):
@@ -168,7 +177,9 @@ class Site:
         home, address = self.top / machine, ADDRESSES[machine]
         home.mkdir(exist_ok=True)
         self.running[machine] = system = Namespaces()
-        self._shells[machine] = Shell(home, self.environment(machine), wrapper=(*system.enter, "env", f"-C{home}"))
+        # Linux shares the processor between sessions, and that of pytest has all other tests.
+        login = (*system.enter, "setsid", "env", f"-C{home}")
+        self._shells[machine] = Shell(home, self.environment(machine), wrapper=login)
         card = f"eth0 address {_mac(address)} netns {system.init.pid}"
         self._switch.ip(f"link add {machine} up master lan type veth peer name {card}")
         system.run(
@@ -259,3 +270,17 @@ def site(top: Path, dts: Path = DTS) -> Iterator[Site]:
     """Provide the machines during the block."""
     with ExitStack() as cleanup:
         yield Site(top, cleanup, dts)
+
+
+@contextmanager
+def site_in_memory(top: Path) -> Iterator[Site]:
+    """Provide machines whose disks are in memory. Afterwards, their files are in the folder `kept`.
+
+    Real servers have a disk each. On a disk that they share with other tests, all stores and Sentinels stall together.
+    """
+    with small_disk(top / "site", size=16 * 2**30) as disk:
+        try:
+            with site(disk.path) as there:
+                yield there
+        finally:
+            subprocess.run(["cp", "--archive", disk.path, top / "kept"], check=False)

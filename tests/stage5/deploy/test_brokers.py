@@ -10,17 +10,17 @@ from kafka import KafkaConsumer, TopicPartition
 from dts_tools.lab.until import until
 from tests.conftest import OwnServers
 from tests.stage5.deploy.brokers import Broker, Node, ZooKeeperNode, addresses, wait_until_serving
-from tests.stage5.deploy.ladder import SERVERS, Site, commands_by_machine, site
+from tests.stage5.deploy.ladder import SERVERS, Site, commands_by_machine, site_in_memory
 from tests.support.doc_pages import ROOT
 from tests.support.networks import inside
 
-pytestmark = [pytest.mark.needs("root", "ip", "openssl"), pytest.mark.timed(waiting=True), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.needs("root", "ip", "openssl"), pytest.mark.timed(waiting=True), pytest.mark.timeout(1800)]
 
 
 @pytest.fixture
 def there(own_servers: OwnServers, tmp_path: Path) -> Iterator[Site]:
     """The cluster of docs/deployment.md, with the joined agent-1."""
-    with site(tmp_path) as found:
+    with site_in_memory(tmp_path) as found:
         found.offer_archive(own_servers("postgres", "s3").environment)
         for step in (1, 2, 3):
             found.follow(step)
@@ -83,24 +83,46 @@ def assert_in_topic(there: Site, brokers: list[Node], topic: str, text: bytes) -
         assert any(text in message.value for message in consumer), topic
 
 
-def test_the_page_leads_from_a_cluster_to_tasks_through_kafka_and_back(there: Site) -> None:
+def switch(there: Site, heading: str) -> None:
+    follow(there, heading)
+    for server in SERVERS:
+        there.await_ready(server)
+
+
+@contextmanager
+def switched_to_kafka(there: Site) -> Iterator[None]:
+    """Follow the page until a task has run on the direct agent. ZooKeeper and Kafka stop after the block."""
     with on_each_server(there, ZooKeeperNode), on_each_server(there, Broker) as brokers:
         with work_goes_on(there, "switch"):
-            follow(there, "Switch the servers")
+            switch(there, "Switch the servers")
 
         follow(there, "Add direct agents")
         for topic in ("task-dispatch-topic.agent-2", "task-status-update-topic"):
             assert_in_topic(there, brokers, topic, b"through-kafka")
+        yield
 
+
+def assert_history_is_whole(there: Site) -> None:
+    for task in ("first", "through-kafka"):
+        assert there.run("server-1", f"dts logs {task}") == "hello\n"
+    there.run("server-1", "(set -a; . ~/.config/dts/server.env; dts doctor --history)")
+
+
+def test_the_page_leads_from_a_cluster_to_tasks_through_kafka(there: Site) -> None:
+    with switched_to_kafka(there):
+        assert_history_is_whole(there)
+
+
+@pytest.mark.exhaustive
+def test_a_cluster_with_kafka_loses_a_machine_and_switches_back(there: Site) -> None:
+    with switched_to_kafka(there):
         there.set_link("server-3", up=False)
         assert "SUCCESS" in eventually(there, "dts submit --wait --task-id on-two --label dts.agent=agent-2 true")
         there.set_link("server-3", up=True)
         until(lambda: "Any one machine may fail" in there.run("server-1", "dts server list"), within=120, every=2)
 
         with work_goes_on(there, "return"):
-            follow(there, "Go back")
+            switch(there, "Go back")
 
     assert "SUCCESS" in eventually(there, "dts submit --wait --task-id without-kafka true")
-    for task in ("first", "through-kafka"):
-        assert there.run("server-1", f"dts logs {task}") == "hello\n"
-    there.run("server-1", "(set -a; . ~/.config/dts/server.env; dts doctor --history)")
+    assert_history_is_whole(there)

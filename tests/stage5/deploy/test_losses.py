@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,7 @@ import pytest
 from common.text.timestamps import to_seconds
 from dts_tools.lab.until import until
 from tests.conftest import OwnServers
-from tests.stage5.deploy.ladder import ADDRESSES, AGENTS, NOTIFY, SERVERS, Site, commands_of, site
+from tests.stage5.deploy.ladder import ADDRESSES, AGENTS, NOTIFY, SERVERS, Site, commands_of, site_in_memory
 from tests.support.journal import Journal
 
 pytestmark = [pytest.mark.long, pytest.mark.timed(waiting=True), pytest.mark.needs("root", "ip", "redis-cli")]
@@ -26,18 +27,25 @@ PROMISED, PROBLEM_AFTER = 60, 30
 DATA = "~/.local/state/dts-server"
 DESK = "agent-1"
 """The admin's commands run on this machine, because it never fails."""
-JOBS = {
+CATCH_UP = {"catchUp": "all", "overlap": "allow"}
+JOBS: dict[str, tuple[dict[str, str] | None, int]] = {
     "minutely": ({"cron": "* * * * *"}, 0),
-    "rollout": ({"every": "15s", "catchUp": "all", "overlap": "allow"}, 2),
+    "rollout": ({"every": "15s", **CATCH_UP}, 2),
     "by-hand": (None, 0),
 }
 """Each is a rollout with a file and a secret: its schedule, and the seconds on each machine."""
 
 
+def unexpected_warnings(run: dict[str, Any]) -> list[Any]:
+    """Runs with CATCH_UP may overlap. After any delay, one still works when the next begins, and rightly warns."""
+    return [warning for warning in run["warnings"] if warning["kind"] != "newer-run"]
+
+
 class Company:
     """A site after step 2, with two agents that are kept busy."""
 
-    def __init__(self, there: Site) -> None:
+    def __init__(self, there: Site, *, catch_up: bool = False) -> None:
+        """Without `catch_up`, the schedule `minutely` has the defaults, which skip a run after a long outage."""
         self.site, self._receiver, self._journal = there, there.offer_receiver(), Journal(there.top)
         self._expected: list[tuple[str, str]] = []
         self._runs_by_hand = 0
@@ -50,7 +58,7 @@ class Company:
                 there.type(machine.replace("agent-1", "agent-2"), replace(typed, command=command))
         there.run("server-1", f"cp {DATA}/keys/ca.pem {DATA}/admin-token ../{DESK}")
         self.log_in("https://dts.internal:8443")
-        self._start_work()
+        self._start_work(CATCH_UP if catch_up else {})
 
     def log_in(self, urls: str) -> None:
         self.site.run(DESK, f"dts login {urls} --ca ca.pem --token-file admin-token")
@@ -68,9 +76,22 @@ class Company:
     def is_primary(self, server: str) -> bool:
         return "master" in self._ask_store(server, "ROLE")
 
-    def remembers_lost_redundancy(self) -> bool:
-        entries = json.loads(self._ask_store("server-1", "HGET problems scan"))["entries"]
-        return any(entry["problem"]["kind"] == "redundancy-lost" for entry in entries)
+    def await_healthy_cluster(self) -> None:
+        self.log_in(",".join(f"https://{ADDRESSES[server]}:8443" for server in SERVERS))
+        # A new replica is a problem until it has caught up, and that time would count in the first failover.
+        until(lambda: self._remembered_problems() <= {"disk-full"}, within=180, every=1, what="all problems to end")
+
+    def accept_resolved_problems(self) -> None:
+        """Expect the messages so far, if each problem has ended. On a slow machine, a reboot outlasts their delay."""
+
+        def all_are_resolved() -> bool:
+            self._expected = self.messages()
+            problems = [about for event, about in self._expected if event == "system.problem"]
+            pairs = product(("system.problem", "system.resolved"), problems)
+            assert sorted(self._expected) == sorted(pairs)
+            return True
+
+        until(all_are_resolved, within=120)
 
     def each_server(self) -> Iterator[str]:
         """Yield each server once: the primary whenever it has not had its turn."""
@@ -94,21 +115,20 @@ class Company:
 
     def await_return(self, server: str) -> None:
         self._await_message("resolved", server, time.monotonic())
-        until(lambda: "Any one machine may fail" in self.site.run(server, "dts server list"), within=60)
+        until(lambda: "Any one machine may fail" in self.site.run(server, "dts server list"), within=120, every=2)
 
     def messages(self) -> list[tuple[str, str]]:
         """Return the type and subject of each message. The disk is that of the real machine, and may be nearly full."""
         bodies = dict(zip(self._receiver.ids, self._receiver.said, strict=False)).values()
-        found = [(body["type"], body["data"].get("problemId", str(body["data"]))) for body in bodies]
+        alarms = [body for body in bodies if body["type"] != "workflow.warning" or unexpected_warnings(body["data"])]
+        found = [(body["type"], body["data"].get("problemId", str(body["data"]))) for body in alarms]
         return [(event, about) for event, about in found if not about.startswith("disk-full")]
 
     def assert_nothing_is_lost(self) -> None:
         self.site.run(DESK, "dts schedule pause rollout && dts schedule pause minutely")
         runs = until(self._ended_runs, within=120, every=2)
         for run in runs:
-            # The schedules allow overlaps, so after an outage a run may end after the next one, and rightly warns.
-            warnings = [warning for warning in run["warnings"] if warning["kind"] != "newer-run"]
-            assert (run["counts"], warnings) == ({"SUCCESS": len(AGENTS)}, []), run
+            assert (run["counts"], unexpected_warnings(run)) == ({"SUCCESS": len(AGENTS)}, []), run
         # The tasks have written this record themselves.
         tasks = [f"{run['workflowId']}.install.{number}" for run in runs for number in range(len(AGENTS))]
         assert sorted(self._journal.starts()) == sorted(tasks)
@@ -131,6 +151,10 @@ class Company:
         # pytest would shorten a list, and the last messages matter most.
         assert self.messages() == self._expected, "\n".join(map(str, self._receiver.said))
 
+    def _remembered_problems(self) -> set[str]:
+        entries = json.loads(self._ask_store("server-1", "HGET problems scan"))["entries"]
+        return {entry["problem"]["kind"] for entry in entries}
+
     def _ask_store(self, server: str, command: str) -> str:
         login = f"REDISCLI_AUTH=$(cat {DATA}/keys/store-password)"
         return self.site.run(server, f"{login} redis-cli --raw -h {ADDRESSES[server]} -p 7379 {command}")
@@ -146,7 +170,7 @@ class Company:
         assert [run for run in runs if not run["finishedAt"]] == []
         return runs
 
-    def _start_work(self) -> None:
+    def _start_work(self, policies: dict[str, str]) -> None:
         folder = self.site.top / DESK / "jobs"
         folder.mkdir()
         (folder / "install.sh").write_text('[ "$KEY" = open-sesame ] && echo "$DTS_AGENT has $KEY"')
@@ -154,7 +178,8 @@ class Company:
             content = self._journal.task(seconds, "sh install.sh || exit")
             step = {"content": content, "secrets": {"KEY": "key"}, "labels": {"role": "web"}}
             workflow = {"tasks": {"install": {**step, "onEach": True, "atOnce": 1}}}
-            job = {"jobId": name, "files": ["install.sh"], "schedule": schedule, "workflow": workflow}
+            when = schedule | policies if schedule else None
+            job = {"jobId": name, "files": ["install.sh"], "schedule": when, "workflow": workflow}
             (folder / f"{name}.json").write_text(json.dumps(job))
         for agent in AGENTS:
             self.site.run(DESK, f"dts agent label {agent} role=web")
@@ -163,10 +188,10 @@ class Company:
 
 
 @pytest.fixture
-def company(own_servers: OwnServers, tmp_path: Path) -> Iterator[Company]:
-    with site(tmp_path) as there:
-        there.offer_archive(own_servers("postgres", "s3").environment)
-        yield Company(there)
+def there(own_servers: OwnServers, tmp_path: Path) -> Iterator[Site]:
+    with site_in_memory(tmp_path) as found:
+        found.offer_archive(own_servers("postgres", "s3").environment)
+        yield found
 
 
 def join_like_server_2(there: Site) -> None:
@@ -176,44 +201,14 @@ def join_like_server_2(there: Site) -> None:
         there.type("server-2" if machine == "server-1" else "server-1", replace(typed, command=command))
 
 
-@pytest.mark.timeout(1800)
-def test_after_ten_commands_any_one_machine_may_fail(company: Company) -> None:
-    there, began = company.site, time.monotonic()
-    assert len(list(commands_of(3))) <= 10
-    there.follow(3)
-    print(f"\nstep 3 took {time.monotonic() - began:.0f} s")
-    company.log_in(",".join(f"https://{ADDRESSES[server]}:8443" for server in SERVERS))
-    # A new replica is a problem until it has caught up, and that time would be added to its time in the first failover.
-    until(lambda: not company.remembers_lost_redundancy(), within=180, every=1)
-
-    for server in company.each_server():
-        with company.losing(server, "link"):
-            there.set_link(server, up=False)
-        there.set_link(server, up=True)
-        company.await_return(server)
-
-    for server in company.each_server():
-        # The first server is the worst one to lose: it has made the keys, and the agents have joined through it.
-        wiped = server == "server-1"
-        with company.losing(server, "power and its disk" if wiped else "power"):
-            there.wipe(server) if wiped else there.power_off(server)
-        there.power_on(server)
-        if wiped:
-            join_like_server_2(there)
-        company.await_return(server)
-
-    company.assert_nothing_is_lost()
-    company.assert_no_other_message()
-
-
-@pytest.mark.timeout(900)
-def test_a_setup_that_stops_half_way_loses_nothing_and_can_go_on(company: Company) -> None:
+def grow_with_power_cuts(company: Company) -> None:
+    """Follow step 3, but let each server fail half-way."""
     there = company.site
     for machine, typed in commands_of(3):
         if "--private-address" in typed.command:
             # The power fails as soon as the data directory is that of a member.
             there.run(machine, f"{typed.command} >interrupted 2>&1 &")
-            there.run(machine, f"until [ -e {DATA}/keys/store-password ]; do sleep 0.02; done")
+            there.run(machine, f"until [ -e {DATA}/keys/store-password ]; do sleep 0.05; done")
             there.power_off(machine)
             there.power_on(machine)
         there.type(machine, typed)
@@ -221,5 +216,64 @@ def test_a_setup_that_stops_half_way_loses_nothing_and_can_go_on(company: Compan
             there.power_off(machine)
             company.roll_out()
             there.power_on(machine)
-    company.roll_out()
+
+
+def lose_link(company: Company, server: str) -> None:
+    with company.losing(server, "link"):
+        company.site.set_link(server, up=False)
+    company.site.set_link(server, up=True)
+    company.await_return(server)
+
+
+def lose_power(company: Company, server: str) -> None:
+    with company.losing(server, "power"):
+        company.site.power_off(server)
+    company.site.power_on(server)
+    company.await_return(server)
+
+
+def lose_disk_of_server_1(company: Company) -> None:
+    """The first server is the worst one to lose: it has made the keys, and the agents have joined through it."""
+    with company.losing("server-1", "power and its disk"):
+        company.site.wipe("server-1")
+    company.site.power_on("server-1")
+    join_like_server_2(company.site)
+    company.await_return("server-1")
+
+
+@pytest.mark.timeout(1800)
+def test_a_cluster_survives_an_interrupted_setup_and_the_loss_of_two_primaries(there: Site) -> None:
+    # On a slow machine, the only server is away for more than a minute during this setup.
+    company = Company(there, catch_up=True)
+    assert len(list(commands_of(3))) <= 10
+    grow_with_power_cuts(company)
+    company.await_healthy_cluster()
+    company.accept_resolved_problems()
+
+    lose_disk_of_server_1(company)
+    # This failover needs the vote of the server that has joined again.
+    lose_link(company, next(filter(company.is_primary, SERVERS)))
+
     company.assert_nothing_is_lost()
+    company.assert_no_other_message()
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(1800)
+def test_after_ten_commands_any_one_machine_may_fail(there: Site) -> None:
+    company = Company(there)
+    began = time.monotonic()
+    there.follow(3)
+    print(f"\nstep 3 took {time.monotonic() - began:.0f} s")
+    company.await_healthy_cluster()
+
+    for server in company.each_server():
+        lose_link(company, server)
+    for server in company.each_server():
+        if server == "server-1":
+            lose_disk_of_server_1(company)
+        else:
+            lose_power(company, server)
+
+    company.assert_nothing_is_lost()
+    company.assert_no_other_message()

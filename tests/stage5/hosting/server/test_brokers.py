@@ -46,6 +46,18 @@ def test_a_server_that_differs_waits_until_it_is_corrected(redis: Redis, zookeep
     start(store, "b", "zk:2181,new:2181/dts/", "new:9092")
 
 
+def test_the_servers_go_back_to_redis_together(redis: Redis) -> None:
+    store = TaskStore(redis)
+    for name in "ab":
+        start(store, name, "zk:2181", "k:9092")
+    assert store.defer([], "b", 7) is Answer.OK
+    with pytest.raises(Unavailable, match=r"same settings: b$"):
+        start(store, "a")
+    start(store, "b")
+    start(store, "a")
+    assert store.defer([], "a", EPOCH_OF_REDIS) is Answer.OK
+
+
 def test_nobody_waits_for_a_server_that_was_forgotten(redis: Redis) -> None:
     store = TaskStore(redis)
     start(store, "gone")
