@@ -41,6 +41,8 @@ def test_schedules_history_and_tokens_move_to_an_external_redis(own_redis: OwnRe
         "dts server resume",
     ):
         there.run("server-1", command)
+    # The warning about the restore lets the installation return before the server is ready.
+    there.await_ready("server-1")
     assert there.run("server-1", "dts logs first") == "hello\n"
     task = there.run("server-1", "dts schedule run nightly 2>/dev/null | cat").strip()
     assert "good night" in there.run("server-1", f"dts logs -f {task}")
