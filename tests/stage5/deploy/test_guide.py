@@ -9,7 +9,7 @@ from tests.stage5.deploy.ladder import DTS, Site, commands_by_machine, site
 from tests.support.doc_pages import ROOT
 from tests.support.doc_shell import DocumentedCommand
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 EXIT_CODES = {"FAILED": 1, "agent-lost": 1, "there is no job": 3}
 """The commands with these words in their documented output fail on purpose."""
