@@ -30,7 +30,7 @@ from stage5_ops.automation.jobs.console.lookup import find_job, id_of, is_editab
 from stage5_ops.automation.jobs.console.operations import JobYear, StoreJobYear, cursor_before, start_of
 from stage5_ops.automation.jobs.console.run_statistics import statistics_of
 from stage5_ops.automation.jobs.console.schedule import schedule_of, still_starting
-from stage5_ops.automation.jobs.console.year import chart_of, months_of
+from stage5_ops.automation.jobs.console.year import months_of
 from stage5_ops.automation.jobs.documents import JobDocument, Started
 from stage5_ops.automation.open_work.console.questions import ask_before_work
 from stage5_ops.base.runs import Run, RunRef
@@ -162,7 +162,6 @@ def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, sta
         year=year,
         year_unknown=year_unknown,
         months=year and months_of(year),
-        chart=year and chart_of(year["days"] or []),
     )
 
 

@@ -1,7 +1,7 @@
-"""Internal. Lays out a job's year for its page: a calendar, a chart of durations, and the note on a slow run."""
+"""Internal. Lays out a job's year for its page: a calendar, and the note on a slow run."""
 
 from calendar import monthrange
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
@@ -14,8 +14,6 @@ from stage5_ops.automation.jobs.console.usual import MARGIN, duration_of, times_
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 
-WIDTH, HEIGHT = 1000, 100
-"""The size of the chart in its own units."""
 RARE = 0.01
 """Days with a smaller share of failures are marked lightly. Otherwise each day of a frequent job would look bad."""
 
@@ -39,16 +37,6 @@ class Day:
 
 
 @dataclass(frozen=True, slots=True)
-class Chart:
-    """The mean duration of each day as the points of an SVG line, and the days at its ends and at its top."""
-
-    points: str
-    first: JobDay
-    last: JobDay
-    longest: JobDay
-
-
-@dataclass(frozen=True, slots=True)
 class Slowness:
     """A run took `factor` times the `usual` seconds."""
 
@@ -65,21 +53,6 @@ def months_of(year: JobYear) -> list[list[Day]]:
     last = last.replace(day=monthrange(last.year, last.month)[1])
     days = map(date.fromordinal, range(first.toordinal(), last.toordinal() + 1))
     return [[Day(day, runs.get(day)) for day in month] for _, month in groupby(days, lambda day: day.month)]
-
-
-def chart_of(days: Sequence[JobDay]) -> Chart | None:
-    """Return the chart, or None if fewer than two days had a successful run."""
-    timed = [entry for entry in days if entry["meanSeconds"] is not None]
-    if len(timed) < 2:
-        return None
-    numbers = [date.fromisoformat(entry["day"]).toordinal() for entry in timed]
-    longest = max(timed, key=lambda one: one["meanSeconds"] or 0)
-    across, up = WIDTH / (numbers[-1] - numbers[0]), HEIGHT / (longest["meanSeconds"] or 1)
-    points = " ".join(
-        f"{(number - numbers[0]) * across:.1f},{HEIGHT - (entry['meanSeconds'] or 0) * up:.1f}"
-        for number, entry in zip(numbers, timed, strict=True)
-    )
-    return Chart(points, timed[0], timed[-1], longest)
 
 
 def slowness(visit: PageRequest, document: Mapping[str, Any]) -> Slowness | None:
