@@ -29,6 +29,8 @@ SLOW = phrase("page.slow", "the server has not answered yet")
 """Why a call has no answer, if nothing is known to have failed."""
 THREADS, KEPT = 32, 200
 """The most calls at the same time, and how many answers to keep."""
+MAX_AGE = 3600.0
+"""For how many seconds an old answer may replace a missing one. After that, it would mislead more than it helps."""
 FRESH: Mapping[str, float] = {name: operation.fresh for name, operation in all_operations().items()}
 """For how many seconds an answer serves all visitors."""
 
@@ -57,8 +59,8 @@ class CachingService(ServiceProxy):
     """A TaskService for pages. Thread-safe.
 
     All calls of a request share one time limit. A read without an answer returns the previous one, and `stale` says so.
-    Raises Unavailable if there is none, and Unanswered if any call of the request may have made a change. Outside a
-    request, as in an open stream, it calls the service directly.
+    Raises Unavailable if there is no recent one, and Unanswered if any call of the request may have made a change.
+    Outside a request, as in an open stream, it calls the service directly.
     """
 
     def __init__(self, service: TaskService, clock: Clock) -> None:
@@ -96,7 +98,7 @@ class CachingService(ServiceProxy):
             self._trouble = self._trouble or SLOW
         except Unavailable as error:
             self._trouble = str(error)
-        if question.at is None:
+        if question.at is None or self._clock.time() - question.at > MAX_AGE:
             if g.get("changed"):
                 raise Unanswered(self._trouble)
             raise Unavailable(self._trouble)

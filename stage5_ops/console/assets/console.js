@@ -57,7 +57,6 @@ const arrived = Date.now() - performance.now() + (performance.getEntriesByType("
 const ahead = arrived - 1000 * (document.getElementById("main").dataset.at || arrived / 1000);
 const passed = (time) => (Date.now() - ahead - Date.parse(time.dateTime)) / 1000;
 const formats = {
-  clock: (time) => wallClock(time.dateTime).slice(11),
   dated: (time) => wallClock(time.dateTime).replace(/:00$/, ""),
   hour: (time) => wallClock(time.dateTime).slice(11, 16),
   lasts: (time) => span(Math.max(0, passed(time))),
@@ -105,13 +104,16 @@ const show = (page) => {
   document.dispatchEvent(new Event("fresh"));
 };
 
-// While there is no new page, show since when this one is old.
+// While there is no new page, show the age of this one.
 let answered = new Date();
 const away = document.getElementById("away");
 const setAway = (isAway) => {
   if (isAway === !away.hidden) return;
   away.hidden = !isAway;
-  away.querySelector("time").textContent = wallClock(answered).slice(11);
+  const age = away.querySelector("time");
+  age.dateTime = new Date(answered - ahead).toISOString();
+  age.className = "lasts";
+  age.textContent = formats.lasts(age);
   if (isAway) document.getElementById("main").classList.add("stale");
 };
 

@@ -59,7 +59,6 @@ from stage5_ops.console.formats import (
     format_output,
     format_relative_time,
     format_run_ids,
-    format_time_of_day,
     format_weekday,
     quote_code,
 )
@@ -219,7 +218,6 @@ def _templates() -> Environment:
         lstrip_blocks=True,
     )
     pages.filters |= {
-        "clock": format_time_of_day,
         "cron_words": cron_words,
         "date_time": format_date_time,
         "exact": escape_form_value,

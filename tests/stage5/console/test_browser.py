@@ -151,7 +151,7 @@ def test_an_outage_and_its_end_are_shown(page: Page, backend: ConsoleBackend) ->
     page.shows("#pulse", "live")
     backend.service.away = "no task-manager answers"
     page.shows("#pulse", "no answer")
-    page.shows("#alarms", "do not answer. Showing data from")
+    page.shows("#alarms", "do not answer. Age of the data shown:")
     backend.service.away = ""
     page.shows("#pulse", "live")
     assert page.text("#alarms") == ""
