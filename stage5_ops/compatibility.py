@@ -5,7 +5,10 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
+
+from markupsafe import Markup
 
 from common.clock import Clock
 from common.domain.errors import DtsError
@@ -190,3 +193,11 @@ def update_streak(row: FailureStreak, status: Status, notify: Notify) -> tuple[F
         events = ("recovered", "succeeded") if row.reported else ("succeeded",)
         return FailureStreak(), next((event for event in events if event in notify.on), "")
     return row, ""
+
+
+def format_time_of_day(then: float) -> Markup:
+    """Format a time in seconds since 1970 as a time of day."""
+    utc = datetime.fromtimestamp(then, UTC)
+    return Markup('<time class="clock" datetime="{}">{} UTC</time>').format(
+        utc.isoformat(timespec="milliseconds"), f"{utc:%H:%M:%S}"
+    )

@@ -101,14 +101,6 @@ def format_weekday(timestamp: str, words: Catalogue) -> str:
     return words("weekday." + DAYS[datetime.fromisoformat(timestamp).isoweekday() % 7])
 
 
-def format_time_of_day(then: float) -> Markup:
-    """Format a time in seconds since 1970 as a time of day. The script shows it in the user's time zone."""
-    utc = datetime.fromtimestamp(then, UTC)
-    return Markup('<time class="clock" datetime="{}">{} UTC</time>').format(
-        utc.isoformat(timespec="milliseconds"), f"{utc:%H:%M:%S}"
-    )
-
-
 def format_run_ids(text: str) -> Markup:
     """Return a text as HTML, with the name and time of each scheduled run in place of its id. Internal."""
     text = str(show_invisible(text))

@@ -6,6 +6,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from common.domain.result import Reason
 from common.features.queries.answers import TaskDocument
 from common.text.error_line import error_line
 from common.text.timestamps import seconds_between, to_seconds_or_none
@@ -82,6 +83,11 @@ def detail(task: TaskDocument, quoted: str = "") -> str:
     if task.get("http") and task["status"] == "FAILED":
         repeated.append(quoted if task.get("workflowId") else task_error_line(task))
     return "" if error in repeated else error
+
+
+def has_vague_reason(task: Mapping[str, Any]) -> bool:
+    """Return whether a task's error line says more than its reason. After a timeout, it is only the last output."""
+    return task.get("reason") in (Reason.EXIT_CODE, Reason.SPAWN_ERROR)
 
 
 def task_error_line(task: Mapping[str, Any]) -> str:

@@ -24,7 +24,7 @@ from stage5_ops.base.problems import AGENT_KINDS
 from stage5_ops.console.alarms import is_stopping
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
-from stage5_ops.console.task_summary import reason, task_error_line
+from stage5_ops.console.task_summary import reason
 
 SHOWN, FAILURES = 50, 10
 """How many of its tasks and failures an agent's page shows."""
@@ -71,7 +71,6 @@ def show_agent(visit: PageRequest) -> Response:
         busy_loans=[loan for loan in loans if loan["agent"] == name and loan.get("tasks")],
         failures=failures,
         reason=reason,
-        task_error_line=task_error_line,
     )
 
 

@@ -46,6 +46,7 @@ from stage5_ops.console import assets
 from stage5_ops.console.alarms import Alarm, is_lost, late
 from stage5_ops.console.caching_service import CachingService, reset_deadline, stale
 from stage5_ops.console.catalogue import LANGUAGES
+from stage5_ops.console.columns import column_of
 from stage5_ops.console.cron_words import cron_words
 from stage5_ops.console.formats import (
     escape_form_value,
@@ -62,6 +63,7 @@ from stage5_ops.console.formats import (
     format_weekday,
     quote_code,
 )
+from stage5_ops.console.links import with_links
 from stage5_ops.console.live import LOOK, SINCE, follow
 from stage5_ops.console.manual_hints import spell_hints
 from stage5_ops.console.menu import Menu
@@ -81,7 +83,7 @@ from stage5_ops.console.security import (
 )
 from stage5_ops.console.sessions import LINK_PATH, Signer, new_session
 from stage5_ops.console.setting_rows import setting_row
-from stage5_ops.console.task_summary import reason
+from stage5_ops.console.task_summary import has_vague_reason, reason, task_error_line
 from stage5_ops.console.translation import translated, translated_error
 from stage5_ops.system.confinement import console as projects
 from stage5_ops.system.pages import (
@@ -237,6 +239,8 @@ def _templates() -> Environment:
         "with_code": format_code,
     }
     pages.filters |= {
+        "column": column_of,
+        "with_links": with_links,
         "text_of": format_json,
         "readable": readable,
         "shorten_value": shorten_value,
@@ -256,6 +260,7 @@ def _templates() -> Environment:
         "duration_in": duration_in,
     }
     pages.globals |= {"setting_row": setting_row, "command_of": command_of, "reason": reason}
+    pages.globals |= {"has_vague_reason": has_vague_reason, "task_error_line": task_error_line}
     pages.globals |= {"layout_graph": layout_graph, "graph_box": (WIDTH, HEIGHT)}
     for module in plugin_modules("pages"):
         pages.globals |= getattr(module, "TEMPLATE_GLOBALS", {})

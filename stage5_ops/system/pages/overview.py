@@ -18,7 +18,6 @@ from stage5_ops.automation.open_work.console.operations import FailedJob, OpenCa
 from stage5_ops.automation.repairs.pages import recent_repairs
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
-from stage5_ops.console.task_summary import task_error_line
 from stage5_ops.history.runs.causes import by_cause, cause_key
 from stage5_ops.history.runs.day import ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
@@ -100,7 +99,6 @@ def overview(visit: PageRequest) -> Response:
         page=int(page),
         page_size=ROWS,
         scale=_Scale(visit.context.clock.time()),
-        task_error_line=task_error_line,
     )
     if approvals["total"]:
         # Who may decide depends on the user, not only on the role.

@@ -32,7 +32,6 @@ from stage5_ops.automation.jobs.console.last_success import since_last_success
 from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
-from stage5_ops.console.task_summary import task_error_line
 from stage5_ops.history.runs.cause import FailureCause, find_cause
 from stage5_ops.system.confinement.console import is_left_behind
 from stage5_ops.system.pages.charts import step_bar
@@ -88,7 +87,6 @@ def _page(
         run=document,
         summary=run,
         unread=unread,
-        task_error_line=task_error_line,
         left_behind=is_left_behind(visit, run, document.get("project", DEFAULT_PROJECT)),
         decisions=_decisions(visit, document, task),
         requests_inside=_requests_inside(visit, document),

@@ -44,19 +44,28 @@ class Row:
     """The id of a task's workflow."""
     failed_task: str = ""
     """The id of one of a workflow's tasks that have failed."""
+    agents: Sequence[str] = ()
 
     @classmethod
     def of_task(cls, task: Task) -> Self:
         document = task_document(task)
-        return cls(Run.of(document), document, document, step_of=task.workflow)
+        return cls(
+            Run.of(document), document, document, step_of=task.workflow, agents=[task.agent] if task.agent else []
+        )
 
     @classmethod
     def of_workflow(cls, summary: WorkflowDocument) -> Self:
-        return cls(Run.of(summary), summary, failed_task=summary.get("failedTask") or "")
+        return cls(
+            Run.of(summary), summary, failed_task=summary.get("failedTask") or "", agents=summary.get("agents", [])
+        )
 
     @property
     def ref(self) -> RunRef:
         return self.run.ref
+
+    @property
+    def machines(self) -> str:
+        return ", ".join(self.agents[:3]) + (", …" if self.agents[3:] else "")
 
     @property
     def step(self) -> str:

@@ -30,7 +30,7 @@ from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
-from stage5_ops.console.task_summary import reason, task_error_line
+from stage5_ops.console.task_summary import reason
 from stage5_ops.console.zones import named_zone, with_zone
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
@@ -117,7 +117,6 @@ def list_tasks(visit: PageRequest) -> Response:
         ),
         ranges=RANGES,
         reason=reason,
-        task_error_line=task_error_line,
         query=_query(asked),
         following=f"{path}?{_query(asked, cursor=cursor, trail=' '.join([*trail, here][-WAY_BACK:]))}"
         if cursor

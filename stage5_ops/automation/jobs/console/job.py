@@ -19,6 +19,7 @@ from common.features.queries.documents import task_document
 from common.features.schedules.schedule import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, list_warnings
 from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.steps import failure_path
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds_or_zero
 from stage4_api.api.problems import BAD_QUERY, NOT_FOUND, REFUSED, Problem
@@ -35,7 +36,6 @@ from stage5_ops.automation.jobs.documents import JobDocument, Started
 from stage5_ops.automation.open_work.console.questions import ask_before_work
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest
-from stage5_ops.console.task_summary import task_error_line
 
 RUNS, CALLS = 200, 5
 """How many runs are evaluated, and with how many calls tasks of one name are looked for."""
@@ -216,12 +216,25 @@ def _show_tasks(visit: PageRequest, name: str) -> Response:
     return _page(visit, found[:RUNS], name=name, by_name=True, listed=found[:LISTED])
 
 
+def _failed_task(visit: PageRequest, run: RunRef) -> TaskDocument | None:
+    """Return the task that has made a run fail; None if it can't be read."""
+    service = visit.context.service
+    with suppress(DtsError):
+        task_id = run.id
+        if run.kind == "workflow":
+            workflow = service.workflow_steps(run.id)
+            path = failure_path(workflow["steps"], service.workflow_steps) if workflow else []
+            if not path:
+                return None
+            task_id = path[-1]["taskId"]
+        if task := service.get(task_id):
+            return task_document(task)
+    return None
+
+
 def _page(visit: PageRequest, runs: Sequence[Run], status: int = 200, **values: Any) -> Response:
     failure = next((run for run in runs if run.status is Status.FAILED), None)
     live = request.method == "GET"
-    task = None
-    with suppress(Unavailable):
-        task = visit.context.service.get(failure.ref.id) if live and failure and failure.ref.kind == "task" else None
     return visit.page(
         "job.html",
         status,
@@ -230,7 +243,7 @@ def _page(visit: PageRequest, runs: Sequence[Run], status: int = 200, **values: 
         more=len(runs) >= RUNS,
         figures=statistics_of(runs),
         failure=failure,
-        last_words=task_error_line(task_document(task)) if task else "",
+        failed_task=_failed_task(visit, failure.ref) if live and failure else None,
         marks=MARKS,
         days=RELATIVE_DAYS,
         **values,

@@ -44,6 +44,14 @@ def job_title(visit: PageRequest, job_id: str) -> str:
     return _titles(visit).get(job_id, job_id)
 
 
+def job_description(visit: PageRequest, job_id: str) -> str:
+    """Return the current description of a job; '' if the job is deleted, or can't be read."""
+    with suppress(DtsError):
+        if job := jobs_of(visit).job(job_id):
+            return job.get("description") or ""
+    return ""
+
+
 def jobs_titled(visit: PageRequest, text: str) -> list[str]:
     """Return the ids of the jobs with this title or, without any, with a title that contains the text."""
     if not text:

@@ -8,7 +8,7 @@ from stage5_ops.automation.jobs.console.calls import as_request, conversion_of
 from stage5_ops.automation.jobs.console.definition import show_definition
 from stage5_ops.automation.jobs.console.job import run_job, show_job
 from stage5_ops.automation.jobs.console.job_list import list_jobs
-from stage5_ops.automation.jobs.console.lookup import child_job, job_title, open_run
+from stage5_ops.automation.jobs.console.lookup import child_job, job_description, job_title, open_run
 from stage5_ops.automation.jobs.console.revisions import commits_of, retry_notes
 from stage5_ops.automation.jobs.console.step_grid import step_grid
 from stage5_ops.automation.jobs.console.year import slowness
@@ -23,6 +23,7 @@ TEMPLATE_GLOBALS = {
     "is_paused": is_paused,
     "as_request": as_request,
     "conversion_of": conversion_of,
+    "job_description": job_description,
     "job_title": job_title,
     "placements_of": placements_of,
     "slowness": slowness,
