@@ -26,6 +26,8 @@ class StepDocument(TypedDict, total=False):
     """The name of a task that this task needs, and that has not ended."""
     approval: str
     warnings: list[dict[str, str]]
+    displayName: NotRequired[str]
+    """The `name` in the definition of the step, if it has one."""
     title: NotRequired[str]
     """The task's machine, or the beginning of its item."""
     progress: Mapping[str, object]

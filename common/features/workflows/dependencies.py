@@ -45,6 +45,8 @@ class WorkflowTaskState:
     warnings: Warnings = ()
     title: str = ""
     """Its machine or item, if its step has `onEach` or `forEach`."""
+    display_name: str = field(default="", kw_only=True)
+    """The `name` that its step was given."""
     held: bool = False
     """Whether it waits only for a slot of the `atOnce` of its step."""
     behind: str = field(default="", kw_only=True)

@@ -292,6 +292,7 @@ def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> Ste
         "waitsFor": task.waits_for or None,
         "warnings": warning_documents(task.warnings),
         **({"approval": task.approval} if task.approval else {}),
+        **({"displayName": task.display_name} if task.display_name else {}),
         **({"title": title} if title else {}),
         **({"silent": True} if title and task.silent else {}),
         **({"failureAllowed": True} if task.failure_allowed else {}),

@@ -24,6 +24,15 @@ def step_name(name: str) -> str:
     return name.partition(".")[0]
 
 
+def display_name(key: str, name: str) -> str:
+    """Return the `name` of the task with this key in its workflow; '' if that is only a default."""
+    step = step_name(key)
+    # The client names a call after its module and function, and its step after the function.
+    _, _, function = name.partition(":")
+    is_function = function and step.startswith(function.rpartition(".")[2].lstrip("_")[:30])
+    return "" if is_function or name in (step, "task") else name
+
+
 def label(task: StepDocument) -> str:
     """Return what people call a task: `install (web1)` if it has a machine or an item, and otherwise its name."""
     return f"{step_name(task['name'])} ({task['title']})" if task.get("title") else str(task["name"])
@@ -167,7 +176,7 @@ def _fan_out(own: StepDocument | None, members: Sequence[StepDocument]) -> StepD
     status, failed = first["status"], [task for task in group if state_of(task) == "failed"]
     if left:
         status = Status.PENDING if set(counts) == {"waiting"} else Status.RUNNING
-    copied = ("taskId", "when", "skipped", "waitsFor", "approval", "behind")
+    copied = ("taskId", "when", "skipped", "waitsFor", "approval", "behind", "displayName")
     rate = next(filter(None, (task.get("waitsForRate") for task in left)), "")
     return {
         **cast(StepDocument, {name: first.get(name) for name in copied if name in first}),

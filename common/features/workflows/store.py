@@ -41,6 +41,7 @@ from common.features.workflows.function_names import workflow_name
 from common.features.workflows.left_out import agent_of, joined_agents, left_out_warnings, returning_agents
 from common.features.workflows.plans import step_fields
 from common.features.workflows.rollouts import NOT_REACHED, OTHER_SKIPS
+from common.features.workflows.steps import display_name
 from common.features.workflows.unused_rollbacks import unused_rollbacks
 from common.features.workflows.workflow import Workflow
 from common.store.base import decode_answers
@@ -56,7 +57,7 @@ from dts_client.status import Submitted
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
-    *("errorIds", "behind", "parkedIn", *PROGRESS_FIELDS),
+    *("errorIds", "behind", "parkedIn", "name", *PROGRESS_FIELDS),
 )
 """The fields of its tasks that a workflow shows."""
 ALL_FIELDS = 256 * 1_048_576
@@ -443,6 +444,7 @@ def _task_state(
         state,
         task_warnings(known),
         title=known["title"],
+        display_name=display_name(name, known["name"]),
         child=known["child"],
         progress=stored_progress(known),
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",

@@ -25,12 +25,13 @@ def find_cause(
     steps: Sequence[StepDocument],
     read_child: Callable[[str], WorkflowDocument | None],
     read_task: Callable[[str], Task | None],
+    label_of: Callable[[StepDocument], str] = label,
 ) -> FailureCause | None:
     """Return the cause of the first failure among these steps, or None if none has failed."""
     if not (path := failure_path(steps, read_child)):
         return None
     task_id, error = path[-1]["taskId"], path[-1]["error"] or ""
-    return FailureCause(task_id, " / ".join(map(label, path)), error, failure_line(read_task(task_id)))
+    return FailureCause(task_id, " / ".join(map(label_of, path)), error, failure_line(read_task(task_id)))
 
 
 def failure_line(task: Task | None) -> str:

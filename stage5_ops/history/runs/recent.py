@@ -22,6 +22,7 @@ from common.text.error_line import error_line
 from common.text.name_patterns import matches
 from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.base.step_names import step_title
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.base.work import Work
@@ -223,11 +224,12 @@ def failures(
         if in_workflow and owner.kind == "name":
             name = (workflow and workflow.name) or run.id
         first = failed[-1]
-        steps = [name_of(first.task_id, run.id), *([name_of(task.task_id, task.workflow)] if first.cause else [])]
+        steps = [step_name(name_of(first.task_id, run.id))] if first.cause else []
+        steps.append(step_title(name_of(task.task_id, task.workflow), task.spec.name))
         yield Failure(
             taskId=first.task_id,
             title=f"{name} #{number}" if number else name,
-            step=" / ".join(map(step_name, steps)) if in_workflow else "",
+            step=" / ".join(steps) if in_workflow else "",
             agent=first.agent,
             others=len(failed) - 1,
             runs=len({member.run for member in group}),

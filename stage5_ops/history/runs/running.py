@@ -86,6 +86,7 @@ def _rows(store: TaskStore, groups: Sequence[Sequence[Sequence[RecentTask]]]) ->
             steps = store.members(stored.only_steps())
             run = Run.of(workflow_document(stored, steps, whole=False))
         running_steps = {step_name(name_of(member.task_id, ref.id)) for member in runs[0] if steps}
+        titles = {step_name(step.name): step.display_name for step in steps}
         yield RunningRow(
             owner=run.title if owner.kind == "name" else owner.id,
             kind=owner.kind,
@@ -95,7 +96,7 @@ def _rows(store: TaskStore, groups: Sequence[Sequence[Sequence[RecentTask]]]) ->
             since=_working_since(run, now),
             others=len(runs) - 1,
             agents=sorted({member.agent for member in members if member.agent}),
-            steps=sorted(running_steps),
+            steps=[titles.get(key) or key for key in sorted(running_steps)],
             endedSteps=sum(step.status.final for step in steps),
             totalSteps=len(steps),
             progress=task.progress.document() if task.progress and len(members) == 1 else None,

@@ -1,7 +1,7 @@
 """Reads how each step has ended in several runs, for the grid on the page of their job. Internal."""
 
 from collections.abc import Hashable, Sequence
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from common.domain.status import Status
 from common.features.stage5.manual_waits import seconds_worked
@@ -23,6 +23,7 @@ class StepResult(TypedDict):
 
     state: str
     seconds: float | None
+    displayName: NotRequired[str]
 
 
 StepResults = dict[str, dict[str, StepResult]]
@@ -76,7 +77,10 @@ def _result(step: StepDocument, run: StoredWorkflow) -> StepResult:
     elif state == Status.PENDING and step["startedAt"] and not step["error"]:
         # A step with `forEach` is stored as PENDING while its items run.
         state = str(Status.RUNNING)
+    result = StepResult(state=state, seconds=seconds_worked(run.manual_waits, step["startedAt"], step["finishedAt"]))
+    if "displayName" in step:
+        result["displayName"] = step["displayName"]
     if run.is_rerun and (job := run.job) and job.rerun_of and step["name"] in job.rerun_of["reused"]:
         # Copying a result says nothing about how long the step takes.
-        return {"state": state, "seconds": None}
-    return {"state": state, "seconds": seconds_worked(run.manual_waits, step["startedAt"], step["finishedAt"])}
+        result["seconds"] = None
+    return result

@@ -42,6 +42,7 @@ from stage5_ops.automation.jobs.console.lookup import job_title
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.automation.late_runs.overview import NAMED
 from stage5_ops.base.runs import Run, RunRef, shown_state
+from stage5_ops.base.step_names import step_label, step_title
 from stage5_ops.console import assets
 from stage5_ops.console.alarms import Alarm, is_lost, late
 from stage5_ops.console.caching_service import CachingService, reset_deadline, stale
@@ -261,6 +262,7 @@ def _templates() -> Environment:
     }
     pages.globals |= {"setting_row": setting_row, "command_of": command_of, "reason": reason}
     pages.globals |= {"has_vague_reason": has_vague_reason, "task_error_line": task_error_line}
+    pages.globals |= {"step_label": step_label, "step_title": step_title}
     pages.globals |= {"layout_graph": layout_graph, "graph_box": (WIDTH, HEIGHT)}
     for module in plugin_modules("pages"):
         pages.globals |= getattr(module, "TEMPLATE_GLOBALS", {})

@@ -4,14 +4,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from graphlib import TopologicalSorter
 
+from rich.cells import cell_len, set_cell_size
+
 from common.features.workflows.answers import StepDocument
+from stage5_ops.base.step_names import step_label
 
 WIDTH, HEIGHT, GAP, ROW = 150, 34, 60, 46
 """The size of a box, and the distances between columns and rows."""
 MOST = 200
 """Tasks in a picture; of a larger workflow only the table is shown."""
 LONGEST = 17
-"""Letters of a name that fit into a box."""
+"""Letters of a name that fit into a box. A Chinese character counts as two."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,10 +27,10 @@ class Node:
 
     @property
     def label(self) -> str:
-        name = str(self.task["name"])
+        name = step_label(self.task)
         count = f" ({sum(self.task['counts'].values()):,})" if "counts" in self.task else ""
         room = LONGEST - len(count)
-        return (name if len(name) <= room else f"{name[: room - 1]}…") + count
+        return (name if cell_len(name) <= room else f"{set_cell_size(name, room - 1).rstrip()}…") + count
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import state_of
 from common.service.tasks import TaskService
+from stage5_ops.base.step_names import step_label
 from stage5_ops.history.runs.operations import StoreRuns
 
 MOST_GRIDS = 3
@@ -25,9 +26,9 @@ class Grid:
     """See ChildSteps."""
 
     @property
-    def columns(self) -> list[str]:
-        """Child runs of different revisions can have different steps."""
-        return list(dict.fromkeys(name for row in self.cells.values() for name in row))
+    def columns(self) -> dict[str, str]:
+        """The headings by the keys of the steps. Child runs of different revisions can have different steps."""
+        return {key: step_label(cell) for row in self.cells.values() for key, cell in row.items()}
 
     @property
     def rows(self) -> list[StepDocument]:

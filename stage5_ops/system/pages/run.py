@@ -17,7 +17,6 @@ from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.steps import (
     PREVIEW,
     first_failure,
-    label,
     listed_tasks,
     state_of,
     step_name,
@@ -31,6 +30,7 @@ from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.last_success import since_last_success
 from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.base.runs import Run
+from stage5_ops.base.step_names import step_label
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.history.runs.cause import FailureCause, find_cause
 from stage5_ops.system.confinement.console import is_left_behind
@@ -111,8 +111,8 @@ def _step_list(visit: PageRequest, workflow: WorkflowDocument, task: TaskDocumen
         "cell": _chosen_cell(grids[opened].cells.get(name, {}), chosen) if opened in grids else None,
         "failure": _cause(visit, steps),
         "step_rows": [(step, () if step["name"] in grids else _members(step, opened)) for step in steps],
-        "tasks": [{**entry, "name": label(entry)} for entry in listed],
-        "label": label,
+        "tasks": [{**entry, "name": step_label(entry)} for entry in listed],
+        "step_titles": {step["name"]: step_label(step) for step in steps},
         "bar_of": partial(step_bar, workflow=workflow, now=visit.context.clock.time()),
         "picture": layout_graph(steps),
         "box": (WIDTH, HEIGHT),
@@ -141,10 +141,10 @@ def _chosen_cell(cells: Mapping[str, StepDocument], row: StepDocument) -> StepDo
 def _cause(visit: PageRequest, steps: Sequence[StepDocument]) -> FailureCause | None:
     service = visit.context.service
     try:
-        return find_cause(steps, service.workflow_steps, service.get)
+        return find_cause(steps, service.workflow_steps, service.get, step_label)
     except (Unavailable, CorruptTask):
         # The headline still names the step.
-        return find_cause(steps, lambda _: None, lambda _: None)
+        return find_cause(steps, lambda _: None, lambda _: None, step_label)
 
 
 def _members(step: StepDocument, opened: str) -> Sequence[StepDocument]:

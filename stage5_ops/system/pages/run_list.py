@@ -19,9 +19,11 @@ from common.features.queries.documents import task_document
 from common.features.queries.search import entry_of
 from common.features.stage5.run_warnings import ALLOWED_FAILURE
 from common.features.workflows.answers import WorkflowDocument
+from common.features.workflows.steps import display_name
 from common.service.tasks import TaskService
 from common.text.timestamps import to_seconds
 from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.base.step_names import step_label
 from stage5_ops.history.runs.operations import StoreRuns
 
 ROUNDS = 6
@@ -70,7 +72,10 @@ class Row:
     @property
     def step(self) -> str:
         """The name of a step whose title is that of its run, like `release #42`; otherwise ''."""
-        return name_of(self.ref.id, self.step_of) if self.step_of and self.run.number else ""
+        if not (self.step_of and self.run.number):
+            return ""
+        key = name_of(self.ref.id, self.step_of)
+        return step_label({"name": key, "displayName": display_name(key, str(self.document["name"]))})
 
 
 class RunList:

@@ -69,7 +69,7 @@ _WORKFLOW = (
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
     "approval", "warnings", "title", "held", "behind", "silent", "failureAllowed", "value", "counts", "page", "pages",
-    "progress",
+    "progress", "displayName",
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",

@@ -1,12 +1,14 @@
 """An answer that is slow or lost is never reported as a failure."""
 
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import Future
 from typing import Any
 
 import pytest
 
+from common.clock import SystemClock
 from common.domain.errors import Unanswered, Unavailable
 from common.features.workflows.workflow import Workflow
 from common.service.tasks import TaskService
@@ -132,3 +134,21 @@ def test_the_banner_calls_a_slow_answer_slow(browser: Browser, network: Network)
     shown = banner(browser.get("/runs").text)
     assert shown.startswith("The server is slow to answer.")
     assert "task" not in shown
+
+
+def test_old_data_has_its_age_and_very_old_data_is_dropped(
+    browser: Browser, backend: ConsoleBackend, network: Network, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backend.submit("from-earlier")
+    now = time.time()
+    monkeypatch.setattr(SystemClock, "time", lambda _: now)
+    browser.get("/runs")
+    network.slow = "find"
+    now += 600
+    page = browser.get("/runs")
+    assert "Age of the data shown: 10 min." in " ".join(banner(page.text).split())
+    assert "from-earlier" in page.text
+    now += 3600
+    page = browser.get("/runs")
+    assert "It opens by itself" in page.text
+    assert "from-earlier" not in page.text

@@ -20,6 +20,7 @@ from stage5_ops.automation.jobs.documents import JobParameters
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.follower_days import day_mistakes
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.base.step_names import step_title
 from stage5_ops.console.page_request import PageRequest
 
 
@@ -43,7 +44,9 @@ def preview_job(visit: PageRequest, draft: Draft) -> Preview:
     document = job.document()
     form = RunForm(filled_fields(JobParameters(params=document.get("params", {}), allowedAgents=agents), {}))
     tasks = job.workflow.tasks if job.workflow else {}
-    steps = [{"name": name, "needs": task.needs} for name, task in tasks.items()]
+    steps = [
+        {"name": name, "displayName": step_title(name, task.name), "needs": task.needs} for name, task in tasks.items()
+    ]
     warnings = warnings_of(visit, draft, job)
     if not draft.job_id and visit.context.service.schedule(job_id):
         warnings.append(Finding(visit.words("editor.schedule-exists", id=job_id), draft.line("jobId"), is_warning=True))

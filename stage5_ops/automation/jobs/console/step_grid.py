@@ -23,6 +23,11 @@ class StepRow:
     usual: float | None
 
     @property
+    def title(self) -> str:
+        newest = next(cell for cell in reversed(self.cells) if cell)
+        return newest.get("displayName", self.name)
+
+    @property
     def has_failed(self) -> bool:
         return any(cell and cell["state"] == Status.FAILED for cell in self.cells)
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from common.domain.result import Reason
 from common.domain.task import Task
@@ -25,6 +25,8 @@ class FailedJob(JobWork):
     """The open work of a job, and why the last of the listed work has failed."""
 
     cause: Cause
+    taskName: NotRequired[str]
+    """The `name` of the task that has failed."""
 
 
 class OpenCauses(TypedDict):
@@ -55,6 +57,7 @@ class StoreWorkPages(Operations):
             # After its retention, somebody else may have reused the id.
             if not isinstance(task, Task) or task.created_at > _last_failure(job)["failedAt"] or not task.result:
                 continue
+            job["taskName"] = task.spec.name
             job["cause"]["agent"] = task.agent
             job["cause"]["result"] = error_line(task.result.output)
             if task.result.reason is Reason.SPAWN_ERROR and not for_runner:
