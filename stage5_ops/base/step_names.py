@@ -1,12 +1,22 @@
 """What pages call a step: its `name`, or else its key. Addresses and commands always have the key. Internal."""
 
+from common.domain.ids import name_of
+from common.features.queries.answers import TaskDocument
 from common.features.workflows.answers import StepDocument
 from common.features.workflows.steps import display_name, label, step_name
 
 
-def step_title(key: str, name: str) -> str:
-    """Return the title of a task's step, from the task's key in its workflow and its `name`."""
-    return display_name(key, name) or step_name(key)
+def step_title(task: TaskDocument) -> str:
+    """Return the title of the step that a task belongs to."""
+    step = as_step(task)
+    return step["displayName"] or step_name(step["name"])
+
+
+def as_step(task: TaskDocument) -> StepDocument:
+    """Return the names that a task has in its workflow."""
+    key = name_of(task["taskId"], task.get("workflow") or "")
+    job = task["job"]
+    return {"name": key, "displayName": display_name(key, task["name"], job["jobId"] if job else "")}
 
 
 def step_label(task: StepDocument) -> str:

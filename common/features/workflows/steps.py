@@ -24,13 +24,13 @@ def step_name(name: str) -> str:
     return name.partition(".")[0]
 
 
-def display_name(key: str, name: str) -> str:
-    """Return the `name` of the task with this key in its workflow; '' if that is only a default."""
+def display_name(key: str, name: str, job_id: str = "") -> str:
+    """Return the `name` of the task with this key in its workflow; '' if that is only a default, like its job's id."""
     step = step_name(key)
     # The client names a call after its module and function, and its step after the function.
     _, _, function = name.partition(":")
     is_function = function and step.startswith(function.rpartition(".")[2].lstrip("_")[:30])
-    return "" if is_function or name in (step, "task") else name
+    return "" if is_function or name in (step, job_id, "task") else name
 
 
 def label(task: StepDocument) -> str:

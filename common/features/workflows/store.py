@@ -57,7 +57,7 @@ from dts_client.status import Submitted
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
-    *("errorIds", "behind", "parkedIn", "name", *PROGRESS_FIELDS),
+    *("errorIds", "behind", "parkedIn", "name", "job", *PROGRESS_FIELDS),
 )
 """The fields of its tasks that a workflow shows."""
 ALL_FIELDS = 256 * 1_048_576
@@ -444,7 +444,7 @@ def _task_state(
         state,
         task_warnings(known),
         title=known["title"],
-        display_name=display_name(name, known["name"]),
+        display_name=display_name(name, known["name"], known["job"]),
         child=known["child"],
         progress=stored_progress(known),
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",

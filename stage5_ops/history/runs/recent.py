@@ -11,6 +11,7 @@ from common.domain.query import Query
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task import Task
+from common.features.queries.documents import task_document
 from common.features.schedules.results import FAILURES, RunState
 from common.features.schedules.runs import TAG
 from common.features.stage5.teams.indexes import Projects, with_scope
@@ -225,7 +226,7 @@ def failures(
             name = (workflow and workflow.name) or run.id
         first = failed[-1]
         steps = [step_name(name_of(first.task_id, run.id))] if first.cause else []
-        steps.append(step_title(name_of(task.task_id, task.workflow), task.spec.name))
+        steps.append(step_title(task_document(task)))
         yield Failure(
             taskId=first.task_id,
             title=f"{name} #{number}" if number else name,

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from common.domain.errors import Unavailable, UnknownMethod
-from common.domain.ids import name_of
 from common.domain.query import Query
 from common.domain.status import Status
 from common.domain.task import Task
@@ -19,11 +18,10 @@ from common.features.queries.documents import task_document
 from common.features.queries.search import entry_of
 from common.features.stage5.run_warnings import ALLOWED_FAILURE
 from common.features.workflows.answers import WorkflowDocument
-from common.features.workflows.steps import display_name
 from common.service.tasks import TaskService
 from common.text.timestamps import to_seconds
 from stage5_ops.base.runs import Run, RunRef
-from stage5_ops.base.step_names import step_label
+from stage5_ops.base.step_names import as_step, step_label
 from stage5_ops.history.runs.operations import StoreRuns
 
 ROUNDS = 6
@@ -42,8 +40,8 @@ class Row:
     document: Mapping[str, object]
     cause: Mapping[str, object] | None = None
     """The document of the task that explains its state."""
-    step_of: str = ""
-    """The id of a task's workflow."""
+    label: str = ""
+    """The name of a task in its workflow."""
     failed_task: str = ""
     """The id of one of a workflow's tasks that have failed."""
     agents: Sequence[str] = ()
@@ -51,9 +49,9 @@ class Row:
     @classmethod
     def of_task(cls, task: Task) -> Self:
         document = task_document(task)
-        return cls(
-            Run.of(document), document, document, step_of=task.workflow, agents=[task.agent] if task.agent else []
-        )
+        label = step_label(as_step(document)) if task.workflow else ""
+        agents = [task.agent] if task.agent else []
+        return cls(Run.of(document), document, document, label=label, agents=agents)
 
     @classmethod
     def of_workflow(cls, summary: WorkflowDocument) -> Self:
@@ -72,10 +70,7 @@ class Row:
     @property
     def step(self) -> str:
         """The name of a step whose title is that of its run, like `release #42`; otherwise ''."""
-        if not (self.step_of and self.run.number):
-            return ""
-        key = name_of(self.ref.id, self.step_of)
-        return step_label({"name": key, "displayName": display_name(key, str(self.document["name"]))})
+        return self.label if self.run.number else ""
 
 
 class RunList:

@@ -78,15 +78,16 @@ def test_pages_call_a_step_by_its_name(flows: Flows, browser: Browser, local_arc
 
 
 def test_each_kind_of_step_has_a_name_only_if_it_was_given_one(flows: Flows) -> None:
-    flows.put_job({"jobId": "one", "task": {"content": "x"}})
+    flows.put_job({"jobId": "one", "params": {"item": {"type": "integer", "default": 0}}, "task": {"content": "x"}})
     flows.put_flow("many", {"a": {}})
     kinds: dict[str, dict[str, Any]] = {
         "items": {"forEach": [1, 2]},
         "shards": {"shards": 2},
         "single": {"job": "one"},
+        "singles": {"job": "one", "forEach": [1, 2]},
         "child": {"job": "many"},
     }
-    named = {f"named-{key}": step | {"name": key.upper()} for key, step in kinds.items()}
+    named = {f"named-{key}": step | {"name": key.upper()} for key, step in kinds.items() if "job" not in step}
     call = {"type": "CALL", "content": "shop.tasks:size", "name": "shop.tasks:size"}
     flows.put_flow("etl", kinds | named | {"size-2": call})
     run = flows.run("etl")

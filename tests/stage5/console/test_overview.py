@@ -41,7 +41,7 @@ def test_a_failure_names_its_step_machine_and_last_line(browser: Browser, backen
     page = browser.get("/").text
     assert "All is well" not in page
     for job_id, step in steps.items():
-        assert f"{job_id} #1 build on web2 exit code 2 &lt;b&gt;disk full" in card(page, "failures")
+        assert re.search(f"&lt;b&gt;disk full exit code 2 .*{job_id} #1 build on web2", card(page, "failures"))
         assert f'href="/tasks/{step}">{job_id} #1<' in page
 
 
@@ -66,7 +66,7 @@ def test_a_failure_in_a_child_run_is_shown_with_its_own_machine(browser: Browser
     page = browser.get("/").text
     assert "release #1 · Failed · web2 " in card(page, "timeline") + " "
     assert "release ✕ web2" in card(page, "timeline")
-    assert "release #1 deploy / install on web2 exit code 2 disk full" in card(page, "failures")
+    assert re.search("release #1 deploy / install on web2 .* disk full exit code 2", card(page, "failures"))
     # The success on the next machine has repaired nothing.
     assert "Recovered" not in page
 
@@ -100,8 +100,8 @@ def test_a_job_that_has_recovered_is_marked_and_listed_last(browser: Browser, ba
         put(backend, job_id, PLAIN)
         play(backend, job_id, results)
     page = browser.get("/").text
-    assert re.search("backup #2 on agent-1 exit code 3.* sync #1 Recovered", card(page, "failures"))
-    assert page.count('"wrong-text">exit code 3') == 1
+    assert re.search("backup #2 on agent-1 .* exit code 3 sync #1 Recovered", card(page, "failures"))
+    assert page.count('wrong-text">HTTP 503') == 1
 
 
 @pytest.mark.parametrize(
@@ -118,7 +118,7 @@ def test_a_failed_backup_is_shown_beside_a_job_that_fails_all_the_time(
     for number in range(30):
         backend.ends(backend.run(backend.submit(f"poll-{number}", name="poll")), failed(7, "no route to host"))
     page = browser.get("/").text
-    assert "poll on agent-1 30 times exit code 7 no route to host" in card(page, "failures")
+    assert re.search("poll on agent-1 30 times .* no route to host exit code 7", card(page, "failures"))
     assert re.search("backup-database .* on agent-1 exit code 1 gzip: stdout: No space left", card(page, "open-work"))
     assert re.search("nightly-etl .* extract on agent-1 exit code 2", card(page, "open-work"))
     assert 'id="count-FAILED">32<' in page

@@ -50,7 +50,7 @@ def test_a_workflow_is_listed_once_and_by_its_own_status(browser: Browser, backe
     found = [key for page in pages(browser, "/runs?status=FAILED&limit=1") for key in page]
     assert sorted(found) == ["task", "workflow:flow"]
     assert listed(browser.get("/runs?status=SUCCESS").text) == []
-    assert re.search(r'href="/tasks/flow.c">c on agent-1</a>.*&lt;disk&gt; full', browser.get("/runs").text)
+    assert re.search(r'href="/tasks/flow.c">c</a>.*&lt;disk&gt; full', browser.get("/runs").text)
 
 
 def test_workflows_are_cancelled_and_retried_with_tasks(browser: Browser, backend: ConsoleBackend) -> None:

@@ -146,7 +146,7 @@ def test_old_data_has_its_age_and_very_old_data_is_dropped(
     network.slow = "find"
     now += 600
     page = browser.get("/runs")
-    assert "Age of the data shown: 10 min." in " ".join(banner(page.text).split())
+    assert "Age of the data shown: 10 min" in " ".join(banner(page.text).split())
     assert "from-earlier" in page.text
     now += 3600
     page = browser.get("/runs")

@@ -9,6 +9,7 @@ from common.domain.errors import DtsError, InvalidSchedule
 from common.features.admission.checks import MOST
 from common.features.admission.mistake import Mistake
 from common.features.schedules.documents import preview_of
+from common.features.workflows.steps import display_name
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.console.draft import Draft, Finding, about_id
 from stage5_ops.automation.jobs.console.editing.comments import first_comment_line
@@ -20,7 +21,6 @@ from stage5_ops.automation.jobs.documents import JobParameters
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.follower_days import day_mistakes
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.base.step_names import step_title
 from stage5_ops.console.page_request import PageRequest
 
 
@@ -45,7 +45,8 @@ def preview_job(visit: PageRequest, draft: Draft) -> Preview:
     form = RunForm(filled_fields(JobParameters(params=document.get("params", {}), allowedAgents=agents), {}))
     tasks = job.workflow.tasks if job.workflow else {}
     steps = [
-        {"name": name, "displayName": step_title(name, task.name), "needs": task.needs} for name, task in tasks.items()
+        {"name": name, "displayName": display_name(name, task.name), "needs": task.needs}
+        for name, task in tasks.items()
     ]
     warnings = warnings_of(visit, draft, job)
     if not draft.job_id and visit.context.service.schedule(job_id):

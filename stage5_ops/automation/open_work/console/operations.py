@@ -7,10 +7,12 @@ from typing import NotRequired, TypedDict
 from common.domain.result import Reason
 from common.domain.task import Task
 from common.features.operations.declarations import From, Operations, reads
+from common.features.queries.documents import task_document
 from common.process.tokens import Role
 from common.text.error_line import error_line
 from stage5_ops.automation.open_work.model import JobWork, OpenWork
 from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.base.step_names import step_title
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.causes import cause_key
 from stage5_ops.history.runs.recent import Cause
@@ -25,8 +27,8 @@ class FailedJob(JobWork):
     """The open work of a job, and why the last of the listed work has failed."""
 
     cause: Cause
-    taskName: NotRequired[str]
-    """The `name` of the task that has failed."""
+    step: NotRequired[str]
+    """The title of the step that has failed."""
 
 
 class OpenCauses(TypedDict):
@@ -57,7 +59,8 @@ class StoreWorkPages(Operations):
             # After its retention, somebody else may have reused the id.
             if not isinstance(task, Task) or task.created_at > _last_failure(job)["failedAt"] or not task.result:
                 continue
-            job["taskName"] = task.spec.name
+            if task.workflow:
+                job["step"] = step_title(task_document(task))
             job["cause"]["agent"] = task.agent
             job["cause"]["result"] = error_line(task.result.output)
             if task.result.reason is Reason.SPAWN_ERROR and not for_runner:
