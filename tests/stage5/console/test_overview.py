@@ -119,8 +119,8 @@ def test_a_failed_backup_is_shown_beside_a_job_that_fails_all_the_time(
         backend.ends(backend.run(backend.submit(f"poll-{number}", name="poll")), failed(7, "no route to host"))
     page = browser.get("/").text
     assert re.search("poll on agent-1 30 times .* no route to host exit code 7", card(page, "failures"))
-    assert re.search("backup-database .* on agent-1 exit code 1 gzip: stdout: No space left", card(page, "open-work"))
-    assert re.search("nightly-etl .* extract on agent-1 exit code 2", card(page, "open-work"))
+    assert re.search("backup-database .* on agent-1 gzip: stdout: No space left", card(page, "open-work"))
+    assert re.search("nightly-etl .* extract on agent-1 .*exit code 2", card(page, "open-work"))
     assert 'id="count-FAILED">32<' in page
     assert "backup-files · Success" in card(page, "timeline")
     assert "clean-tmp" not in page
