@@ -63,4 +63,4 @@ def test_it_names_the_approver_once_and_a_runner_sees_the_result_first(world: Wo
     whole, limited = (text_of(visitor, f"/workflows/{run_id}") for visitor in (Visitor(world, "viewer"), runner))
     assert limited.count("looks right") == 1
     assert limited.index("count412") < limited.index("Steps") < limited.index("Started by")
-    assert whole.index("Started by") < whole.index("bob") < whole.index("Steps") < whole.index("count412")
+    assert whole.index("Started by") < whole.index("bob") < whole.index("Steps") < whole.index("Returned value412")
