@@ -3,16 +3,20 @@
 import hashlib
 import subprocess
 import tomllib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 import dts_client
+from common.domain.result import Result
 from common.process.settings import Settings
 from dts_client.bundle_files import select
 from dts_client.bundle_format import InvalidBundle
 from dts_client.project import without_client
 from dts_client.project_checks import check_project
+from stage5_ops.agents.dependencies.steps import BuildSteps
 from stage5_ops.agents.dependencies.wiring import find_uv
 from tests.stage5.agents.dependencies.conftest import UvAgent
 from tests.stage5.agents.dependencies.test_projects import output, pyproject, run, write
@@ -22,6 +26,17 @@ from tests.stage5.agents.users.agents import SYSTEM_PYTHON
 pytestmark = [pytest.mark.long, pytest.mark.needs("root")]
 IMPORTS = "from dts_client import Client, testing; import importlib.metadata as m; m.version('dts-client')"
 USE_CLIENT = f'python -c "{IMPORTS}" && greeting'
+
+
+@pytest.fixture(autouse=True)
+def _no_bytecode(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Compiling the client is most of each build here. test_projects.py builds with bytecode."""
+    usual = BuildSteps.run
+
+    def run_step(steps: BuildSteps, command: Sequence[str], variables: Mapping[str, str], *others: Any) -> Result:
+        return usual(steps, command, {**variables, "UV_COMPILE_BYTECODE": "0"}, *others)
+
+    monkeypatch.setattr(BuildSteps, "run", run_step)
 
 
 def uv(folder: Path, *arguments: str) -> None:
