@@ -1,9 +1,5 @@
 """Without a guard, the simulation finds a violation, and `dts simulate --without` explains it."""
 
-import json
-import subprocess
-import sys
-
 import pytest
 from click.testing import CliRunner
 
@@ -11,9 +7,9 @@ from dts_tools.cli.errors import CommandError
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from simulation.command import simulate
 from simulation.guards.catalogue import GUARDS, SCRIPTS, Edit
-from simulation.guards.removal import environment_without, locate
+from simulation.guards.removal import locate
 from simulation.plan import MEMBERS, MESSAGES, OUTAGES
-from simulation.worker_pool import arguments
+from tests.simulation.conftest import Simulator
 
 
 def test_each_edit_changes_one_line_of_the_code() -> None:
@@ -41,9 +37,9 @@ def test_options_that_would_have_no_effect_are_refused(options: str) -> None:
     ("name", "first", "without", "with_guard"),
     [
         ("lease", 1, "! the command of A#2 starts", "the command of A#1 is killed"),
-        ("epoch", 1, "! assign", "is refused: FENCED"),
+        pytest.param("epoch", 1, "! assign", "is refused: FENCED", marks=pytest.mark.exhaustive),
         # Seed 18 is the next with a violation, so the search still has to skip one.
-        ("attempt", 17, "! report A#1", "is refused: STALE_ATTEMPT"),
+        pytest.param("attempt", 17, "! report A#1", "is refused: STALE_ATTEMPT", marks=pytest.mark.exhaustive),
     ],
 )
 def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without: str, with_guard: str) -> None:
@@ -57,41 +53,46 @@ def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without:
 @pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    ("name", "first"), [("boot", 7), ("spool", 1), ("requeue", 7), ("cancel", 4), ("limit", 3), ("wait", 2)]
+    ("name", "first"), [("boot", 7), ("spool", 1), ("requeue", 7), ("cancel", 4), ("limit", 5), ("wait", 2)]
 )
-def test_random_tasks_and_faults_find_a_missing_guard_too(name: str, first: int) -> None:
-    command = arguments(first=first, step=1, last=1000, stage=GUARDS[name].stage, sizes={"tasks": 80}, shrink=False)
-    with (
-        environment_without(GUARDS[name]) as environ,
-        subprocess.Popen(command, env=environ, stdout=subprocess.PIPE, text=True) as worker,
-    ):
-        found = any(json.loads(line)["violations"] for line in worker.stdout or ())
-        worker.kill()
-    assert found
+def test_random_tasks_and_faults_find_a_missing_guard_too(simulator: Simulator, name: str, first: int) -> None:
+    program = f"""
+from simulation.plan import ClusterSize, Plan
+from simulation.run import free_memory, run_plan
+
+for seed in range({first}, 1001):
+    if run_plan(Plan.of(seed, {GUARDS[name].stage}, ClusterSize(tasks=80))).violations:
+        print(seed)
+        break
+    free_memory()
+"""
+    assert simulator.run(program, without=name)
 
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    ("name", "seen"),
+    ("name", "likely", "seen"),
     [
-        ("items", "submit after SUCCESS"),
-        ("list", "is not from its list"),
-        ("one-at-a-time", "I45"),
-        ("never-began", "I50"),
-        ("newer-run", "I46"),
-        ("ask-again", "I47"),
-        ("approved-revision", "I48"),
-        ("rate", "I51"),
+        ("epoch", 1, "I12"),
+        ("attempt", 18, "I5"),
+        ("items", 1, "submit after SUCCESS"),
+        ("list", 1, "is not from its list"),
+        ("one-at-a-time", 3, "I45"),
+        ("never-began", 3, "I50"),
+        ("newer-run", 1, "I46"),
+        ("ask-again", 1, "I47"),
+        ("approved-revision", 1, "I48"),
+        ("rate", 5, "I51"),
     ],
 )
-def test_the_faults_of_lists_releases_and_rates_are_found(name: str, seen: str) -> None:
+def test_the_faults_of_a_guard_find_that_it_is_missing(simulator: Simulator, name: str, likely: int, seen: str) -> None:
+    """Changes of dts change what a seed does, so other seeds follow the `likely` one."""
     program = f"""
 from simulation.guards.catalogue import GUARDS
-from simulation.run import run_plan, simulation
+from simulation.run import run_plan
 
-with simulation():
-    assert any({seen!r} in str(run_plan(GUARDS[{name!r}].plan(seed)).violations) for seed in range(1, 20))
+seeds = [{likely}, *range(1, 100)]
+print(next(seed for seed in seeds if {seen!r} in str(run_plan(GUARDS[{name!r}].plan(seed)).violations)))
 """
-    with environment_without(GUARDS[name]) as environ:
-        subprocess.run([sys.executable, "-P", "-c", program], env=environ, check=True)
+    assert simulator.run(program, without=name)

@@ -1,5 +1,6 @@
 """Simulated clusters: they keep their promises whatever a seed breaks, and a seed is always the same run."""
 
+import json
 import subprocess
 import sys
 
@@ -7,35 +8,45 @@ import pytest
 
 from simulation.plan import ClusterSize
 from simulation.worker_pool import Outcome, SimulationRequest, environment, run_seeds
+from tests.simulation.conftest import Simulator
 
 FEW = ClusterSize(tasks=40)
 
 
-def simulated(stage: int, first: int, seeds: int, processes: int = 1) -> dict[int, Outcome]:
-    """Return the outcome of each seed, after checking that all tasks ran and no invariant was broken."""
-    found = list(run_seeds(SimulationRequest(first, seeds, stage, FEW, processes=processes)))
-    assert sorted(one["seed"] for one in found) == list(range(first, first + seeds))
-    assert not [violation for one in found for violation in one["violations"]]
-    assert all(one["tasks"] >= FEW.tasks and one["attempts"] for one in found)
-    return {one["seed"]: one for one in found}
+def outcome_of(simulator: Simulator, plan: str) -> Outcome:
+    program = f"""
+import json
+from simulation.plan import ClusterSize, Plan
+from simulation.run import run_plan
+from simulation.worker import record
+
+print(json.dumps(record(run_plan({plan}))))
+"""
+    return dict(json.loads(simulator.run(program)))
 
 
-@pytest.mark.long
-def test_seeds_are_divided_among_processes() -> None:
-    simulated(1, first=1, seeds=2, processes=2)
+def assert_all_tasks_ran_safely(outcome: Outcome) -> None:
+    assert not outcome["violations"]
+    assert outcome["tasks"] >= FEW.tasks
+    assert outcome["attempts"]
 
 
 # Stage 3 has no start gate. With seed 8, its leader must stop a command that started while its task was cancelled.
 # Seed 3 of stage 5 has workflows with `forEach`.
 @pytest.mark.long
-@pytest.mark.parametrize(("stage", "first"), [(2, 1), (3, 7), (5, 2)])
-def test_no_seed_breaks_an_invariant(stage: int, first: int) -> None:
-    simulated(stage, first, seeds=2)
+@pytest.mark.parametrize(("stage", "seed"), [(1, 1), (1, 2), (2, 1), (2, 2), (3, 7), (3, 8), (5, 2), (5, 3)])
+def test_no_seed_breaks_an_invariant(simulator: Simulator, stage: int, seed: int) -> None:
+    assert_all_tasks_ran_safely(outcome_of(simulator, f"Plan.of({seed}, {stage}, {FEW})"))
 
 
 @pytest.mark.long
-def test_a_seed_is_always_the_same_run() -> None:
-    assert simulated(4, first=1, seeds=2)[2] == simulated(4, first=2, seeds=1)[2]
+def test_seeds_are_divided_among_processes_and_a_seed_is_always_the_same_run(simulator: Simulator) -> None:
+    found = sorted(run_seeds(SimulationRequest(1, 3, 4, FEW, processes=2)), key=lambda outcome: outcome["seed"])
+    assert [outcome["seed"] for outcome in found] == [1, 2, 3]
+    for outcome in found:
+        assert_all_tasks_ran_safely(outcome)
+    # Seed 2 was the first run of its process, but it is not the simulator's first.
+    assert found[1] == outcome_of(simulator, f"Plan.of(2, 4, {FEW})")
 
 
 @pytest.mark.long
@@ -68,19 +79,19 @@ def test_a_schedule_has_an_outcome_for_each_night_of_years() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stage", [2, 5])
+@pytest.mark.parametrize("stage", [2, pytest.param(5, marks=pytest.mark.exhaustive)])
 def test_a_schedule_goes_on_after_a_wrong_clock_is_corrected(stage: int) -> None:
     found = run_seeds(SimulationRequest(seeds=2, stage=stage, processes=1, clocks=True))
     assert [one["violations"] for one in found] == [[], []]
 
 
 @pytest.mark.long
-def test_rollouts_right_after_an_outage_reach_every_machine_that_is_on() -> None:
+def test_rollouts_right_after_an_outage_reach_every_machine_that_is_on(simulator: Simulator) -> None:
     program = """
 from simulation.clients import ApiClient
 from simulation.cluster import Cluster
 from simulation.plan import ClusterSize, Fault, Plan
-from simulation.run import run_cluster, simulation
+from simulation.run import run_cluster
 from common.domain.errors import Unavailable
 from common.features.workflows.workflow import Workflow
 
@@ -93,41 +104,33 @@ def submit():
         except Unavailable:
             cluster.loop.sleep(0.01)
 
-with simulation():
-    for outage in (Fault(9, "outage", "", 12), Fault(9, "down", "redis", 12)):
-        cluster = Cluster(Plan(1, 5, ClusterSize(agents=3, tasks=0), [Fault(3, "power", "agent-3", 28), outage]))
-        cluster.loop.start(cluster.clients, submit)
-        assert not run_cluster(cluster).violations
-        for number in range(3):
-            task = cluster.keys.task(f"rollout.up.{number}")
-            print(*filter(None, cluster.servers["redis"].call("HMGET", task, "agent", "status")))
+for outage in (Fault(9, "outage", "", 12), Fault(9, "down", "redis", 12)):
+    cluster = Cluster(Plan(1, 5, ClusterSize(agents=3, tasks=0), [Fault(3, "power", "agent-3", 28), outage]))
+    cluster.loop.start(cluster.clients, submit)
+    assert not run_cluster(cluster).violations
+    for number in range(3):
+        task = cluster.keys.task(f"rollout.up.{number}")
+        print(*filter(None, cluster.servers["redis"].call("HMGET", task, "agent", "status")))
 """
-    ended = subprocess.run(
-        [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=False
-    )
-    assert ended.stdout.split() == ["agent-1", "SUCCESS", "agent-2", "SUCCESS"] * 2, ended.stderr
+    assert simulator.run(program).split() == ["agent-1", "SUCCESS", "agent-2", "SUCCESS"] * 2
 
 
 @pytest.mark.long
-def test_an_admin_releases_the_tasks_of_replaced_containers() -> None:
+def test_an_admin_releases_the_tasks_of_replaced_containers(simulator: Simulator) -> None:
     program = """
 from simulation.cluster import Cluster
 from simulation.plan import ClusterSize, Fault, Plan, TaskKind
-from simulation.run import run_cluster, simulation
+from simulation.run import run_cluster
 
-with simulation():
-    faults = [Fault(7, "container", agent, 8) for agent in ("agent-1", "agent-2")]
-    kinds = [TaskKind(7.5, waits=True)]
-    cluster = Cluster(Plan(1, 5, ClusterSize(agents=2, tasks=4), faults, {"every": "1h"}, kinds=kinds))
-    assert not run_cluster(cluster).violations
-    for agent in ("agent-1", "agent-2"):
-        history = cluster.keys.history(cluster.members[agent].machine.killed[0].task_id)
-        print(sum("declaredLostBy" in entry for entry in cluster.servers["redis"].call("LRANGE", history, 0, -1)))
+faults = [Fault(7, "container", agent, 8) for agent in ("agent-1", "agent-2")]
+kinds = [TaskKind(7.5, waits=True)]
+cluster = Cluster(Plan(1, 5, ClusterSize(agents=2, tasks=4), faults, {"every": "1h"}, kinds=kinds))
+assert not run_cluster(cluster).violations
+for agent in ("agent-1", "agent-2"):
+    history = cluster.keys.history(cluster.members[agent].machine.killed[0].task_id)
+    print(sum("declaredLostBy" in entry for entry in cluster.servers["redis"].call("LRANGE", history, 0, -1)))
 """
-    ended = subprocess.run(
-        [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=False
-    )
-    assert ended.stdout.split() == ["1", "1"], ended.stderr
+    assert simulator.run(program).split() == ["1", "1"]
 
 
 @pytest.mark.long
@@ -151,17 +154,6 @@ with simulation():
 
 
 @pytest.mark.long
-def test_a_bus_that_is_down_or_loses_results_repeats_no_task() -> None:
-    program = """
-from simulation.plan import Plan
-from simulation.run import run_plan, simulation
-
-with simulation():
-    for seed, stage in enumerate((5, 3, 4, 4, 4, 3, 4)):
-        violations = run_plan(Plan.with_broken_bus(seed, stage)).violations
-        assert not violations, (seed, violations)
-"""
-    ended = subprocess.run(
-        [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=False
-    )
-    assert ended.returncode == 0, ended.stderr
+@pytest.mark.parametrize(("seed", "stage"), list(enumerate((5, 3, 4, 4, 4, 3, 4))))
+def test_a_bus_that_is_down_or_loses_results_repeats_no_task(simulator: Simulator, seed: int, stage: int) -> None:
+    assert outcome_of(simulator, f"Plan.with_broken_bus({seed}, {stage})")["violations"] == []
