@@ -1,6 +1,7 @@
 """Wheels and sdists contain the files that git tracks, and none of the others in a checkout."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -43,6 +44,8 @@ LIKE_OUR_FILES = (
     "dts_client/try_it.py",
 )
 FILLED_IN = ("stage5_ops/monitoring/alertmanager.yml", "stage5_ops/deploy/kubernetes/settings.env")
+ONLY_PACKED = re.compile(r"(common/(?!moved/)|dts_tools/|simulation/|stage).*\.(py|lua|html|toml)")
+"""The content of these files does not change which files are packed."""
 
 
 def run(folder: Path, *command: str | Path) -> str:
@@ -97,14 +100,23 @@ def expected(tracked: list[str]) -> set[str]:
     return {name for name in tracked if name.startswith(PACKAGES)} - CLIENT_ONLY | pages
 
 
+def copy_project(tracked: list[str], folder: Path, *, with_code: bool) -> Path:
+    for name in tracked:
+        if name.startswith("tests/"):
+            continue
+        copy = folder / name
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        if with_code or not ONLY_PACKED.fullmatch(name):
+            shutil.copy(ROOT / name, copy, follow_symlinks=False)
+        else:
+            copy.touch()
+    return folder
+
+
 @pytest.fixture
 def archive(tracked: list[str], tmp_path: Path) -> Path:
-    """A copy of the project without .git."""
-    for name in tracked:
-        if not name.startswith("tests/"):
-            (tmp_path / "dts" / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, tmp_path / "dts" / name, follow_symlinks=False)
-    return tmp_path / "dts"
+    """A copy of the project without .git. Most files are empty, which saves time in git and in the build."""
+    return copy_project(tracked, tmp_path / "dts", with_code=False)
 
 
 @pytest.fixture
@@ -139,14 +151,15 @@ def test_an_sdist_contains_no_secret_and_builds_the_whole_wheel(checkout: Path, 
 
 
 @pytest.mark.long
-def test_without_git_the_dockerignore_file_lets_all_files_of_dts_through(archive: Path, expected: set[str]) -> None:
+def test_without_git_a_wheel_has_all_files_of_dts_and_shows_the_manual(
+    tracked: list[str], expected: set[str], tmp_path: Path
+) -> None:
+    archive = copy_project(tracked, tmp_path / "dts", with_code=True)
     litter(archive, *OPERATORS_FILES)
-    assert packed(built(archive, "wheel")) == expected
+    wheel = built(archive, "wheel")
+    assert packed(wheel) == expected
 
-
-@pytest.mark.long
-def test_an_installed_wheel_shows_the_manual(archive: Path, tmp_path: Path) -> None:
-    shutil.unpack_archive(built(archive, "wheel"), tmp_path / "installed", "zip")
+    shutil.unpack_archive(wheel, tmp_path / "installed", "zip")
     program = "from dts_tools import manual as m; print(m.FOLDER, *m.names()); print(m.text_of('tasks'), end='')"
     first, _, text = run(tmp_path / "installed", sys.executable, "-X", "utf8", "-c", program).partition("\n")
     assert first == " ".join([str(tmp_path / "installed/dts_tools/manual"), *manual.names()])

@@ -63,6 +63,7 @@ def code_of(owner: str) -> str:
     return re.sub(r'(?s:""".*?""")|# .*', "", "\n".join(map(inspect.getsource, parts)))
 
 
+@cache
 def defines(owner: str, name: str) -> bool:
     return bool(re.search(rf"def {name}\(|(self\.|^ *){name}(:| =)", code_of(owner), re.MULTILINE))
 
@@ -101,8 +102,8 @@ def of_other_objects(text: str) -> set[str]:
     names: list[str] = []
     for node in ast.walk(ast.parse(text)):
         match node:
-            case ast.Attribute(value=value, attr=name) if ast.unparse(value) not in ("self", "cls", "super()"):
-                names.append(name)
+            case ast.Attribute(value=value, attr=name) if PRIVATE.fullmatch(name):
+                names += [name] if ast.unparse(value) not in ("self", "cls", "super()") else []
             case ast.Call(func=function, args=[_, ast.Constant(value=str(name)), *_]):
                 names += [name] if ast.unparse(function).rstrip("_").endswith("attr") else []
             case ast.Import() | ast.ImportFrom():
