@@ -18,7 +18,9 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize(
-    "checker", [["mypy", "--strict"], ["pyright", "--pythonpath", sys.executable]], ids=lambda words: words[0]
+    "checker",
+    [pytest.param(["mypy", "--strict"], marks=pytest.mark.exhaustive), ["pyright", "--pythonpath", sys.executable]],
+    ids=lambda words: words[0],
 )
 def test_exactly_the_wrong_lines_are_refused(checker: list[str], tmp_path: Path) -> None:
     if checker[0] == "pyright":

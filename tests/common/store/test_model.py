@@ -518,7 +518,8 @@ def absent(task_id: str) -> Task:
 
 @pytest.mark.long
 @pytest.mark.timeout(0 if ROUNDS else 300)
-def test_the_scripts_behave_like_the_model(redis: Redis) -> None:
+@pytest.mark.parametrize("examples", [30, pytest.param(EXAMPLES, marks=pytest.mark.exhaustive)])
+def test_the_scripts_behave_like_the_model(redis: Redis, examples: int) -> None:
     class AskersOfThis(Callers):
         reached: ClassVar[set[tuple[str, Answer]]] = set()
 
@@ -526,11 +527,11 @@ def test_the_scripts_behave_like_the_model(redis: Redis) -> None:
             super().__init__(redis)
 
     # Some verbs succeed rarely. If one has not, go on with the next seed.
-    for number in range(10):
+    for number in range(40):
         run_state_machine_as_test(
             AskersOfThis if ROUNDS else seed(number)(AskersOfThis),
             settings=settings(
-                max_examples=EXAMPLES,
+                max_examples=examples,
                 stateful_step_count=STEPS,
                 # Don't explain failures, because that takes longer than shrinking them, and does not help here.
                 phases=[Phase.generate, Phase.shrink],

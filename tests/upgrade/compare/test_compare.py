@@ -15,6 +15,7 @@ def _undoes_canary(shape: Shape) -> bool:
     return shape.staging == "canary" and shape.deploy == shape.undo == "each" and shape.undo_needs_all
 
 
+@pytest.mark.exhaustive
 @pytest.mark.needs("git history")
 @pytest.mark.timeout(600)
 def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> None:

@@ -134,7 +134,15 @@ def test_the_waiting_tasks_of_a_large_run_are_checked_less_often(flows: Flows) -
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("shape", ["items", "items in items", "shards in items", "doubling"])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        "items",
+        "shards in items",
+        pytest.param("items in items", marks=pytest.mark.exhaustive),
+        pytest.param("doubling", marks=pytest.mark.exhaustive),
+    ],
+)
 def test_a_run_leaves_room_in_the_queue_and_still_ends(flows: Flows, shape: str) -> None:
     flows.put_flow("inner", {"a": items(5) if shape == "items in items" else {"shards": 5}}, part={})
     steps = {"items": items(150), "doubling": {"job": flows.put_doubling_jobs(7)}}

@@ -18,14 +18,18 @@ STORIES = (ScheduleStory, ReleaseStory, ReleaseStory, NeglectedReleaseStory)
 SEEDS = range(*map(int, os.environ.get("RUN_SEEDS", "40").split(":")))
 
 
+def exhaustive_after(count: int, seeds: range) -> list[object]:
+    return [*seeds[:count], *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in seeds[count:])]
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", exhaustive_after(12, SEEDS))
 def test_machines_and_receivers_get_what_the_model_says(redis: Redis, seed: int) -> None:
     play(STORIES[seed % len(STORIES)], redis, seed)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", SEEDS[::4])
+@pytest.mark.parametrize("seed", exhaustive_after(4, SEEDS[::4]))
 def test_owed_work_is_done_open_or_closed_and_a_repair_repeats_none(redis: Redis, seed: int) -> None:
     play(RepairStory, redis, seed)
 
