@@ -20,13 +20,15 @@ from tests.support.servers import USUAL, RedisServer
 
 pytestmark = pytest.mark.long
 
-CASES = 350
+SCHEMATHESIS = "import gc; gc.set_threshold(200_000); from schemathesis.cli import schemathesis; schemathesis()"
+"""The command `st`, with fewer garbage collections."""
 EXCLUDED = "log/stream"
 """Streams of waiting tasks do not end. They have their own tests."""
 
 
+@pytest.mark.parametrize(("examples", "cases"), [(2, 175), pytest.param(4, 350, marks=pytest.mark.exhaustive)])
 def test_many_requests_are_answered_as_documented(
-    redis_of: Callable[[str], RedisServer], make_api: MakeApi, tmp_path: Path
+    redis_of: Callable[[str], RedisServer], make_api: MakeApi, tmp_path: Path, examples: int, cases: int
 ) -> None:
     backend = ApiBackend(redis_of(USUAL).client())
     api = make_api(backend.service, api_token="s3cret")
@@ -42,9 +44,9 @@ def test_many_requests_are_answered_as_documented(
     (tmp_path / "openapi.json").write_text(json.dumps(document))
     found = subprocess.run(
         [
-            *(Path(sys.executable).with_name("st"), "run", "openapi.json", "--url", api.server.url),
+            *(sys.executable, "-c", SCHEMATHESIS, "run", "openapi.json", "--url", api.server.url),
             *("--header", "Authorization: Bearer s3cret", "--request-timeout", "20", "--no-color"),
-            *("--phases", "fuzzing", "--max-examples", "4", "--generation-deterministic"),
+            *("--phases", "fuzzing", "--max-examples", str(examples), "--generation-deterministic"),
             # Some rules can't be expressed in a schema, for example that a command must not be blank.
             *("--exclude-checks", "positive_data_acceptance", "--exclude-path-regex", EXCLUDED),
         ],
@@ -57,7 +59,7 @@ def test_many_requests_are_answered_as_documented(
     assert found.returncode == 0, found.stdout
     counted = re.search(r"(\d+) generated", found.stdout)
     assert counted, found.stdout
-    assert int(counted[1]) >= CASES, counted[0]
+    assert int(counted[1]) >= cases, counted[0]
 
 
 def test_the_document_has_every_route_and_error(api: ApiClient) -> None:
