@@ -189,7 +189,7 @@ def _play(redis: Redis, archive: Archive, seed: int, *, rounds: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(1, SEEDS))])
 def test_lists_have_no_gap_and_no_repeat_while_tasks_move(redis: Redis, archive: Archive, seed: int) -> None:
     _play(redis, archive, seed, rounds=1)
 

@@ -139,6 +139,8 @@ def test_the_most_common_reads_are_the_same_from_the_archive(history: History, l
     reader = Reader(history, thorough=False)
     wanted = reader.read(["admin"])
     history.use(local_archive)
+    history.moves.drop_output()
+    _differences(reader.read(["admin"]), wanted)
     history.moves.drop_stubs()
     assert _only_live_tasks_are_in_redis(history)
     # The list of late runs forgets old ones.
@@ -147,15 +149,24 @@ def test_the_most_common_reads_are_the_same_from_the_archive(history: History, l
 
 
 @pytest.mark.long
-def test_all_reads_are_the_same_after_each_step(history: History, archive: Archive) -> None:
+@pytest.mark.parametrize(
+    ("archive_settings", "steps"),
+    [
+        # The steps differ only in what Redis still has. The last one reads all there is from the archive.
+        pytest.param("postgres", ["drop_stubs"], id="postgres"),
+        pytest.param("sqlite", ["evict"], id="sqlite"),
+        pytest.param("sqlite", STEPS, id="sqlite-all", marks=pytest.mark.exhaustive),
+    ],
+    indirect=["archive_settings"],
+)
+def test_all_reads_are_the_same_after_each_step(history: History, archive: Archive, steps: Sequence[str]) -> None:
     reader = Reader(history, thorough=True)
     wanted = reader.read()
     history.use(archive)
-    # The steps differ only in what Redis still has. The last one reads all there is from the archive.
-    for step in STEPS if archive.tables.connections.path else STEPS[-1:]:
+    for step in steps:
         getattr(history.moves, step)()
         _differences(reader.read(("admin", "runner") if step in STEPS[2:] else ["admin"]), wanted)
-    assert _only_live_tasks_are_in_redis(history)
+    assert _only_live_tasks_are_in_redis(history) == ("drop_stubs" in steps)
 
 
 @pytest.mark.long
