@@ -43,6 +43,24 @@ from tests.stage5.system.runners.world import MARK, Visitor
 from tests.support.stored_bundles import packed
 
 YEARLY = {"cron": "0 0 1 1 *"}
+MARKED_ENTRIES = """
+local readers = {
+  hash = { 'HKEYS' }, list = { 'LRANGE', 0, -1 }, set = { 'SMEMBERS' }, zset = { 'ZRANGE', 0, -1 }, string = { 'MGET' },
+}
+local found = {}
+for _, key in ipairs(redis.call('KEYS', '*')) do
+  local kind = redis.call('TYPE', key).ok
+  local reader = readers[kind]
+  for _, item in ipairs(reader and redis.call(reader[1], key, unpack(reader, 2)) or {}) do
+    local entry = { key, item, kind == 'hash' and redis.call('HGET', key, item) or '' }
+    if string.find(table.concat(entry, ' '), ARGV[1], 1, true) then
+      table.insert(found, entry)
+    end
+  end
+end
+return found
+"""
+"""One test reads all keys after each operation, which would take most of its time without a script."""
 
 
 class Teams(System):
@@ -133,18 +151,8 @@ class Teams(System):
 
     def of_theirs(self) -> set[tuple[str, ...]]:
         """Return everything in Redis that has the mark, except for the watches of streams, and billing's own names."""
-        redis: Any = self.redis
-        readers = {
-            "hash": lambda key: redis.hgetall(key).items(),
-            "list": lambda key: redis.lrange(key, 0, -1),
-            "set": redis.smembers,
-            "zset": lambda key: redis.zrange(key, 0, -1),
-            "string": lambda key: [redis.get(key)],
-        }
-        entries = (
-            (key, str(entry)) for key in redis.scan_iter() for entry in readers.get(redis.type(key), lambda _: ())(key)
-        )
-        return {entry for entry in entries if MARK in str(entry) and not re.search("watches|[@:]billing", str(entry))}
+        found: Any = self.redis.eval(MARKED_ENTRIES, 0, MARK)
+        return {tuple(entry) for entry in found if not re.search("watches|[@:]billing", str(entry))}
 
 
 @pytest.fixture

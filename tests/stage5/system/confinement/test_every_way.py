@@ -24,19 +24,17 @@ from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.projects import member
 from tests.stage5.system.confinement.conftest import YEARLY, Teams
-from tests.stage5.system.runners.test_every_route import LIVE, Endpoint, endpoints
+from tests.stage5.system.runners.test_every_route import LIVE, MAY, Endpoint, endpoints, roles
 from tests.stage5.system.runners.world import MARK, Seen, Visitor
 
-pytestmark = pytest.mark.parametrize(
-    ("theirs", "archived"),
-    [
-        (MARK, False),
-        pytest.param(MARK, True, marks=pytest.mark.long),
-        pytest.param("default", False, marks=pytest.mark.long),
-    ],
-)
 TASK, THING = {"content": "true"}, f"{MARK}-thing"
 QUERIES = ("", "?failing=1", "?steps=true", "?status=FAILED", "?grep=output", "?agent=lent", "?job=*", "?limit=1")
+
+
+def in_every_world(*marks: pytest.MarkDecorator) -> pytest.MarkDecorator:
+    """Repeat a test with archived runs, and with `default` as the other team. These repeats get the marks."""
+    repeats = [pytest.param(*world, marks=[pytest.mark.long, *marks]) for world in ((MARK, True), ("default", False))]
+    return pytest.mark.parametrize(("theirs", "archived"), [(MARK, False), *repeats])
 
 
 @pytest.fixture(autouse=True)
@@ -116,6 +114,7 @@ def leaks(text: str, asked: object) -> set[str]:
 
 
 @pytest.mark.timeout(600)
+@in_every_world()
 def test_no_operation_shows_or_changes_anything_foreign(teams: Teams) -> None:
     before, wrong, telling = teams.of_theirs(), [], set()
     for operation in sorted(all_operations().values(), key=lambda one: one.call.changes):
@@ -127,12 +126,14 @@ def test_no_operation_shows_or_changes_anything_foreign(teams: Teams) -> None:
         for values in calls(operation, teams.foreign):
             if found := leaks(answer(ann, operation, values), values):
                 wrong.append((operation.name, values, found))
-            if not operation.call.changes and leaks(answer(teams.service, operation, values), values):
+            needs_proof = not operation.call.changes and operation.name not in telling
+            if needs_proof and leaks(answer(teams.service, operation, values), values):
                 telling.add(operation.name)
         if (after := teams.of_theirs()) != before:
             wrong.append((operation.name, ("changes",), set(map(str, after ^ before))))
             before = after
     assert wrong == []
+    assert (f"task:{MARK}-waiting", "content", f"./{MARK}-command") in before
     # The admin of the server finds the mark with the same calls, or the search would prove nothing.
     assert telling >= {
         "agents", "approvals", "artifact_data", "audit_page", "bundle", "find", "get", "job", "jobs",
@@ -150,17 +151,21 @@ def answers(visitor: Visitor, endpoint: Endpoint, path: str) -> Iterator[tuple[s
 
 
 @pytest.mark.long
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize("role", ["admin", "runner"])
+@in_every_world(pytest.mark.exhaustive)
 def test_no_route_page_or_stream_shows_anything_foreign(teams: Teams, role: str) -> None:
     teams.token("bob", role, "billing", jobs=("*",) if role == "runner" else ())
     bob, root, before, wrong = teams.visitor("bob"), teams.visitor("root"), teams.of_theirs(), []
     own = teams.own | {"agent": [*teams.own["agent"], "lent"]}
+    listed = roles()
     for endpoint in endpoints(teams):  # type: ignore[arg-type]
         if "/hooks/" in endpoint.path:
             # Hooks take no token, and their owner sees each refused delivery.
             continue
+        may_read_page = endpoint.is_page and endpoint.method == "GET" and listed[str(endpoint)] & MAY[role]
         for path in dict([*endpoint.paths(teams.foreign), *endpoint.paths(own), (endpoint.path_of("none"), "")]):
-            if endpoint.method == "GET":
+            if may_read_page:
                 # This fills the caches of the console.
                 list(answers(root, endpoint, path))
             chosen = f"{path}?project={teams.theirs}"
@@ -175,6 +180,7 @@ def test_no_route_page_or_stream_shows_anything_foreign(teams: Teams, role: str)
     assert "billing-steps" in bob.page("/runs").text
 
 
+@in_every_world(pytest.mark.exhaustive)
 def test_a_foreign_thing_looks_like_a_missing_one(teams: Teams) -> None:
     ann = teams.visitor("ann")
 
@@ -189,6 +195,7 @@ def test_a_foreign_thing_looks_like_a_missing_one(teams: Teams) -> None:
 
 
 @pytest.mark.long
+@in_every_world(pytest.mark.exhaustive)
 def test_a_team_reads_its_own_things_and_finds_no_dead_link(teams: Teams) -> None:
     ann, seen, links = teams.visitor("ann"), dict[str, int](), ["/"]
     for link in links:

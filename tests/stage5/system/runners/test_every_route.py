@@ -24,6 +24,7 @@ MAY = {
     "operator": {"anyone", "viewer", "operator"},
     "admin": {"anyone", "viewer", "operator", "admin"},
 }
+OTHER_CALLERS = [caller for caller in MAY if caller != "runner"]
 _PARAMETER = re.compile(r"<(?:\w+:)?([a-z]+)\w*>")
 
 
@@ -72,11 +73,12 @@ def roles() -> dict[str, set[str]]:
     return {f"{words[0]} {words[1]}": set(words[2:]) for words in lines if words and words[0] != "#"}
 
 
-def requests(world: World) -> Iterator[tuple[Endpoint, str, str]]:
-    """Yield each endpoint with each path to try, and the id in that path."""
-    for one in endpoints(world):
-        for path, object_id in {*one.paths(world.own), *one.paths(world.foreign), (one.path_of("none"), "none")}:
-            yield one, path, object_id
+def requests(world: World, objects: int | None) -> Iterator[tuple[Endpoint, str, str]]:
+    """Yield each endpoint with each path to try, and the id in that path. `objects` limits the existing objects."""
+    for endpoint in endpoints(world):
+        existing = [*endpoint.paths(world.foreign), *endpoint.paths(world.own)][:objects]
+        for path, object_id in {*existing, (endpoint.path_of("none"), "none")}:
+            yield endpoint, path, object_id
 
 
 def outcome(endpoint: Endpoint, seen: Seen) -> str:
@@ -97,14 +99,20 @@ def test_every_route_and_page_has_a_rule(world: World) -> None:
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    "caller", ["runner", *(pytest.param(one, marks=pytest.mark.long) for one in MAY if one != "runner")]
+    ("caller", "objects"),
+    [
+        ("runner", None),
+        # Only for a runner does it matter whose object it is.
+        *(pytest.param(caller, 1, marks=pytest.mark.long) for caller in OTHER_CALLERS),
+        *(pytest.param(caller, None, marks=[pytest.mark.long, pytest.mark.exhaustive]) for caller in OTHER_CALLERS),
+    ],
 )
 def test_each_caller_is_admitted_where_its_role_is_listed_and_nowhere_else(
-    world: World, caller: str, monkeypatch: pytest.MonkeyPatch
+    world: World, caller: str, objects: int | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("stage5_ops.automation.webhooks.routes.REFUSAL_TAKES", 0.0)
     visitor, listed, wrong = Visitor(world, caller), roles(), []
-    for endpoint, path, object_id in requests(world):
+    for endpoint, path, object_id in requests(world, objects):
         if str(endpoint) == "POST /login":
             continue
         seen = endpoint.ask(visitor, path)
