@@ -1,11 +1,10 @@
 """Ends one pause at a time, and leads to the work that it has left out. Internal."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, Rejected, UnknownMethod
+from common.domain.errors import Rejected, UnknownMethod
 from stage5_ops.automation.pause_pages.forms import (
     NONE_TICKED,
     back_path,
@@ -18,10 +17,7 @@ from stage5_ops.automation.pause_pages.operations import StorePausePages
 from stage5_ops.automation.pause_pages.schedules import resume_schedules
 from stage5_ops.automation.pauses.documents import Pause
 from stage5_ops.automation.pauses.operations import StorePauses
-from stage5_ops.automation.repairs.documents import declinable_work
-from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.pages import plan_path
-from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 
 
@@ -80,14 +76,5 @@ def _resume(visit: PageRequest, pause_id: str, jobs: Sequence[str]) -> Response:
         message = count_message(visit, pause["jobs"], "pausing.called-off-one", "pausing.called-off-many")
     else:
         message = count_message(visit, pause["jobs"], "pausing.ended-one", "pausing.ended-many")
-    place = _catch_up_path(visit, answer["resumed"]) or back_path()
+    place = plan_path(answer["leftOut"]) if answer["leftOut"] else back_path()
     return visit.then(place, message, *warning_messages(visit, answer["warnings"]))
-
-
-def _catch_up_path(visit: PageRequest, jobs: Sequence[str]) -> str:
-    """Return the plan of a repair if pauses have left out work of these jobs. It is on the start page anyway."""
-    reset_deadline()
-    with suppress(DtsError):
-        if jobs and (owed := declinable_work(StoreRepairs.on(visit.context.service).plan_repair(jobs))):
-            return plan_path(list(owed))
-    return ""

@@ -17,6 +17,7 @@ from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, add_sample_jobs, play, put, start
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, Nights
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
@@ -240,6 +241,20 @@ def test_pauses_and_followers_have_no_barriers(chrome: Chrome, make_api: MakeApi
     for path in ("/", "/jobs/mail"):
         page.open(path)
         check("upgrade")
+
+
+def test_work_that_a_pause_has_left_out_has_no_barriers(
+    chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend
+) -> None:
+    nights = Nights(backend.redis)
+    nights.nightly("pay", params=DAY)
+    nights.leave_out("pay", MONDAY)
+    nights.pauses.resume_jobs(["pay"], "", "tester")
+    page = Page(chrome, make_api())
+    page.open("/repairs/new")
+    assert page.run("return document.querySelector('#decline')")
+    page.run((files("axe_core_python") / "axe.min.js").read_text())
+    assert not _violations(chrome, "the plan", {"rules": EXTRA_RULES})
 
 
 def _violations(chrome: Chrome, where: str, options: dict[str, object]) -> list[str]:

@@ -180,7 +180,9 @@ def test_one_click_closes_what_a_pause_has_left_out_but_no_failed_day(nights: Ni
     nights.fail("pay", MONDAY)
     for job_id in ("pay", "report"):
         nights.leave_out(job_id, TUESDAY)
-        nights.pauses.resume_jobs([job_id], "", "ann")
+        (pause,) = nights.pauses.pauses()["pauses"]
+        resumed = browser.post(f"/pauses/{pause['pauseId']}/resume", all="yes")
+        assert f"day={TUESDAY}" in browser.followed(resumed).text
     for path in ("/", "/jobs/report", "/jobs/report/close", "/repairs/new?cause=paused"):
         assert "due during a pause</small>" in browser.get(path).text
 
