@@ -10,6 +10,7 @@ from common.features.schedules import stage5 as schedules
 from common.features.workflows import stage5 as workflows
 from common.process.plugins import Hook
 from common.service import stage5
+from dts_tools.cli import pause_notes
 from dts_tools.cli.connection import IN_PROCESS_HTTP
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
@@ -27,6 +28,8 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.automation.notifications.operations import StoreReceivers
 from stage5_ops.automation.pauses.decision import decide_with_pauses
+from stage5_ops.automation.pauses.terminal import mark_paused
+from stage5_ops.automation.pauses.texts import lost_pause_warnings
 from stage5_ops.automation.pauses.warnings import schedule_warnings
 from stage5_ops.automation.retry_checks.backfills import backfill_warnings
 from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
@@ -65,6 +68,8 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(schedules.BACKFILL_WARNINGS, backfill_warnings),
         _loaded(schedules.DECIDE_WITH_PAUSES, decide_with_pauses),
         _loaded(schedules.PAUSE_WARNINGS, schedule_warnings),
+        _loaded(pause_notes._MARK_PAUSED, mark_paused),
+        _loaded(pause_notes._LOST_PAUSES, lost_pause_warnings),
         _loaded(stage5.RETRY_IN_ORDER, retry_in_order),
         _loaded(IN_PROCESS_HTTP, InProcessHttp),
         _loaded(stage5.COMMAND_STORE, command_store),

@@ -21,6 +21,7 @@ from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.responses import ChangeResult
+    from dts_tools.cli.connection import TaskConnection
 
 BY = "cli"
 MOST = 1000
@@ -108,16 +109,18 @@ def list_schedules(ctx: click.Context, as_json: bool, redis_url: str | None) -> 
     Exit codes: 0 listed, even if there is none · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.pause_notes import note_pauses, with_pauses
     from dts_tools.cli.problem_notes import note_stuck, with_stuck
     from dts_tools.cli.views.schedule import print_schedules
 
     with open_tasks(ctx, redis_url) as connection:
         stored = all_schedules(connection.tasks)
-        found = with_stuck(connection, "schedules", stored)
+        found = with_stuck(connection, "schedules", stored if as_json else with_pauses(connection, stored))
     if as_json:
         print_json({"schedules": found})
     elif found or not on_terminal():
         print_schedules(found)
+        note_pauses(found)
         note_stuck(found)
     else:
         print_note("No schedules. `dts schedule --help` shows how to write one.")
@@ -139,12 +142,13 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
     Exit codes: 0 shown · 3 there is no such schedule · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.pause_notes import with_pauses
     from dts_tools.cli.problem_notes import with_stuck
     from dts_tools.cli.views.schedule import print_warnings, run_of, schedule_details
 
     with open_tasks(ctx, redis_url) as connection:
         found = _require_schedule(connection.tasks.schedule(schedule_id), schedule_id)
-        (found,) = with_stuck(connection, "schedules", [found])
+        (found,) = with_stuck(connection, "schedules", [found] if as_json else with_pauses(connection, [found]))
     if as_json:
         print_json(found)
         return
@@ -185,11 +189,11 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
             raise click.BadParameter(f"{until} has passed. Nothing was changed.", param_hint="--until")
         before = connection.tasks.schedule(schedule_id)
         changed = connection.tasks.pause_schedule(schedule_id, BY, until or None)
-    if until:
-        _note_state(changed, schedule_id, f"paused until {until}")
-    else:
-        _require_schedule(changed.document, schedule_id)
-        print_note(f"{schedule_id} is paused until `dts schedule resume {schedule_id}`.")
+        if until:
+            _note_state(connection, changed, schedule_id, f"paused until {until}")
+        else:
+            _require_schedule(changed.document, schedule_id)
+            print_note(f"{schedule_id} is paused until `dts schedule resume {schedule_id}`.")
     note_unfinished(before, changed.document)
     _note_warnings(changed)
 
@@ -212,7 +216,7 @@ def resume(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
 
     with open_tasks(ctx, redis_url) as connection:
         changed = connection.tasks.resume_schedule(schedule_id, BY)
-    _note_state(changed, schedule_id, "resumed")
+        _note_state(connection, changed, schedule_id, "resumed")
     _note_warnings(changed)
 
 
@@ -308,8 +312,9 @@ def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | Non
     Exit codes: 0 deleted · 3 one of the ids does not exist · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
+    from dts_tools.cli.pause_notes import noting_lost_pauses
 
-    with open_tasks(ctx, redis_url) as connection:
+    with open_tasks(ctx, redis_url) as connection, noting_lost_pauses(connection, schedule_ids):
         answers = []
         for schedule_id in schedule_ids:
             before = connection.tasks.schedule(schedule_id)
@@ -346,10 +351,11 @@ def _note_warnings(changed: "ChangeResult") -> None:
         print_note(f"warning: {warning}")
 
 
-def _note_state(changed: "ChangeResult", schedule_id: str, done: str) -> None:
+def _note_state(connection: "TaskConnection", changed: "ChangeResult", schedule_id: str, done: str) -> None:
+    from dts_tools.cli.pause_notes import with_pauses
     from dts_tools.cli.views.schedule import next_of
 
-    found = _require_schedule(changed.document, schedule_id)
+    (found,) = with_pauses(connection, [_require_schedule(changed.document, schedule_id)])
     print_note(f"{schedule_id} is {done}. Next time: {next_of(found)}")
 
 

@@ -104,6 +104,7 @@ def import_crontab(
     from dts_client.local_zone import machine_zones
     from dts_tools.cli.commands.schedule_projects import writable_projects
     from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.pause_notes import noting_lost_pauses
     from dts_tools.cli.problem_notes import warn_without_receiver
     from dts_tools.crontab.agents import for_agents
     from dts_tools.crontab.passwords import Passwords
@@ -128,7 +129,8 @@ def import_crontab(
         plan = plan_import(entries, lines.own(stored), replace(options, prefix=lines.prefix))
         _note_lines(entries, plan)
         if connection and not dry_run:
-            _apply(connection.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
+            with noting_lost_pauses(connection, plan.leftovers if plan.prune else []):
+                _apply(connection.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
             warn_without_receiver(connection)
         else:
             shown = printable(plan, passwords, given["secrets"])

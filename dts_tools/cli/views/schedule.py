@@ -19,7 +19,7 @@ def next_of(schedule: Mapping[str, Any]) -> str:
     """Return the schedule's next time in UTC, or why it has none."""
     if schedule.get("next"):
         return str(schedule["next"][0]["utc"])
-    return "paused" if schedule.get("paused") else "never"
+    return "paused" if schedule.get("paused") or schedule.get("pauses") else "never"
 
 
 def when_of(schedule: Mapping[str, Any]) -> str:
@@ -127,7 +127,9 @@ def _list_runs(run_ids: Sequence[str]) -> str:
     return f"{len(run_ids):,} runs, from {run_ids[0]} to {run_ids[-1]}"
 
 
-def _times(schedule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def _times(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | str]]:
+    if schedule.get("pauses"):
+        yield "pauses", Cell("; ".join(schedule["pauses"]), "yellow")
     for number, one in enumerate(schedule["next"]):
         yield "" if number else "next", f"{one['utc']}  {one['local']}"
     for number, (days, reason) in enumerate(skipped_days(schedule)):

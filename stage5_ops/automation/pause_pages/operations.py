@@ -7,11 +7,11 @@ from common.features.operations.declarations import From, Operations, reads
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
-from stage5_ops.automation.jobs.console.list_order import has_own_pause
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.pauses.documents import NewPause
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.pauses.warnings import owner_of, pause_warnings
+from stage5_ops.base.store.schedules import has_own_pause
 
 
 class Selection(TypedDict):

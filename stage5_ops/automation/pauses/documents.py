@@ -27,6 +27,8 @@ class PauseList(TypedDict):
     """The answer of `StorePauses.pauses(job="")`, sorted by start."""
 
     pauses: list[Pause]
+    pausedSchedules: list[str]
+    """The schedules whose own field `paused` holds now, sorted. With `job`, only the schedule with that id."""
 
 
 class NewPause(Pause):

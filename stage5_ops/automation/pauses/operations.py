@@ -18,7 +18,7 @@ from stage5_ops.automation.open_work.left_out import open_after_resume
 from stage5_ops.automation.pauses.documents import LONGEST_REASON, MOST_JOBS, PATH, NewPause, Pause, PauseList, Resumed
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.pauses.texts import describe, no_such_job
-from stage5_ops.automation.pauses.warnings import owner_of, pause_warnings, resume_warnings
+from stage5_ops.automation.pauses.warnings import owner_of, pause_warnings, resume_warnings, undated_warnings
 from stage5_ops.base.store.jobs import JobHash, read_jobs
 
 RECENT = 300
@@ -33,7 +33,8 @@ class StorePauses(Operations):
     @reads(Role.VIEWER, f"GET {PATH}", project=From.SCOPE)
     def pauses(self, job: str = "") -> PauseList:
         """List the active and planned pauses of jobs, sorted by start."""
-        return PauseList(pauses=PauseStore(self._store, scope()).pauses(job))
+        store = PauseStore(self._store, scope())
+        return PauseList(pauses=store.pauses(job), pausedSchedules=store.paused_schedules(job))
 
     @changes(_PAUSED, Role.OPERATOR, f"POST {PATH}", project=From.SCOPE, repeatable=False)
     def pause_jobs(
@@ -67,6 +68,7 @@ class StorePauses(Operations):
         if not (pause and left):
             return Resumed(pause=None, resumed=[], leftOut=[], warnings=warnings)
         resumed = sorted(set(left).difference(store.paused_jobs())) if pause["state"] == "active" else []
+        warnings += undated_warnings(self._store, resumed)
         left_out = open_after_resume(self._store, resumed)
         return Resumed(pause={**pause, "jobs": left}, resumed=resumed, leftOut=left_out, warnings=warnings)
 

@@ -54,7 +54,7 @@ class NewPause(Pause):
 
 @fields_from(documents.PauseList)
 class PauseList(ApiModel):
-    """The pauses that have not ended."""
+    """The pauses that have not ended, and the ids of the schedules whose own field `paused` holds now."""
 
     pauses: list[Pause]
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from common.domain.errors import InvalidJob
 from common.domain.status import Answer
+from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -13,6 +14,7 @@ from common.text.phrases import phrase
 from common.text.timestamps import from_ms, to_ms
 from stage5_ops.automation.pauses.documents import Pause
 from stage5_ops.automation.pauses.texts import no_such_job
+from stage5_ops.base.store.schedules import has_own_pause, read_schedules
 
 MOST_PAUSES = 20
 """How many active and planned pauses a job can have."""
@@ -39,6 +41,14 @@ class PauseStore:
     def paused_jobs(self) -> dict[str, Pause]:
         """Return the jobs that are paused now, each with its active pause that ends last."""
         return {job_id: pause for pause in _active_by_end(self.pauses()) for job_id in pause["jobs"]}
+
+    def paused_schedules(self, schedule_id: str = "") -> list[str]:
+        """Return the schedules that have a pause of their own now, sorted. With an id, it checks only that one."""
+        names = Names(self._store, self._scope)
+        ids = names.among([schedule_id]) if schedule_id else names.listed(self._store.keys.schedules, "zset")
+        schedules = read_schedules(self._store, ids, StoredSchedule.schedule_id, StoredSchedule.paused, strict=False)
+        now = self._store.now()
+        return sorted(schedule.schedule_id for schedule in schedules if has_own_pause(schedule, now))
 
     def active(self, job_id: str) -> Pause | None:
         """Return the job's active pause that ends last, if it is paused."""

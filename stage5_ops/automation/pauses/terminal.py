@@ -1,24 +1,27 @@
 """Reads and prints pauses for commands. Internal."""
 
+import math
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
+from common.features.schedules.timing import parse_time
+from common.text.timestamps import to_seconds
 from dts_client.errors import DtsError
 from dts_client.http import Http, Refused
 from dts_tools.output.console import Cell, print_note
-from stage5_ops.automation.pauses.documents import PATH, Pause
+from stage5_ops.automation.pauses.documents import PATH, Pause, PauseList
 from stage5_ops.automation.pauses.texts import describe, short_time, some_names
 
 
-def read_pauses(api: Http) -> list[Pause]:
+def read_pauses(api: Http) -> PauseList:
     """Return no pauses if they can't be read, so that a command still shows the rest."""
     try:
-        return list(api.ask("GET", PATH)["pauses"])
+        return cast(PauseList, api.ask("GET", PATH))
     except DtsError as error:
         # An older server has no pauses, and a runner may not list them.
         if not (isinstance(error, Refused) and error.code in ("NOT_FOUND", "FORBIDDEN")):
             print_note(f"warning: the pauses can't be listed: {error}")
-        return []
+        return PauseList(pauses=[], pausedSchedules=[])
 
 
 def with_pauses(api: Http, jobs: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
@@ -26,10 +29,31 @@ def with_pauses(api: Http, jobs: Sequence[Mapping[str, Any]]) -> list[dict[str, 
     # A runner gets no `updatedBy`, and its refused request would be in the audit log.
     may_list = any(job.get("updatedBy") for job in jobs)
     found = {job["jobId"]: dict(job) for job in jobs}
-    for pause in read_pauses(api) if may_list else ():
+    for pause in read_pauses(api)["pauses"] if may_list else ():
         for job_id in found.keys() & pause["jobs"]:
             found[job_id].setdefault("pauses", []).append({**pause, "jobs": [job_id]})
     return list(found.values())
+
+
+def mark_paused(schedules: Sequence[Mapping[str, Any]], pauses: Sequence[Pause]) -> list[dict[str, Any]]:
+    """Return the documents of schedules with the texts of their `pauses`. `next` loses the times that won't run."""
+    by_job: dict[str, list[Pause]] = {}
+    for pause in pauses:
+        for job_id in pause["jobs"]:
+            by_job.setdefault(job_id, []).append(pause)
+    marked = []
+    for schedule in schedules:
+        own = by_job.get(schedule.get("job") or schedule["scheduleId"], [])
+        times = [time for time in schedule["next"] if not any(_hides(pause, time["utc"]) for pause in own)]
+        texts = [f"{state_text(pause)} (pause {pause['pauseId']})" for pause in own]
+        marked.append({**schedule, "next": times, "pauses": texts})
+    return marked
+
+
+def _hides(pause: Pause, time: str) -> bool:
+    """An active pause hides all times, so that a list says "paused", like the list of jobs."""
+    end = to_seconds(pause["endsAt"]) if pause["endsAt"] else math.inf
+    return pause["state"] == "active" or to_seconds(pause["startsAt"]) <= parse_time(time) < end
 
 
 def state_text(pause: Pause) -> str:
@@ -48,3 +72,12 @@ def note_pauses(pauses: Sequence[Pause]) -> None:
         else:
             print_note(Cell(f"{count} {describe(pause)}", "yellow"))
         print_note(f"  dts job resume --pause {pause['pauseId']}  # {some_names(pause['jobs'])}")
+
+
+def note_paused_schedules(schedule_ids: Sequence[str]) -> None:
+    """Count the schedules that have a pause of their own, and print the command that ends it."""
+    if schedule_ids:
+        subject = f"{len(schedule_ids):,} schedules are" if schedule_ids[1:] else "1 schedule is"
+        print_note(
+            Cell(f"{subject} paused: {some_names(schedule_ids)}. `dts schedule resume ID` resumes one.", "yellow")
+        )

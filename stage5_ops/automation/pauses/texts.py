@@ -41,3 +41,14 @@ def no_such_job(name: str) -> str:
 def runs_anyway(pause: Pause) -> str:
     """Return the warning for a run that somebody starts during a pause. It follows the run's name."""
     return phrase("pauses.by-hand", "starts although the job is {}", describe(pause))
+
+
+def lost_pause_warnings(names: Sequence[str], before: Sequence[Pause], after: Sequence[Pause] = ()) -> list[str]:
+    """Return a warning for each pause that these jobs or schedules lose, given all pauses around their removal."""
+    english = "{}: no longer {}. To pause a job that replaces it: `dts job pause JOB --reason TEXT`"
+    lost = set(names).difference(job_id for pause in after for job_id in pause["jobs"])
+    return [
+        phrase("pauses.lost", english, some_names(jobs), describe(pause))
+        for pause in before
+        if (jobs := sorted(lost.intersection(pause["jobs"])))
+    ]

@@ -9,6 +9,7 @@ from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.phrases import in_sequence, phrase
+from stage5_ops.automation.pauses.dependents import Dependents
 from stage5_ops.automation.pauses.documents import Pause
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.automation.pauses.texts import describe, runs_anyway, short_time, some_names
@@ -37,6 +38,15 @@ def pause_warnings(store: TaskStore, pause: Pause) -> Iterator[str]:
         if shared and other["state"] == "active" and other["pauseId"] != pause["pauseId"]:
             yield phrase("pauses.already", "{}: already {}. That pause stays as it is", shared, describe(other))
     yield from _paused_schedules(store, schedules)
+    dependents = _dependents(store, jobs, schedules)
+    yield from dependents.follower_warnings(jobs, PauseStore(store).paused_jobs())
+    yield from dependents.date_warnings(jobs, set(map(owner_of, schedules)))
+
+
+def undated_warnings(store: TaskStore, resumed: Sequence[str]) -> Iterator[str]:
+    """Yield the dated work that is not caught up for these jobs."""
+    schedules = schedules_of(store, resumed)
+    return _dependents(store, resumed, schedules).date_warnings(resumed, set(map(owner_of, schedules)))
 
 
 def resume_warnings(store: TaskStore, jobs: Sequence[str]) -> Iterator[str]:
@@ -60,6 +70,14 @@ def schedule_warnings(store: TaskStore, schedule: StoredSchedule, verb: str) -> 
     english = "{} is still started by {}. To stop that too: `dts job pause {} --reason TEXT`"
     names = " ".join(sorted(set(ways.values())))
     return [phrase("pauses.other-way", english, owner, in_sequence(ways), names)] if ways else []
+
+
+def _dependents(store: TaskStore, jobs: Sequence[str], schedules: Sequence[StoredSchedule]) -> Dependents:
+    specs = {schedule.schedule_id: json_object(schedule.spec_json) for schedule in schedules}
+    definitions = {name: spec for name, spec in specs.items() if not spec.get("job")}
+    for job_id, text in field_of_jobs(store, JobHash.spec_json, _projects_of(store, jobs)).items():
+        definitions[job_id] = json_object(text)
+    return Dependents(definitions)
 
 
 def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:

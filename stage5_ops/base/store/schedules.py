@@ -1,6 +1,7 @@
 """Reads some fields of schedules. Internal."""
 
 from collections.abc import Iterable
+from contextlib import suppress
 
 from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
@@ -37,3 +38,10 @@ def read_schedules(
 def is_paused(paused: bool | str | None, now: float) -> bool:
     """Return whether a schedule is paused now. Its field `paused` keeps the end of a pause after that has passed."""
     return to_seconds_or_zero(paused) > now if isinstance(paused, str) else bool(paused)
+
+
+def has_own_pause(schedule: StoredSchedule, now: float) -> bool:
+    """Return whether its field `paused` holds now. A damaged schedule must not break a list."""
+    with suppress(ValueError):
+        return is_paused(schedule.paused, now)
+    return False

@@ -20,6 +20,9 @@ from stage5_ops.automation.jobs.console.job import MARKS
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.open_work.console.questions import ask_before_work
 from stage5_ops.automation.open_work.model import WorkState
+from stage5_ops.automation.pauses.documents import Pause
+from stage5_ops.automation.pauses.operations import StorePauses
+from stage5_ops.automation.pauses.texts import lost_pause_warnings
 from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute, redirect_to
@@ -77,10 +80,18 @@ def delete(visit: PageRequest) -> Response:
     schedule_id = id_of(visit)
     before = visit.context.service.schedule(schedule_id)
     refuse_if_applied(visit, before)
+    pauses = _pauses(visit, schedule_id)
     if retry_once(lambda: visit.context.service.delete_schedule(schedule_id, visit.by)) is Answer.NOT_FOUND:
         raise unknown(schedule_id)
-    warnings = visit.warnings(schedule_stop_warnings(before))
+    lost = lost_pause_warnings([schedule_id], pauses, _pauses(visit, schedule_id)) if pauses else []
+    warnings = visit.warnings([*lost, *schedule_stop_warnings(before)])
     return visit.then("/jobs", FlashMessage("delete.OK", values={"id": schedule_id}), *warnings)
+
+
+def _pauses(visit: PageRequest, schedule_id: str) -> list[Pause]:
+    with suppress(UnknownMethod):
+        return StorePauses.on(visit.context.service).pauses(schedule_id)["pauses"]
+    return []
 
 
 def needless_times(visit: PageRequest, times: list[str]) -> dict[str, WorkState]:

@@ -49,7 +49,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     It uses your login, or on the server's machine its data directory. `dts docs troubleshooting` explains each kind.
     In a pipe the columns are: id, since, silenced until, summary, what to do.
     `dts silence ID --for 1d` stops the messages about a problem.
-    It also names the jobs whose newest run has failed and those with open work, on stderr.
+    It also names the jobs whose newest run has failed, those with open work, and all that is paused, on stderr.
     They don't change the exit code.
 
     \b
@@ -65,22 +65,22 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     from dts_tools.cli.connection import local_stage
     from dts_tools.cli.problem_notes import note_no_receiver
     from stage5_ops.automation.open_work.terminal import describe_row, note_open_work, read_open_work
-    from stage5_ops.automation.pauses.terminal import note_pauses, read_pauses
+    from stage5_ops.automation.pauses.terminal import note_paused_schedules, note_pauses, read_pauses
 
     with _open(ctx, redis_url, data) as connection:
         is_local = not data and local_stage(connection, redis_url)
         found = _read_problems(connection, LOCAL_ADVICE if is_local else NO_ANSWER)
         failing = _read_failing(connection)
         open_work = read_open_work(connection.http)
-        pauses = read_pauses(connection.http)
+        paused = read_pauses(connection.http)
         now = connection.clock.time()
     found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
     owed = {row["jobId"]: describe_row(row) for row in open_work["jobs"]} if open_work else {}
-    has_paused_jobs = any(pause["state"] == "active" for pause in pauses)
+    has_paused_jobs = paused["pausedSchedules"] or any(pause["state"] == "active" for pause in paused["pauses"])
     is_all_done = failing == [] and open_work is not None and not owed and not has_paused_jobs
     if as_json:
-        print_json({**found, "failing": failing, "openWork": open_work, "pauses": pauses})
+        print_json({**found, "failing": failing, "openWork": open_work, **paused})
     elif not problems:
         print_note(Cell("No problems.", "green") if is_all_done else "The system itself works.")
     elif on_terminal():
@@ -90,7 +90,8 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     else:
         print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
     if not as_json:
-        note_pauses(pauses)
+        note_pauses(paused["pauses"])
+        note_paused_schedules(paused["pausedSchedules"])
         _note_failing(failing or [], owed, now)
         note_open_work(open_work, shown={job["name"] for job in (failing or [])[:MOST_FAILING]})
         _note_silences(found)

@@ -1,13 +1,11 @@
-"""The order of the list of jobs, and which of its rows are paused. Internal."""
+"""The order of the list of jobs. Internal."""
 
 import re
-from contextlib import suppress
 from dataclasses import dataclass
 
 from common.features.schedules.store import StoredSchedule
 from stage5_ops.automation.jobs.store import StoredJob
 from stage5_ops.automation.pauses.warnings import owner_of
-from stage5_ops.base.store.schedules import is_paused
 
 BY_NEXT_RUN = "next"
 _NEVER = "~"
@@ -40,13 +38,6 @@ class Entry:
         if sort == BY_NEXT_RUN:
             parts.insert(0, _NEVER if paused else self.schedule.next or _NEVER)
         return "\t".join(parts)
-
-
-def has_own_pause(schedule: StoredSchedule, now: float) -> bool:
-    """Return whether its field `paused` holds now. A damaged schedule must not break the list."""
-    with suppress(ValueError):
-        return is_paused(schedule.paused, now)
-    return False
 
 
 def _sort_text(name: str) -> str:

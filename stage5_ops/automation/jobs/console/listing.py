@@ -18,7 +18,7 @@ from common.features.stage5.teams.projects import InProject
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.text.name_patterns import matches
-from stage5_ops.automation.jobs.console.list_order import Entry, has_own_pause
+from stage5_ops.automation.jobs.console.list_order import Entry
 from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import brief_documents
 from stage5_ops.automation.jobs.search import DefinitionTexts, UrlProjects, matching_jobs, matching_line, missing_words
@@ -27,7 +27,7 @@ from stage5_ops.automation.open_work.settled import settled_runs
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.base.machines import Placement, machines_of, placements_of
 from stage5_ops.base.runs import BriefRunDocument, Kind, Run
-from stage5_ops.base.store.schedules import read_histories, read_schedules
+from stage5_ops.base.store.schedules import has_own_pause, read_histories, read_schedules
 from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader
 from stage5_ops.history.runs.store import read_json
 

@@ -1,6 +1,7 @@
 """Pauses in the terminal."""
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -9,7 +10,7 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.client.backend import ApiBackend
 from tests.stage5.automation.jobs.cli.conftest import _api, backend, client, dts
 from tests.stage5.automation.open_work.nights import NIGHTLY
-from tests.stage5.automation.pauses.maintenance import OPS, Maintenance
+from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 from tests.tools.cli.conftest import Dts
 
 __all__ = ["_api", "backend", "client", "dts"]
@@ -51,3 +52,43 @@ def test_pausing_a_schedule_names_what_still_starts_its_job(dts: Dts, ops: Maint
         assert part in printed
     ops.pause("close", "pay")
     assert "warning" not in dts("schedule", "pause", "pay").stderr
+
+
+def test_a_schedule_shows_no_time_that_a_pause_skips(dts: Dts, ops: Maintenance) -> None:
+    ops.service.put_schedule("extra", Schedule.of({**NIGHTLY, "job": "pay"}), OPS)
+    times = [time["utc"] for time in json.loads(dts("schedule", "get", "sync", "--json").stdout)["next"]]
+    ops.pause("pay")
+    ops.pause("sync", reason="move", starts_at=times[1], ends_at=times[2])
+    listed = dts("schedule", "list")
+    assert [line.split()[1] == "paused" for line in listed.stdout.splitlines()] == [True, True, False]
+    assert "extra and 1 more: paused by ops: database upgrade" in listed.stderr
+    assert "paused by ops: database upgrade" in dts("schedule", "get", "extra").stdout
+    assert "Next time: paused" in dts("schedule", "resume", "extra").stderr
+    planned = dts("schedule", "get", "sync").stdout
+    assert [f"{time}  " in planned for time in times[1:3]] == [False, True]
+    assert json.loads(dts("schedule", "get", "pay", "--json").stdout)["next"]
+
+
+def test_status_counts_paused_schedules(dts: Dts, ops: Maintenance, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.system.problems.commands._read_problems", lambda *_: {"problems": []})
+    ops.nightly("over", schedule={**NIGHTLY, "paused": "2020-01-01T00:00Z"})
+    assert "No problems" in dts("status").stderr
+    ops.service.pause_schedule("pay", OPS)
+    ops.service.pause_schedule("sync", OPS, FAR)
+    assert dts("status").stderr.startswith("The system itself works.\n2 schedules are paused: pay, sync.")
+
+
+def test_replacing_a_paused_schedule_warns_that_its_pause_ends(dts: Dts, ops: Maintenance, tmp_path: Path) -> None:
+    file = tmp_path / "backup.json"
+    apply = ("apply", str(file), "--source", "git", "--prune")
+    work = {"task": {"content": "./backup"}}
+    file.write_text(json.dumps({"scheduleId": "backup", **NIGHTLY, **work}))
+    assert dts(*apply).exit_code == 0
+    ops.service.put_schedule("close", Schedule.of({**NIGHTLY, **work}), OPS)
+    ops.pause("backup", "close")
+    warning = "backup: no longer paused by ops: database upgrade"
+    for new in ({"jobId": "backup", "schedule": NIGHTLY, **work}, {"scheduleId": "backup", **NIGHTLY, "job": "pay"}):
+        file.write_text(json.dumps(new))
+        assert warning in dts(*apply, "--dry-run").output
+    # The job `close` keeps the pause of the schedule with its id.
+    assert warning in dts("schedule", "remove", "backup", "close").stderr

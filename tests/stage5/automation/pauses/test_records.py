@@ -8,7 +8,7 @@ from common.domain.errors import InvalidJob
 from common.features.audit.entry import AuditQuery
 from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.pauses.operations import StorePauses
-from tests.stage5.automation.open_work.nights import MONDAY, NIGHTLY
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 from tests.stage5.projects import add_projects, member
 
@@ -97,3 +97,17 @@ def test_a_team_sees_and_resumes_only_its_own_jobs(ops: Maintenance) -> None:
         billing.resume_jobs(["shop-sync"], pause_id, OPS)
     assert billing.resume_jobs([], pause_id, OPS)["resumed"] == ["billing-pay"]
     assert ops.listed() == [["shop-sync"]]
+
+
+def test_a_pause_names_the_followers_and_days_that_it_costs(ops: Maintenance) -> None:
+    ops.nightly("load", schedule=None, params=DAY)
+    ops.nightly("sync", workflow={"tasks": {"a": {"job": "load"}}})
+    ops.nightly("check", schedule=None, after={"job": "sync"})
+    ops.nightly("mail", schedule=None, after={"job": "check"}, params=DAY)
+    ops.nightly("alarm", schedule=None, after={"job": "sync", "when": "failure"}, params=DAY)
+    followers, days = ops.pause("sync")["warnings"]
+    assert followers.startswith("check, mail: not paused, but")
+    assert days.startswith("sync has no date parameter, so the days that load, mail ")
+    assert ops.resume("sync")["warnings"] == [days]
+    ops.nightly("sync", params=DAY)
+    assert ops.pause("sync", "check", "mail")["warnings"] == []

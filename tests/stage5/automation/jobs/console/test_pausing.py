@@ -181,3 +181,8 @@ def test_a_paused_job_names_the_schedules_that_still_start_it(browser: Browser, 
     backend.service.put_schedule("off", Schedule.of({"cron": "@daily", "job": "twice", "paused": True}), "tester")
     browser.post("/schedules/twice/pause")
     assert 'still start it: <a href="/schedules/extra">extra</a></p>' in browser.get("/jobs/twice").text
+
+
+def test_deleting_a_paused_schedule_warns_that_its_pause_ends(browser: Browser) -> None:
+    browser.post("/jobs/pause", one="line", reason="retired")
+    assert "line: no longer paused by" in browser.followed(browser.post("/schedules/line/delete")).text
