@@ -16,6 +16,7 @@ from common.startup.resources import Resources
 from dts_tools.lab.until import until
 from stage5_ops.base.agent_api.errors import Overloaded
 from stage5_ops.base.failing_services import FailingService, FailureReporter, failing_services
+from stage5_ops.system.problems.finding.services import EFFECTS
 from stage5_ops.system.problems.store import ProblemStore
 from tests.stage2.conftest import StoppedClock
 from tests.stage5.agents.joined.servers import Site
@@ -79,7 +80,8 @@ def test_a_step_that_does_not_return_is_reported(resources: Resources) -> None:
 
 
 @pytest.mark.long
-def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fails(tmp_path: Path) -> None:
+@pytest.mark.parametrize("which", ["one of each kind", pytest.param("all", marks=pytest.mark.exhaustive)])
+def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fails(tmp_path: Path, which: str) -> None:
     (switches := tmp_path / "switches").mkdir()
     shutil.copy(breakable.__file__, tmp_path / "sitecustomize.py")
     settings = QUICK | {"PYTHONPATH": str(tmp_path)}
@@ -94,6 +96,10 @@ def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fail
         carriers = ("problems", "notifications", "lease", FailureReporter.name)
         table = [switch for switch in switches.iterdir() if switch.suffix[1:] not in carriers]
         assert len(table) > 50
+        if which != "all":
+            # One of each process, and those whose failure causes a second problem.
+            by_role = {switch.stem: switch for switch in sorted(table)}
+            table = [switch for switch in table if switch in by_role.values() or switch.suffix[1:] in EFFECTS]
 
         def listed() -> str:
             with site.store() as store:
