@@ -40,6 +40,7 @@ BUILT_IN = (
     "stage5_ops.automation.open_work.console",
     "stage5_ops.agents.ownership",
     "stage5_ops.automation.pauses",
+    "stage5_ops.automation.pausing",
     "stage5_ops.automation.pause_pages",
     "stage5_ops.agents.presence",
     "stage5_ops.system.problems",

@@ -1,6 +1,7 @@
 """Open work, as operations and the REST API return it. Internal. It loads neither pydantic nor redis."""
 
-from typing import Literal, NotRequired, TypedDict
+from collections.abc import Mapping
+from typing import Any, Literal, NotRequired, TypedDict
 
 from common.features.stage5.jobs.parameter_values import Value
 from stage5_ops.base.work import DATE
@@ -112,3 +113,13 @@ def days_of(work: OpenWork) -> list[str]:
     lists = (value if isinstance(value, list) else [value] for value in work["params"].values())
     days = [str(item) for items in lists for item in items if DATE.fullmatch(str(item))]
     return [work["plannedAt"]] if work["dated"] and not days else days
+
+
+def declinable_work(plan: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return the ids of the work in a repair's plan that a pause has left out and nobody has taken on, by job."""
+    idle = [work for work in plan["leftOut"] if work["reason"]["code"] not in ("running", "in-repair")]
+    found: dict[str, list[str]] = {}
+    for work in (*plan["runs"], *idle):
+        if work["leftOutByPause"]:
+            found.setdefault(work["jobId"], []).append(work["workId"])
+    return found

@@ -10,7 +10,7 @@ from stage5_ops.automation.pause_pages.operations import StorePausePages
 from stage5_ops.automation.pause_pages.pausing import pause_selected
 from stage5_ops.automation.pause_pages.resuming import resume_pause, resume_selected
 from stage5_ops.automation.pauses.documents import Pause
-from stage5_ops.automation.pauses.operations import StorePauses
+from stage5_ops.automation.pausing.operations import StorePauses
 from stage5_ops.console.page_request import PageRequest, PageRoute
 
 

@@ -9,8 +9,8 @@ from stage5_ops.automation.pause_pages.forms import NONE_TICKED, back_path, coun
 from stage5_ops.automation.pause_pages.operations import StorePausePages
 from stage5_ops.automation.pause_pages.schedules import pause_schedules
 from stage5_ops.automation.pauses.documents import LONGEST_REASON, NewPause, Pause
-from stage5_ops.automation.pauses.operations import StorePauses
 from stage5_ops.automation.pauses.texts import short_time
+from stage5_ops.automation.pausing.operations import StorePauses
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.zones import named_zone, with_zone
 

@@ -16,7 +16,7 @@ from stage5_ops.automation.pause_pages.forms import (
 from stage5_ops.automation.pause_pages.operations import StorePausePages
 from stage5_ops.automation.pause_pages.schedules import resume_schedules
 from stage5_ops.automation.pauses.documents import Pause
-from stage5_ops.automation.pauses.operations import StorePauses
+from stage5_ops.automation.pausing.operations import StorePauses
 from stage5_ops.automation.repairs.pages import plan_path
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 

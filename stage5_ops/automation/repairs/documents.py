@@ -83,13 +83,3 @@ class Repair(RepairSummary):
     """A repair with its work, in order."""
 
     items: list[RepairItem]
-
-
-def declinable_work(plan: RepairPlan) -> dict[str, list[str]]:
-    """Return the ids of the work in a plan that a pause has left out and nobody has taken on, by job."""
-    idle = [work for work in plan["leftOut"] if work["reason"]["code"] not in ("running", "in-repair")]
-    found: dict[str, list[str]] = {}
-    for work in (*plan["runs"], *idle):
-        if work["leftOutByPause"]:
-            found.setdefault(work["jobId"], []).append(work["workId"])
-    return found

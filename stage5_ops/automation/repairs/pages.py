@@ -12,9 +12,9 @@ from common.text.timestamps import to_seconds
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.open_work.console.questions import needs_no_retry
-from stage5_ops.automation.open_work.model import WorkState
+from stage5_ops.automation.open_work.model import WorkState, declinable_work
 from stage5_ops.automation.open_work.operations import StoreOpenWork
-from stage5_ops.automation.repairs.documents import RepairPlan, RepairSummary, declinable_work
+from stage5_ops.automation.repairs.documents import RepairPlan, RepairSummary
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.caching_service import reset_deadline, use_form_limit

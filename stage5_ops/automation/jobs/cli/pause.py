@@ -72,7 +72,7 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str, as_json: bool
     Exit codes: 0 ended · 2 an unknown job, or several pauses · 3 no such pause · 4 not allowed · 5 no server
     """
     from stage5_ops.automation.jobs.cli.connection import open_jobs
-    from stage5_ops.automation.repairs.terminal import offer_left_out
+    from stage5_ops.automation.jobs.cli.left_out import offer_left_out
 
     if not (jobs or pause_id):
         raise click.UsageError("name jobs, or a pause with --pause ID. `dts status` lists the pauses.")

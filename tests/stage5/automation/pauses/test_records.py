@@ -7,7 +7,7 @@ import pytest
 from common.domain.errors import InvalidJob
 from common.features.audit.entry import AuditQuery
 from common.features.schedules.schedule import Schedule
-from stage5_ops.automation.pauses.operations import StorePauses
+from stage5_ops.automation.pausing.operations import StorePauses
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 from tests.stage5.projects import add_projects, member

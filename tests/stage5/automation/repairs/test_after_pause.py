@@ -8,9 +8,9 @@ from common.domain.status import Answer
 from common.store.base import Limits
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
-from stage5_ops.automation.open_work import left_out
 from stage5_ops.automation.open_work.model import days_of
-from stage5_ops.automation.open_work.services import LeftOutScan
+from stage5_ops.automation.pausing import left_out
+from stage5_ops.automation.pausing.services import LeftOutScan
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.store import RepairStore

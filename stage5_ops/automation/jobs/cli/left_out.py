@@ -2,22 +2,21 @@
 
 import sys
 from collections.abc import Sequence
-from typing import cast
 
 import click
 
 from common.text.formatting import plural
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.open_retry import print_plan, start_plan
+from dts_tools.cli.open_retry import PATH, print_plan, start_plan
 from dts_tools.output.console import print_note
+from stage5_ops.automation.open_work.model import declinable_work
 from stage5_ops.automation.open_work.terminal import PATH as OPEN_WORK
-from stage5_ops.automation.repairs.documents import PATH, RepairPlan, declinable_work
 
 
 def offer_left_out(connection: TaskConnection, jobs: Sequence[str]) -> None:
     """Show the repair of these jobs. At a terminal, ask whether to start it, or to close the left-out work."""
     plan = connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
-    left_out = declinable_work(cast(RepairPlan, plan))
+    left_out = declinable_work(plan)
     if not left_out:
         return
     runs = plural(sum(map(len, left_out.values())), "dated run")
