@@ -5,7 +5,7 @@ and one starts only if no other test runs, or if the cores have time to spare. T
 busy machine. Two kinds need more than a look at the cores:
 
     timed(alone=True)     loads all cores, but has pauses in which another test would start
-    timed(waiting=True)   waits for many minutes with long limits, so it runs beside all others
+    timed(waiting=True)   waits for many minutes with long limits, so it starts first, and runs beside all others
 """
 
 import fcntl
@@ -54,7 +54,7 @@ def phase(item: pytest.Item) -> int:
     """Return when a test runs: -1 before the ordinary tests, 0 among them, 1 after them."""
     if not is_timed(item):
         return 0
-    return -1 if is_quick(item.config) else 1
+    return -1 if is_quick(item.config) or _is(item, "waiting") else 1
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -14,7 +14,7 @@ from tests.stage5.deploy.ladder import SERVERS, Site, commands_by_machine, site_
 from tests.support.doc_pages import ROOT
 from tests.support.networks import inside
 
-pytestmark = [pytest.mark.needs("root", "ip", "openssl"), pytest.mark.timed(waiting=True), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.needs("root", "ip", "openssl"), pytest.mark.timed(alone=True), pytest.mark.timeout(1800)]
 
 
 @pytest.fixture
