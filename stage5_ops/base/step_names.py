@@ -6,9 +6,12 @@ from common.features.workflows.answers import StepDocument
 from common.features.workflows.steps import display_name, label, step_name
 
 
-def step_title(task: TaskDocument) -> str:
-    """Return the title of the step that a task belongs to."""
+def step_title(task: TaskDocument, *, only_of: str | None = None) -> str:
+    """Return the title of the step that a task belongs to. A runner may see names `only_of` its own job."""
     step = as_step(task)
+    job = task["job"]
+    if job and only_of not in (None, job["jobId"]):
+        return step_name(step["name"])
     return step["displayName"] or step_name(step["name"])
 
 

@@ -414,14 +414,17 @@ def decode_members(kept: StoredWorkflow, hashes: Sequence[Mapping[str, str]]) ->
     def names_in(needs: str) -> list[str]:
         return [name_of(str(need), workflow_id) for need in json.loads(needs or "[]")]
 
-    return [_task_state(name, workflow_id, fields, names_in) for name, fields in pairs if fields.get("status")]
+    return [_task_state(name, kept, fields, names_in) for name, fields in pairs if fields.get("status")]
 
 
 def _task_state(
-    name: str, workflow_id: str, fields: Mapping[str, str], names_in: Callable[[str], list[str]]
+    name: str, workflow: StoredWorkflow, fields: Mapping[str, str], names_in: Callable[[str], list[str]]
 ) -> WorkflowTaskState:
     """Read the state of one task. Raises CorruptTask if another program has written invalid values to its fields."""
     known = {key: fields.get(key) or "" for key in MEMBER_FIELDS}
+    workflow_id = workflow.workflow_id
+    # A step that runs another job has the `name` from that job's definition, which not every reader may see.
+    has_own_name = known["job"] == workflow.job_id
     try:
         needs = names_in(known["needs"])
         status, attempt = Status(known["status"]), int(known["attempt"] or 0)
@@ -444,7 +447,7 @@ def _task_state(
         state,
         task_warnings(known),
         title=known["title"],
-        display_name=display_name(name, known["name"], known["job"]),
+        display_name=display_name(name, known["name"], known["job"]) if has_own_name else "",
         child=known["child"],
         progress=stored_progress(known),
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",

@@ -68,7 +68,7 @@ class Starts:
     def _state(self, followed: Run, stored: StoredRun, cause: str) -> tuple[State, str]:
         """Return the state and its reason, provided that the follower has no run."""
         is_step = followed.ref.kind == "task" and StoredTask(stored.fields).workflow_id
-        if is_step or StoredWorkflow(stored.fields).parent:
+        if is_step or StoredWorkflow(dict(stored.fields)).parent:
             return "step", ""
         if self._job.job_id in stored.waiting_followers.split():
             if not followed.status.final:

@@ -226,7 +226,7 @@ def failures(
             name = (workflow and workflow.name) or run.id
         first = failed[-1]
         steps = [step_name(name_of(first.task_id, run.id))] if first.cause else []
-        steps.append(step_title(task_document(task)))
+        steps.append(step_title(task_document(task), only_of=None if with_errors else owner.id))
         yield Failure(
             taskId=first.task_id,
             title=f"{name} #{number}" if number else name,

@@ -11,6 +11,7 @@ from stage5_ops.console.catalogue import load_catalogue
 from stage5_ops.console.links import with_links
 from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.runs.operations import StoreRuns
 from tests.stage5.automation.jobs.flows.stepped import Flows
 from tests.stage5.console import test_grid
 from tests.stage5.console.conftest import Browser
@@ -75,6 +76,17 @@ def test_pages_call_a_step_by_its_name(flows: Flows, browser: Browser, local_arc
     page = browser.get(f"/workflows/{run}").text
     assert f"{name} failed" in page
     assert re.findall(r"<text .*?>(.*?)<", page) == ["导入 v1.2 &lt;全部…", "mail"]
+
+
+def test_a_runner_gets_no_name_from_a_foreign_job(flows: Flows) -> None:
+    flows.put_job({"jobId": "foreign", "task": {"content": "x", "name": "hidden name"}})
+    flows.put_flow("etl", {"load": {"job": "foreign"}})
+    run = flows.run("etl")
+    flows.work(f"{run}.load", 1, ok=False)
+    runner = runner_service(flows.service, "sales", ["etl"])
+    for answer in (runner.workflow_steps(run), StoreRuns.on(runner).runs_of_day(0)):
+        assert "load" in str(answer)
+        assert "hidden name" not in str(answer)
 
 
 def test_each_kind_of_step_has_a_name_only_if_it_was_given_one(flows: Flows) -> None:

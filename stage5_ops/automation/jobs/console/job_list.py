@@ -76,5 +76,5 @@ def _find(visit: PageRequest, query: _Query) -> tuple[Listing, bool]:
         return StoreJobListing.on(visit.context.service).job_list(*query, None, urls_of), False
     with suppress(Rejected):
         page = jobs_of(visit).jobs(query.limit, query.cursor, query.search, query.only == "failing")
-        return {**page, "paused": 0}, True
+        return {**page, "paused": 0, "pausedSchedules": 0}, True
     return Listing(jobs=[], cursor="", total=0, failing=0, paused=0), True

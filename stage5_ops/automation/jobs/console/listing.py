@@ -208,7 +208,7 @@ class StoreJobListing(Operations):
     def _job_rows(self, job_ids: Sequence[str]) -> dict[str, JobRow]:
         jobs = [job for job in JobStore(self._store).read(job_ids) if job]
         briefs = zip(jobs, brief_documents(self._store, jobs), strict=True)
-        rows: dict[str, JobRow] = {job.job_id: {**brief, **_plan_of(job)} for job, brief in briefs}
+        rows: dict[str, JobRow] = {job.job_id: {**brief, **_plan_of(job), "match": ""} for job, brief in briefs}
         for job_id, time in RunReader(self._store, scope()).missed(list(rows)).items():
             rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
         names = Names(self._store)
@@ -251,7 +251,7 @@ def _fired(schedule_id: str, history: Sequence[Document], names: Names) -> list[
 def _schedule_row(schedule: ScheduleDocument, runs: list[BriefRunDocument]) -> ScheduleRow:
     return {
         "scheduleId": schedule["scheduleId"],
-        "job": schedule.get("job"),
+        "job": str(schedule.get("job") or "") or None,
         "source": schedule.get("source"),
         "paused": schedule.get("paused"),
         "trouble": schedule["trouble"],

@@ -60,7 +60,7 @@ class StoreWorkPages(Operations):
             if not isinstance(task, Task) or task.created_at > _last_failure(job)["failedAt"] or not task.result:
                 continue
             if task.workflow:
-                job["step"] = step_title(task_document(task))
+                job["step"] = step_title(task_document(task), only_of=job["jobId"] if for_runner else None)
             job["cause"]["agent"] = task.agent
             job["cause"]["result"] = error_line(task.result.output)
             if task.result.reason is Reason.SPAWN_ERROR and not for_runner:
