@@ -189,10 +189,10 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
             raise click.BadParameter(f"{until} has passed. Nothing was changed.", param_hint="--until")
         before = connection.tasks.schedule(schedule_id)
         changed = connection.tasks.pause_schedule(schedule_id, BY, until or None)
+        _require_schedule(changed.document, schedule_id, ". For a job without a schedule, use `dts job pause`")
         if until:
             _note_state(connection, changed, schedule_id, f"paused until {until}")
         else:
-            _require_schedule(changed.document, schedule_id)
             print_note(f"{schedule_id} is paused until `dts schedule resume {schedule_id}`.")
     note_unfinished(before, changed.document)
     _note_warnings(changed)
@@ -216,6 +216,7 @@ def resume(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
 
     with open_tasks(ctx, redis_url) as connection:
         changed = connection.tasks.resume_schedule(schedule_id, BY)
+        _require_schedule(changed.document, schedule_id, ". For a job without a schedule, use `dts job resume`")
         _note_state(connection, changed, schedule_id, "resumed")
     _note_warnings(changed)
 
@@ -359,7 +360,7 @@ def _note_state(connection: "TaskConnection", changed: "ChangeResult", schedule_
     print_note(f"{schedule_id} is {done}. Next time: {next_of(found)}")
 
 
-def _require_schedule(document: dict[str, Any] | None, schedule_id: str) -> dict[str, Any]:
+def _require_schedule(document: dict[str, Any] | None, schedule_id: str, advice: str = "") -> dict[str, Any]:
     if document is None:
-        raise NotFound(f"there is no schedule {schedule_id!r}. `dts schedule list` shows the existing ones")
+        raise NotFound(f"there is no schedule {schedule_id!r}. `dts schedule list` shows the existing ones{advice}")
     return document

@@ -1,16 +1,13 @@
 """Reads and prints pauses for commands. Internal."""
 
-import math
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
-from common.features.schedules.timing import parse_time
-from common.text.timestamps import to_seconds
 from dts_client.errors import DtsError
 from dts_client.http import Http, Refused
 from dts_tools.output.console import Cell, print_note
 from stage5_ops.automation.pauses.documents import PATH, Pause, PauseList
-from stage5_ops.automation.pauses.texts import describe, short_time, some_names
+from stage5_ops.automation.pauses.texts import describe, hides_time, short_time, some_names
 
 
 def read_pauses(api: Http) -> PauseList:
@@ -44,16 +41,10 @@ def mark_paused(schedules: Sequence[Mapping[str, Any]], pauses: Sequence[Pause])
     marked = []
     for schedule in schedules:
         own = by_job.get(schedule.get("job") or schedule["scheduleId"], [])
-        times = [time for time in schedule["next"] if not any(_hides(pause, time["utc"]) for pause in own)]
+        times = [time for time in schedule["next"] if not hides_time(own, time["utc"])]
         texts = [f"{state_text(pause)} (pause {pause['pauseId']})" for pause in own]
         marked.append({**schedule, "next": times, "pauses": texts})
     return marked
-
-
-def _hides(pause: Pause, time: str) -> bool:
-    """An active pause hides all times, so that a list says "paused", like the list of jobs."""
-    end = to_seconds(pause["endsAt"]) if pause["endsAt"] else math.inf
-    return pause["state"] == "active" or to_seconds(pause["startsAt"]) <= parse_time(time) < end
 
 
 def state_text(pause: Pause) -> str:

@@ -1,8 +1,11 @@
 """Describes pauses in messages. Internal."""
 
+import math
 from collections.abc import Sequence
 
+from common.features.schedules.timing import parse_time
 from common.text.phrases import phrase
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.pauses.documents import Pause
 
 MOST_NAMED = 5
@@ -14,6 +17,15 @@ def describe(pause: Pause) -> str:
     if pause["endsAt"]:
         return phrase("pauses.by-until", "paused by {} until {}: {}", who, short_time(pause["endsAt"]), pause["reason"])
     return phrase("pauses.by", "paused by {}: {}", who, pause["reason"])
+
+
+def hides_time(pauses: Sequence[Pause], time: str) -> bool:
+    """Return whether a job with these pauses shows "paused" in place of this next time. An active one hides all."""
+    for pause in pauses:
+        end = to_seconds(pause["endsAt"]) if pause["endsAt"] else math.inf
+        if pause["state"] == "active" or to_seconds(pause["startsAt"]) <= parse_time(time) < end:
+            return True
+    return False
 
 
 def author_of(pause: Pause) -> str:

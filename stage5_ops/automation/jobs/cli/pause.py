@@ -34,6 +34,7 @@ def pause(
     \b
     Examples:
       dts job pause campaign --reason retired
+      dts job pause $(dts job list --containing pg-main | cut -f1) --reason 'database upgrade'
       dts job pause etl report --reason 'database upgrade' --from 2027-01-07T22:00+08:00 --until 2027-01-08T04:00+08:00
 
     \b
@@ -42,6 +43,9 @@ def pause(
     from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.pauses.terminal import note_pauses
 
+    if any("*" in job for job in jobs):
+        example = "dts job pause $(dts job list | cut -f1 | grep '^web-') --reason TEXT"
+        raise click.UsageError(f"JOB is an id, not a pattern. To pause many jobs, write for example: {example}")
     with open_jobs(ctx) as api:
         answer = cast(NewPause, _send(api, PATH, {"jobs": jobs, "reason": reason, "startsAt": start, "endsAt": end}))
     if as_json:

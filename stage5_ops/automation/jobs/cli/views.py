@@ -14,6 +14,7 @@ from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, print_table
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Timetable, zone_of
 from stage5_ops.automation.pauses.terminal import state_text
+from stage5_ops.automation.pauses.texts import hides_time
 from stage5_ops.base.runs import Run
 
 if TYPE_CHECKING:
@@ -146,6 +147,8 @@ def _pauses(job: Mapping[str, Any]) -> str:
 
 
 def _is_paused(job: Mapping[str, Any]) -> bool:
+    if job.get("next") and hides_time(job.get("pauses", ()), job["next"]["utc"]):
+        return True
     return bool(job.get("paused")) or any(pause["state"] == "active" for pause in job.get("pauses", ()))
 
 

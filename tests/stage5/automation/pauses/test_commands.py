@@ -92,3 +92,18 @@ def test_replacing_a_paused_schedule_warns_that_its_pause_ends(dts: Dts, ops: Ma
         assert warning in dts(*apply, "--dry-run").output
     # The job `close` keeps the pause of the schedule with its id.
     assert warning in dts("schedule", "remove", "backup", "close").stderr
+
+
+def test_a_job_shows_no_next_time_inside_a_planned_pause(dts: Dts, ops: Maintenance) -> None:
+    for job_id in ("pay", "sync"):
+        ops.nightly(job_id, schedule={**NIGHTLY, "from": FAR})
+    ops.pause("pay", starts_at=FAR)
+    ops.pause("sync", starts_at=FAR, ends_at="2099-01-01T02:00Z")
+    rows = [line.split("\t") for line in dts("job", "list", "--containing", "./work").stdout.splitlines()]
+    assert {row[0]: row[3] for row in rows} == {"pay": "paused", "sync": "2099-01-01T02:00:00Z"}
+
+
+def test_refusals_lead_to_the_command_that_pauses(dts: Dts, ops: Maintenance) -> None:
+    assert "`dts job pause`" in dts("schedule", "pause", "close").stderr
+    assert "$(dts job list" in dts("job", "pause", "p*", "--reason", "x").stderr
+    assert ops.listed() == []
