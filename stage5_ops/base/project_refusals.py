@@ -12,6 +12,11 @@ def only_for_server(role: Role) -> NeedsAdmin:
     return NeedsAdmin(phrase("project.server", english, str(role)))
 
 
+def only_runner(role: Role) -> NeedsAdmin:
+    """Refuse something to a caller who has no other role than runner."""
+    return NeedsAdmin(phrase("project.runner", "you have the role runner; this needs the role {}", str(role)))
+
+
 def unknown_project(project: str) -> NeedsProject:
     """Refuse a project that does not exist, to a caller who would have a role in it."""
     return NeedsProject(phrase("project.missing", "there is no project {}; `dts project list` shows them", project))

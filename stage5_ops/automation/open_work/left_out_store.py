@@ -1,7 +1,7 @@
 """The notes of what pauses have left out. Internal. common/store/scripts/stage5/left_out.lua writes them."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, NamedTuple
 
@@ -19,11 +19,13 @@ class LeftOutTimes:
     timetable: str
     first: str
     last: str
+    pause: Mapping[str, str] | None = None
+    """The author (`by`) and the `reason` of the pause, if they are known."""
 
 
 @dataclass(frozen=True, slots=True)
 class LeftOutFollower:
-    """The start of a follower, with its `member` of after:due. The other fields are JSON."""
+    """The start of a follower, with its `member` of after:due. The other texts are JSON."""
 
     member: str
     ended: str
@@ -34,6 +36,7 @@ class LeftOutFollower:
     """The values that its `after` gave it."""
     untrusted: str
     """The names of those that come from untrusted tasks."""
+    pause: Mapping[str, str] | None = None
 
 
 class Note(NamedTuple):

@@ -48,6 +48,9 @@ class OpenWork(TypedDict):
     run: WorkRun | None
     leftOutByPause: bool
     """Then it has no run yet, and `failedAt` is when it became open."""
+    pausedBy: NotRequired[str | None]
+    pauseReason: NotRequired[str | None]
+    """Who made that pause, and why, if that is known. Runners get neither."""
     failures: int
     since: str
     failedAt: str

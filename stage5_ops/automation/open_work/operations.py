@@ -31,6 +31,9 @@ class StoreOpenWork(Operations):
         listed = job_ids[:limit]
         share = MOST_LISTED // max(1, len(listed))
         rows = store.of_jobs(listed, max(1, min(per_job, share)))
+        if patterns is not None:
+            for row in rows:
+                row["work"] = [work | {"pausedBy": None, "pauseReason": None} for work in row["work"]]
         return OpenWorkList(jobs=rows, total=len(rows) + len(job_ids[limit:]))
 
     @reads(Role.VIEWER, project=From.SCOPE)

@@ -142,6 +142,8 @@ class OpenWorkStore:
             schedule=record["schedule"],
             run=_decode_run(job_id, details),
             leftOutByPause="run" not in record,
+            pausedBy=details.get("pause", {}).get("by"),
+            pauseReason=details.get("pause", {}).get("reason"),
             failures=int(record["failures"]),
             since=record["since"],
             failedAt=record["failedAt"],

@@ -28,7 +28,7 @@ def note_open_work(found: OpenWorkList | None, shown: set[str]) -> None:
     """Print a line for the first jobs that are not `shown` yet, and what to do."""
     if not (found and found["total"]):
         return
-    rows = [row for row in found["jobs"] if row["jobId"] not in shown]
+    rows = _note_left_out([row for row in found["jobs"] if row["jobId"] not in shown])
     for row in rows[:MOST_LINES]:
         print_note(Cell(f"The {row['kind']} {row['jobId']} has open work: {describe_row(row)}", "yellow"))
     if more := found["total"] - len(found["jobs"]) + len(rows[MOST_LINES:]):
@@ -36,6 +36,29 @@ def note_open_work(found: OpenWorkList | None, shown: set[str]) -> None:
     lacks_runs = any(work["leftOutByPause"] for row in found["jobs"] for work in row["work"])
     what = "JOB" if lacks_runs else "RUN"
     print_note(f"`dts retry --open` repairs open work, and `dts job close {what} --note TEXT` closes it without a run.")
+
+
+def _note_left_out(rows: list[JobWork]) -> list[JobWork]:
+    """Print one line for the jobs that owe only what one pause has left out. Returns the other rows."""
+    groups: dict[str, list[str]] = {}
+    for row in rows:
+        pauses = set(map(_name_pause, row["work"]))
+        is_whole = row["count"] == len(row["work"]) and not row["dropped"]
+        if is_whole and len(pauses) == 1 and all(work["leftOutByPause"] for work in row["work"]):
+            groups.setdefault(pauses.pop(), []).append(row["jobId"])
+    noted: set[str] = set()
+    for pause, jobs in groups.items():
+        if len(jobs) > 1:
+            names = ", ".join(sorted(jobs)[:MOST_NAMED]) + (", …" if jobs[MOST_NAMED:] else "")
+            print_note(Cell(f"{len(jobs):,} jobs have open work, left out by {pause}: {names}", "yellow"))
+            noted.update(jobs)
+    return [row for row in rows if row["jobId"] not in noted]
+
+
+def _name_pause(work: OpenWork) -> str:
+    if by := work.get("pausedBy"):
+        return f"the pause {work['pauseReason']!r} of {by.partition('/')[2] or by}"
+    return "a pause"
 
 
 def describe_row(row: JobWork) -> str:
@@ -55,7 +78,7 @@ def describe_work(work: OpenWork) -> str:
     if days := days_of(work):
         text += f" for {' '.join(days)}"
     if work["leftOutByPause"]:
-        text += " (left out by a pause)"
+        text += f" (left out by {_name_pause(work)})"
     if work["running"]:
         text += f" ({work['running']['name']} is in progress)"
     return text

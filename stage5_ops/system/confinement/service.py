@@ -219,6 +219,8 @@ class ConfinedService(ServiceProxy):
                 scope = frozenset(project or callers_project() for project in named)
             if len(scope) > 1:
                 raise refusals.mixed_projects()
+        if not scope and self._patterns and not self._has_role(Role.VIEWER):
+            raise refusals.only_runner(role)
         for project in scope or [EVERYWHERE]:
             if not self._rights.allows(role, project):
                 raise refusals.lacks_role(role, project)

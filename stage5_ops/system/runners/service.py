@@ -9,7 +9,7 @@ not match them, although a step of the runner's workflow may run it.
 import hashlib
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import cache
 from typing import Any, cast
@@ -36,6 +36,7 @@ from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, 
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.open_work.model import WorkState
+from stage5_ops.automation.pausing.operations import StorePauses
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
 from stage5_ops.history.runs.children import ChildSteps
@@ -83,7 +84,8 @@ class RunnerService(ServiceProxy):
 
     def jobs(self, *given: Any) -> JobList:
         page = self._jobs.jobs(*given)
-        return page | {"jobs": [views.job_view(job) for job in page["jobs"]]}
+        paused = self._paused_jobs()
+        return page | {"jobs": [self._job_view(job, paused) for job in page["jobs"]]}
 
     def job_list(self, *given: Any) -> Listing:
         page = StoreJobListing.on(self._service).job_list(*given)
@@ -96,7 +98,21 @@ class RunnerService(ServiceProxy):
             job = self._jobs.job(job_id, revision)
         if not job:
             return None
-        return views.job_view(job)
+        return self._job_view(job, self._paused_jobs(job_id))
+
+    def _job_view(self, job: views.AnyJob, paused: set[str]) -> views.AnyJob:
+        """A runner can't list pauses, so a job that one covers looks like a job with a paused schedule."""
+        view = views.job_view(job)
+        if job["jobId"] in paused:
+            view["paused"] = True
+            view["next"] = None
+        return view
+
+    def _paused_jobs(self, only: str = "") -> set[str]:
+        with suppress(UnknownMethod):
+            pauses = StorePauses.on(self._service).pauses(only)["pauses"]
+            return {job_id for pause in pauses if pause["state"] == "active" for job_id in pause["jobs"]}
+        return set()
 
     def job_runs(self, *given: Any) -> RunList | None:
         page = self._jobs.job_runs(*given)

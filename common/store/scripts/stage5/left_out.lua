@@ -1,5 +1,6 @@
 -- Notes what a pause leaves out. When the job's last pause has ended, the dated work in its notes becomes open work
 -- (stage5_ops/automation/pausing/left_out.py). `job` is the id of a job, or of a schedule without one.
+local Pauses = require 'stage5.pauses'
 local Time = require 'lib.time'
 local WorkIds = require 'stage5.work_ids'
 
@@ -39,6 +40,14 @@ local function timetable_of(spec)
   return cjson.encode(timetable)
 end
 
+-- Returns the author and the reason of the pause that stops work due at the timestamp `at`, while its record exists.
+-- Notes keep a copy, because open work outlasts that record.
+local function pause_of(job, at)
+  local period = Pauses.stopping(Pauses.periods_of(job), Time.instant(at))
+  local record = decoded(period and hmget(space .. 'pauses:all', period.id))
+  return record.reason and { by = record.by, reason = record.reason }
+end
+
 -- Notes a time of a schedule, like 2027-03-28T01:00:00Z. All times of one pause and one revision share a note, which has
 -- only the first and the last. A time without a `pause_id`, like one that has waited, gets a note of its own.
 local function note_time(job, schedule_id, time, pause_id)
@@ -47,6 +56,7 @@ local function note_time(job, schedule_id, time, pause_id)
   local note = decoded(hmget(notes_key(job), name))
   if not note.first then
     note = { schedule = schedule_id, timetable = timetable_of(hmget(schedule, 'spec')), first = time, last = time }
+    note.pause = pause_of(job, (string.gsub(time, 'Z$', '.000Z')))
   elseif time > note.last then
     note.last = time
   elseif time < note.first then
@@ -62,7 +72,8 @@ local function note_follower(job, member, params, given, untrusted)
   local ended = hmget(space .. 'after:ends', member)
   local id = WorkIds.id_of({ id = job, kind = 'job' }, params)
   if ended and WorkIds.is_dated(id) then
-    put_note(job, id, { member = member, ended = ended, params = params, given = given, untrusted = untrusted })
+    put_note(job, id, { member = member, ended = ended, params = params, given = given, untrusted = untrusted,
+      pause = pause_of(job, decoded(ended).at) })
   end
 end
 

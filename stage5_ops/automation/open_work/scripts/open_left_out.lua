@@ -31,7 +31,7 @@ for _, run in ipairs(owed.runs) do
   if WorkIds.is_dated(id) and is_owed(id, run) then
     WorkRecords.put_open(job, id, { since = Time.stamp, failures = 0, kind = owed.kind, schedule = owed.schedule,
       createdAt = left_out_at or Time.stamp, failedAt = Time.stamp, params = run.params, plannedAt = run.planned_at,
-      follower = note.ended and note })
+      follower = note.ended and note, pause = note.pause })
   end
 end
 if owed.dropped > 0 then

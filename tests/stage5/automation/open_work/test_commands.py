@@ -91,7 +91,7 @@ def test_without_a_terminal_left_out_work_stays_open_and_is_closed_by_its_day(dt
     assert resumed.exit_code == ExitCode.OK
     assert "day=2026-06-04" in resumed.stdout
     assert "To run it: dts retry --open pay" in resumed.stderr
-    assert "a run for 2026-06-04 (left out by a pause)" in dts("status").stderr
+    assert "a run for 2026-06-04 (left out by the pause 'upgrade' of ann)" in dts("status").stderr
 
     assert dts("job", "close", "pay", "--day", "", "--note", "holiday").exit_code == ExitCode.NOT_FOUND
     dts("job", "close", "pay", "--day", "2026-06-04", "--note", "holiday")
@@ -107,3 +107,15 @@ def test_a_resume_at_a_terminal_asks_once(
     assert dts("job", "resume", "pay", stdin=f"{answer}\n").exit_code == ExitCode.OK
     assert len(nights.owed()) == still_open
     assert len(StoreRepairs.on(nights.service).repairs()) == repairs
+
+
+def test_the_status_has_one_line_for_an_ended_pause(dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.system.problems.commands._read_problems", lambda *_: {"problems": []})
+    nights.nightly("mail", params=DAY)
+    nights.nightly("sync", params=DAY)
+    for job_id in ("mail", "pay", "sync"):
+        nights.leave_out(job_id, "2026-06-04")
+        nights.pauses.resume_jobs([job_id], "", "bob")
+    printed = dts("status").stderr
+    assert "2 jobs have open work, left out by the pause 'upgrade' of ann: mail, sync" in printed
+    assert printed.count("has open work") == printed.count("pay#1") == 1

@@ -185,6 +185,9 @@ def test_one_click_closes_what_a_pause_has_left_out_but_no_failed_day(nights: Ni
         assert f"day={TUESDAY}" in browser.followed(resumed).text
     for path in ("/", "/jobs/report", "/jobs/report/close", "/repairs/new?cause=paused"):
         assert "due during a pause</small>" in browser.get(path).text
+    for path in ("/", "/jobs/report"):
+        assert "(ann: upgrade)" in browser.get(path).text
+    assert 'href="/#open-work"' in browser.get(f"/pauses/{pause['pauseId']}").text
 
     browser.post("/repairs/decline", **hidden(browser.get("/repairs/new").text))
 

@@ -10,7 +10,7 @@ from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.pausing.operations import StorePauses
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
-from tests.stage5.projects import add_projects, member
+from tests.stage5.projects import add_projects, member, runner_service
 
 
 def test_a_maintenance_leaves_earlier_pauses_alone(ops: Maintenance) -> None:
@@ -111,3 +111,15 @@ def test_a_pause_names_the_followers_and_days_that_it_costs(ops: Maintenance) ->
     assert ops.resume("sync")["warnings"] == [days]
     ops.nightly("sync", params=DAY)
     assert ops.pause("sync", "check", "mail")["warnings"] == []
+
+
+def test_a_runner_learns_that_its_job_is_paused_but_not_why(ops: Maintenance) -> None:
+    ops.nightly("pay", params=DAY)
+    ops.leave_out("pay", MONDAY)
+    runner = runner_service(ops.service, "ci", ["pay"])
+    for job in (runner.job("pay"), *runner.jobs(10)["jobs"]):
+        assert (job["paused"], job["next"]) == (True, None)
+    ops.resume("pay")
+    assert not runner.job("pay")["paused"]
+    assert runner.open_work()["total"] == 1
+    assert "upgrade" not in str([runner.open_work(), runner.open_causes()])

@@ -38,6 +38,7 @@ def test_each_role_finds_only_what_it_may_read(guarded: ConsoleApp, backend: Con
             answer = browser.get(f"/api/v1/jobs?containing={word}", Authorization=f"Bearer {token}")
             if role == "runner":
                 assert answer.status == 403
+                assert "the role runner; this needs the role viewer" in answer.text
             else:
                 assert ("dump" in answer.text) == (word in readable), (role, word)
         assert ("room-7" in browser.get("/jobs?search=chat.example").text) == ("room-7" in readable)
