@@ -1,11 +1,14 @@
 """The page of a pause, and what other pages show of pauses. Internal."""
 
+import math
 from contextlib import suppress
 
 from flask import Response, g
 
 from common.domain.errors import DtsError
 from common.features.operations.declarations import role_of
+from common.features.schedules.timing import parse_time
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.pause_pages.operations import StorePausePages
 from stage5_ops.automation.pause_pages.pausing import pause_selected
 from stage5_ops.automation.pause_pages.resuming import resume_pause, resume_selected
@@ -39,7 +42,13 @@ def job_is_paused(visit: PageRequest, job_id: str) -> bool:
     return False
 
 
-TEMPLATE_GLOBALS = {"job_is_paused": job_is_paused, "pauses_of": pauses_of}
+def pause_covers(pause: Pause, time: str) -> bool:
+    """Return whether a scheduled time is in the period of a pause."""
+    end = to_seconds(pause["endsAt"]) if pause["endsAt"] else math.inf
+    return to_seconds(pause["startsAt"]) <= parse_time(time) < end
+
+
+TEMPLATE_GLOBALS = {"pause_covers": pause_covers, "job_is_paused": job_is_paused, "pauses_of": pauses_of}
 PAGES = [
     PageRoute("POST", "/jobs/pause", role_of(StorePauses.pause_jobs), pause_selected, tall=True),
     PageRoute("POST", "/jobs/resume", role_of(StorePauses.resume_jobs), resume_selected, tall=True),

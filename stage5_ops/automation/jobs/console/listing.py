@@ -68,6 +68,8 @@ class JobRow(BriefJobDocument, Plan):
 
     match: NotRequired[str]
     """The line of its definition that the search has found."""
+    hasOwnPause: NotRequired[bool]
+    """For a job that a pause covers: whether its schedule is paused too."""
 
 
 class ScheduleRow(InProject, TypedDict):
@@ -87,6 +89,7 @@ class ScheduleRow(InProject, TypedDict):
     next: dict[str, str] | None
     runs: list[BriefRunDocument]
     match: NotRequired[str]
+    hasOwnPause: NotRequired[bool]
 
 
 class Listing(TypedDict):
@@ -198,6 +201,7 @@ class StoreJobListing(Operations):
             if entry.owner in paused:
                 row["paused"] = True
                 row["next"] = None
+                row["hasOwnPause"] = has_own_pause(entry.schedule, now)
             elif not has_own_pause(entry.schedule, now):
                 row["paused"] = False
             if entry.match:

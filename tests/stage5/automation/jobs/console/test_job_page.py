@@ -60,12 +60,14 @@ def test_run_says_that_the_job_has_changed(browser: Browser, backend: ConsoleBac
     assert "#1" in press(browser, refused, "Run").text
 
 
-@pytest.mark.parametrize(("until", "button"), [("2150-01-01T00:00:00Z", "Resume"), ("2020-01-01T00:00:00Z", "Pause")])
+@pytest.mark.parametrize(
+    ("until", "button"), [("2150-01-01T00:00:00Z", "Resume the schedule"), ("2020-01-01T00:00:00Z", "Pause")]
+)
 def test_a_pause_is_shown_until_its_end(browser: Browser, backend: ConsoleBackend, until: str, button: str) -> None:
     put(backend, "tidy", PLAIN | {"schedule": NIGHTLY | {"paused": until}})
     page = browser.get("/jobs/tidy").text
     assert button in actions(page)
-    assert ("The pause ends" in page) == (button == "Resume")
+    assert ("The pause ends" in page) == (button != "Pause")
 
 
 def test_the_old_address_leads_to_the_job_with_all_of_its_schedule(browser: Browser, backend: ConsoleBackend) -> None:

@@ -186,3 +186,20 @@ def test_a_paused_job_names_the_schedules_that_still_start_it(browser: Browser, 
 def test_deleting_a_paused_schedule_warns_that_its_pause_ends(browser: Browser) -> None:
     browser.post("/jobs/pause", one="line", reason="retired")
     assert "line: no longer paused by" in browser.followed(browser.post("/schedules/line/delete")).text
+
+
+def test_times_in_a_planned_pause_are_marked(browser: Browser) -> None:
+    period = {"from": "2091-01-01T00:00", "until": "2091-01-03T00:00"}
+    browser.post("/jobs/pause", schedule=ALL, reason="upgrade", **period)
+    # The page of audit marks its next run, and two of its next times.
+    marks = {"/jobs": 1, "/jobs/audit": 3, "/schedules/line": 0}
+    assert {path: browser.get(path).text.count("left out by a pause") for path in marks} == marks
+
+
+def test_the_pause_of_a_schedule_is_told_from_that_of_its_job(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.service.pause_schedule("backup", "mia")
+    page = browser.get("/jobs/backup").text
+    assert "Pause the whole job" in page
+    assert "It was last changed by mia." in page
+    browser.post("/jobs/pause", schedule=ALL, reason="upgrade")
+    assert browser.get("/jobs").text.count("schedule paused separately") == 1
