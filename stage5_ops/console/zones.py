@@ -34,3 +34,12 @@ def with_zone(text: str, zone_name: str, *, end: bool = False) -> str:
         return format_time(second if end else first)
     except (ValueError, OverflowError):
         return text
+
+
+def as_typed(stamp: str, zone_name: str) -> str:
+    """Return a timestamp as the value of a form's field in a time zone, like 2027-01-31T18:00."""
+    try:
+        local = datetime.fromisoformat(stamp).astimezone(load_zone(zone_name).info)
+    except OverflowError:
+        return stamp
+    return local.isoformat()[:16]

@@ -10,7 +10,7 @@ from common.process.tokens import Role
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.pauses.documents import NewPause
 from stage5_ops.automation.pauses.store import PauseStore
-from stage5_ops.automation.pauses.warnings import owner_of, pause_warnings
+from stage5_ops.automation.pauses.warnings import owner_of, pause_warnings, workflows_with
 from stage5_ops.base.store.schedules import has_own_pause
 
 
@@ -21,6 +21,8 @@ class Selection(TypedDict):
     """Their names in pauses, sorted."""
     pausedSchedules: dict[str, bool | str]
     """The field `paused` of those whose schedule has a pause of its own."""
+    workflows: dict[str, list[str]]
+    """The jobs and schedules that have some of them as steps, each with those steps' jobs."""
 
 
 class StorePausePages(Operations):
@@ -43,7 +45,8 @@ class StorePausePages(Operations):
         owners = [owner_of(schedule) for schedule in schedules if schedule.schedule_id not in job_ids]
         now = self._store.now()
         paused = {schedule.schedule_id: schedule.paused for schedule in schedules if has_own_pause(schedule, now)}
-        return Selection(jobs=sorted(job_ids.union(owners)), pausedSchedules=paused)
+        chosen = sorted(job_ids.union(owners))
+        return Selection(jobs=chosen, pausedSchedules=paused, workflows=dict(workflows_with(self._store, chosen)))
 
     @reads(Role.VIEWER, project=From.NAME)
     def job_is_paused(self, job_id: str) -> bool:

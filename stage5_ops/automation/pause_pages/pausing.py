@@ -1,24 +1,30 @@
 """Pauses jobs: one by its switch or button, or all that are ticked. Internal."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from flask import Response, request
 
-from common.domain.errors import Rejected, Unavailable
+from common.domain.errors import DtsError, Rejected, Unavailable
+from common.text.phrases import Phrase, id_of, values_of
 from stage5_ops.automation.pause_pages.forms import NONE_TICKED, back_path, count_message, selected_rows
-from stage5_ops.automation.pause_pages.operations import StorePausePages
+from stage5_ops.automation.pause_pages.operations import Selection, StorePausePages
 from stage5_ops.automation.pause_pages.schedules import pause_schedules
 from stage5_ops.automation.pauses.documents import LONGEST_REASON, NewPause, Pause
 from stage5_ops.automation.pauses.texts import short_time
 from stage5_ops.automation.pausing.operations import StorePauses
 from stage5_ops.console.page_request import FlashMessage, PageRequest
-from stage5_ops.console.zones import named_zone, with_zone
+from stage5_ops.console.zones import as_typed, named_zone, with_zone
+
+_PERIOD_REFUSALS = ("pauses.over", "pauses.order", "pauses.begun")
 
 
 def pause_selected(visit: PageRequest) -> Response:
     """Ask for the reason and the times or, if the form has them, store the pause."""
     if "own" in request.form:
         return pause_schedules(visit)
+    if "extends" in request.form and "reason" not in request.form:
+        return _extension_form(visit, request.form["extends"])
     if not (rows := selected_rows()):
         return visit.then(back_path(), NONE_TICKED)
     if "reason" not in request.form:
@@ -34,13 +40,56 @@ def pause_selected(visit: PageRequest) -> Response:
     except Unavailable as error:
         return _form(visit, rows, visit.words("pausing.unanswered") if error.may_have_happened else str(error), 503)
     except Rejected as error:
-        return _form(visit, rows, str(error), 422)
+        return _form(visit, rows, _in_zone(str(error), zone), 422)
     return _report(visit, pause)
 
 
-def _form(visit: PageRequest, rows: Sequence[str], wrong: str = "", status: int = 200) -> Response:
-    values = {"rows": rows, "sent": request.form, "back": back_path(), "longest": LONGEST_REASON}
-    return visit.page("pause-form.html", status, live=False, wrong=wrong, **values)
+def _form(
+    visit: PageRequest, rows: Sequence[str], wrong: str = "", status: int = 200, filled: Mapping[str, str] | None = None
+) -> Response:
+    selection = Selection(jobs=[], pausedSchedules={}, workflows={})
+    # The form works without its marks.
+    with suppress(DtsError):
+        selection = StorePausePages.on(visit.context.service).pause_selection(rows)
+    listed = list(dict.fromkeys([*selection["workflows"], *rows]))
+    return visit.page(
+        "pause-form.html",
+        status,
+        live=False,
+        wrong=wrong,
+        rows=listed,
+        ticked=listed if filled else rows,
+        selection=selection,
+        sent=filled or request.form,
+        back=back_path(),
+        longest=LONGEST_REASON,
+    )
+
+
+def _extension_form(visit: PageRequest, pause_id: str) -> Response:
+    """Fill the form from a pause, and add the workflows that have its jobs as steps."""
+    pauses = StorePauses.on(visit.context.service).pauses()["pauses"]
+    pause = next((pause for pause in pauses if pause["pauseId"] == pause_id), None)
+    if pause is None:
+        return visit.then("/", FlashMessage("pausing.gone", "note"))
+    zone = named_zone(request.form)
+    filled = {"extends": pause_id, "reason": pause["reason"], "zone": zone}
+    if pause["state"] == "planned":
+        filled["from"] = as_typed(pause["startsAt"], zone)
+    if pause["endsAt"]:
+        filled["until"] = as_typed(pause["endsAt"], zone)
+    return _form(visit, pause["jobs"], filled=filled)
+
+
+def _in_zone(refusal: str, zone: str) -> str:
+    """Return a refusal with its times in the zone of the form."""
+    if id_of(refusal) not in _PERIOD_REFUSALS:
+        return refusal
+    times = [f"{as_typed(stamp, zone).replace('T', ' ')} {zone}" for stamp in values_of(refusal)]
+    english = refusal
+    for stamp, time in zip(values_of(refusal), times, strict=True):
+        english = english.replace(stamp, time)
+    return Phrase(english, id_of(refusal), *times)
 
 
 def _equal_pause(

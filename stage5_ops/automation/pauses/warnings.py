@@ -26,7 +26,7 @@ def owner_of(schedule: StoredSchedule) -> str:
 def pause_warnings(store: TaskStore, pause: Pause) -> Iterator[str]:
     """Yield the warnings about a new pause."""
     jobs = pause["jobs"]
-    for workflow, steps in _workflows_with(store, jobs):
+    for workflow, steps in workflows_with(store, jobs):
         if workflow not in jobs:
             english = "{} still runs {} as a step, unless it is paused too"
             yield phrase("pauses.as-step", english, workflow, some_names(steps))
@@ -91,11 +91,11 @@ def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:
         yield phrase("pauses.way-after", "the end of {}", job["after"]["job"]), job_id
     if job.get("hook"):
         yield phrase("pauses.way-hook", "its webhook"), job_id
-    for workflow, _ in _workflows_with(store, [job_id]):
+    for workflow, _ in workflows_with(store, [job_id]):
         yield phrase("pauses.way-step", "a step of {}", workflow), workflow
 
 
-def _workflows_with(store: TaskStore, jobs: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
+def workflows_with(store: TaskStore, jobs: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
     """Yield the jobs and schedules that have some of these jobs as steps, each with those jobs."""
     wanted = set(jobs)
     specs = list(field_of_jobs(store, JobHash.spec_json, _projects_of(store, jobs)).items())

@@ -236,6 +236,8 @@ def test_pauses_and_followers_have_no_barriers(chrome: Chrome, make_api: MakeApi
     check("Pause jobs")
     page.type("[name=reason]", "upgrade", Keys.ENTER)
     check("3 paused by")
+    page.click("#extend")
+    check("a second pause")
     press_for_all("#resume")
     check("Which pause")
     for path in ("/", "/jobs/mail"):

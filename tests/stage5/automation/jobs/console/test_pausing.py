@@ -69,6 +69,7 @@ def test_a_pause_is_planned_in_the_zone_of_the_form_and_called_off(browser: Brow
     refused = browser.post("/jobs/pause", schedule=ALL, **form)
     assert refused.status == 422
     assert 'value="2090-01-02T01:00"' in refused.text
+    assert "2090-01-02 00:00 Asia/Shanghai, must be later than the start, 2090-01-02 01:00 Asia" in refused.text
 
     for _ in range(2):
         browser.post("/jobs/pause", schedule=ALL, **form | {"until": "2090-01-02T05:00"})
@@ -203,3 +204,28 @@ def test_the_pause_of_a_schedule_is_told_from_that_of_its_job(browser: Browser, 
     assert "It was last changed by mia." in page
     browser.post("/jobs/pause", schedule=ALL, reason="upgrade")
     assert browser.get("/jobs").text.count("schedule paused separately") == 1
+
+
+def test_the_form_marks_pauses_and_offers_workflows(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "flow", {"workflow": {"tasks": {"save": {"job": "backup"}}}})
+    backend.service.pause_schedule("line", "ann")
+    browser.post("/jobs/pause", one="audit", reason="<i>retired")
+    form = browser.post("/jobs/pause", schedule=ALL).text
+    assert re.findall(r'value="(\w+)" checked', form) == ALL
+    for mark in ("runs as steps: backup", "&lt;i&gt;retired", "schedule paused separately"):
+        assert form.count(mark) == 1
+
+
+@pytest.mark.parametrize("start", ["", "2090-01-02T01:00"])
+def test_extend_fills_the_form_from_a_pause(browser: Browser, backend: ConsoleBackend, start: str) -> None:
+    put(backend, "flow", {"workflow": {"tasks": {"save": {"job": "backup"}}}})
+    fields = {"reason": "upgrade", "from": start, "until": "2090-01-02T05:00", "zone": "Asia/Shanghai"}
+    page = browser.followed(browser.post("/jobs/pause", schedule=ALL, **fields)).text
+    (pause_id,) = re.findall(r'name="extends" value="(\w+)"', page)
+
+    form = browser.post("/jobs/pause", extends=pause_id, zone="Asia/Shanghai").text
+
+    assert re.findall(r'value="(\w+)" checked', form) == ["flow", *ALL]
+    assert fields.items() <= set(re.findall(r'name="(\w+)" value="([^"]*)"', form))
+    browser.post(f"/pauses/{pause_id}/resume", all="1")
+    assert "This pause has ended" in browser.followed(browser.post("/jobs/pause", extends=pause_id)).text
