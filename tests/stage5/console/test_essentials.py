@@ -15,7 +15,7 @@ from stage5_ops.history.runs.operations import StoreRuns
 from tests.stage5.automation.jobs.flows.stepped import Flows
 from tests.stage5.console import test_grid
 from tests.stage5.console.conftest import Browser
-from tests.stage5.console.sample_schedules import failed
+from tests.stage5.console.sample_schedules import add_sample_schedules, failed
 from tests.stage5.history.archive.moving.world import STUB_LEAVES
 from tests.stage5.projects import runner_service
 
@@ -138,3 +138,10 @@ def test_a_column_appears_when_its_rows_differ(flows: Flows, browser: Browser) -
 def test_chinese_has_different_words_for_resume_and_recovered() -> None:
     words = load_catalogue("zh-CN")
     assert words("unpause.verb") not in words("home.recovered") + words("home.still-failing")
+
+
+def test_the_exit_code_in_the_results_of_a_schedule_is_not_red(flows: Flows, browser: Browser) -> None:
+    add_sample_schedules(flows.backend)
+    page = browser.get("/schedules/backup-database").text
+    assert "<small>exit code 1</small>" in page
+    assert "wrong-text" not in page
