@@ -1,18 +1,16 @@
 """The page of a pause, and what other pages show of pauses. Internal."""
 
-import math
 from contextlib import suppress
 
 from flask import Response, g
 
 from common.domain.errors import DtsError
 from common.features.operations.declarations import role_of
-from common.features.schedules.timing import parse_time
-from common.text.timestamps import to_seconds
 from stage5_ops.automation.pause_pages.operations import StorePausePages
 from stage5_ops.automation.pause_pages.pausing import pause_selected
 from stage5_ops.automation.pause_pages.resuming import resume_pause, resume_selected
 from stage5_ops.automation.pauses.documents import Pause
+from stage5_ops.automation.pauses.texts import pause_covers
 from stage5_ops.automation.pausing.operations import StorePauses
 from stage5_ops.console.page_request import PageRequest, PageRoute
 
@@ -40,12 +38,6 @@ def job_is_paused(visit: PageRequest, job_id: str) -> bool:
     with suppress(DtsError):
         return StorePausePages.on(visit.context.service).job_is_paused(job_id)
     return False
-
-
-def pause_covers(pause: Pause, time: str) -> bool:
-    """Return whether a scheduled time is in the period of a pause."""
-    end = to_seconds(pause["endsAt"]) if pause["endsAt"] else math.inf
-    return to_seconds(pause["startsAt"]) <= parse_time(time) < end
 
 
 TEMPLATE_GLOBALS = {"pause_covers": pause_covers, "job_is_paused": job_is_paused, "pauses_of": pauses_of}

@@ -19,13 +19,15 @@ def describe(pause: Pause) -> str:
     return phrase("pauses.by", "paused by {}: {}", who, pause["reason"])
 
 
+def pause_covers(pause: Pause, time: str) -> bool:
+    """Return whether a scheduled time is in the period of a pause."""
+    end = to_seconds(pause["endsAt"]) if pause["endsAt"] else math.inf
+    return to_seconds(pause["startsAt"]) <= parse_time(time) < end
+
+
 def hides_time(pauses: Sequence[Pause], time: str) -> bool:
     """Return whether a job with these pauses shows "paused" in place of this next time. An active one hides all."""
-    for pause in pauses:
-        end = to_seconds(pause["endsAt"]) if pause["endsAt"] else math.inf
-        if pause["state"] == "active" or to_seconds(pause["startsAt"]) <= parse_time(time) < end:
-            return True
-    return False
+    return any(pause["state"] == "active" or pause_covers(pause, time) for pause in pauses)
 
 
 def author_of(pause: Pause) -> str:
