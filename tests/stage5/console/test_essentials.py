@@ -25,6 +25,11 @@ backend = test_grid.backend
 LONG_ERROR = "Error: " + "very " * 35 + "full disk"
 
 
+@pytest.fixture(autouse=True)
+def _no_cached_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.console.caching_service.FRESH", {})
+
+
 def test_lists_have_the_whole_error_in_red_unless_it_is_only_the_last_output(flows: Flows, browser: Browser) -> None:
     flows.put_flow("etl", {"load": {}})
 
