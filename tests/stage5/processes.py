@@ -5,7 +5,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 from stage5_ops.base.children import die_with
@@ -34,8 +34,8 @@ def start(
     `wrapper` is a command that ends by executing its arguments.
     """
     with log.open("ab") as stdout, (errors or log).open("ab") as stderr:
-        if _can_fork(env) and not wrapper:
-            return FORKS.start(list(map(str, words)), env, cwd, stdout.fileno(), stderr.fileno())
+        if (forks := _forks_for(env)) and not wrapper:
+            return forks.start(list(map(str, words)), env, cwd, stdout.fileno(), stderr.fileno())
         assert "TEST_NETWORK" not in env, "only a fork enters that network"
         return subprocess.Popen(
             [*wrapper, *COMMANDS[str(words[0])], *words[1:]],
@@ -50,8 +50,8 @@ def start(
 
 def run_dts(words: Words, env: Mapping[str, str], cwd: Path, given: str = "") -> subprocess.CompletedProcess[str]:
     """Run a command to its end, with `given` as its input."""
-    if _can_fork(env):
-        return FORKS.run(["dts", *map(str, words)], env, 240, cwd=cwd, given=given)
+    if forks := _forks_for(env):
+        return forks.run(["dts", *map(str, words)], env, 240, cwd=cwd, given=given)
     assert "TEST_NETWORK" not in env, "only a fork enters that network"
     return subprocess.run([PROGRAM, *words], env=env, cwd=cwd, input=given, capture_output=True, text=True, check=False)
 
@@ -61,6 +61,25 @@ def open_shell(folder: Path, env: Mapping[str, str]) -> Shell:
     shell = Shell(folder, env, [FORKS.install(folder)])
     shell.run(f'dts() {{ {shlex.quote(str(folder))}/fork dts "$@"; }}')
     return shell
+
+
+def _forks_for(env: Mapping[str, str]) -> Program | None:
+    """Return the program that has loaded what a process with this environment would load, if there is one."""
+    if _can_fork(env):
+        return FORKS
+    others = dict(env)
+    source = others.pop("PYTHONPATH", "")
+    # tests/upgrade/releases.py writes the metadata. Release 0.1.0 has no dts_start.
+    is_release = source and any(Path(source).glob("*.dist-info")) and Path(source, "dts_start").is_dir()
+    if is_release and _can_fork(others) and "TEST_NETWORK" not in env:
+        return _earlier_release(source)
+    return None
+
+
+@cache
+def _earlier_release(source: str) -> Program:
+    module = "tests.upgrade.preloaded"
+    return Program("fork", f"{module}:main", module, loading_env={"PYTHONPATH": source})
 
 
 def _can_fork(env: Mapping[str, str]) -> bool:

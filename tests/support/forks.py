@@ -65,8 +65,9 @@ class Fork:
 class Program:
     """Forks processes that call `main`, like `dts_start:command`, with `modules` loaded. Thread-safe."""
 
-    def __init__(self, name: str, main: str, *modules: str) -> None:
+    def __init__(self, name: str, main: str, *modules: str, loading_env: Mapping[str, str] | None = None) -> None:
         self._name, self._main, self._modules = name, main, modules
+        self._loading_env = loading_env or {}
         self._lock = threading.Lock()
         self._server: subprocess.Popen[bytes] | None = None
 
@@ -105,7 +106,8 @@ class Program:
         self, args: Sequence[str], env: Mapping[str, str], timeout: float, *, cwd: Path | None = None, given: str = ""
     ) -> "subprocess.CompletedProcess[str]":
         """Like `subprocess.run` with captured text. Output goes to pipes, so no process may keep them open."""
-        if any(env.get(name) != os.environ.get(name) for name in env if name.startswith(("PYTHON", "LC_"))):
+        usual = {**os.environ, **self._loading_env}
+        if any(env.get(name) != usual.get(name) for name in env if name.startswith(("PYTHON", "LC_"))):
             raise ValueError("Python reads these variables only at its start: use subprocess")
         reading, writing = zip(os.pipe(), os.pipe(), strict=True)
         readers = ThreadPoolExecutor(2)
@@ -141,7 +143,7 @@ class Program:
                     ",".join(self._modules),
                     ROOM,
                 ],
-                env={"LANG": "C.UTF-8", "DTS_ROOM": "." * 4 * ROOM_FOR_SETTINGS},
+                env={"LANG": "C.UTF-8", "DTS_ROOM": "." * 4 * ROOM_FOR_SETTINGS, **self._loading_env},
                 cwd=ROOT,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,

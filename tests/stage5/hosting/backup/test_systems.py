@@ -15,8 +15,7 @@ from tests.stage5.roles import WITHIN, Roles, roles
 from tests.support.journal import Journal
 from tests.support.servers import RedisProcess
 from tests.support.shared_stage import stage_on_shared_servers
-from tests.upgrade.conftest import SETTINGS
-from tests.upgrade.releases import unpack
+from tests.upgrade.conftest import SETTINGS, SourceOf
 from tests.upgrade.test_rolling import goes_on, load
 
 pytestmark = pytest.mark.long
@@ -39,12 +38,12 @@ def succeeds(system: Roles, *words: object) -> str:
 
 @pytest.mark.needs("git history")
 def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
-    own_redis: OwnRedis, server_address: AddressOf, file: Path, tmp_path: Path
+    own_redis: OwnRedis, server_address: AddressOf, file: Path, source_of: SourceOf, tmp_path: Path
 ) -> None:
     source, target = own_redis(*AT_ONCE), own_redis()
     with ExitStack() as stack:
         old = system_on(source, tmp_path / "old", stack)
-        old.start(*MEMBERS, source=unpack("0.2.0", tmp_path))
+        old.start(*MEMBERS, source=source_of("0.2.0"))
         until(lambda: old.ask("GET", "/agents")[0] == 200, WITHIN)
         assert old.ask("PUT", "/schedules/often", {"every": "2s", "task": {"content": "true"}})[0] == 201
         once = f"test -e {file} || sleep 600"
@@ -80,7 +79,7 @@ def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
 
 @pytest.mark.needs("git history")
 def test_a_scheduler_of_the_previous_release_leads_only_after_the_resume(
-    source: RedisProcess, target: RedisProcess, file: Path, tmp_path: Path
+    source: RedisProcess, target: RedisProcess, file: Path, source_of: SourceOf, tmp_path: Path
 ) -> None:
     with ExitStack() as stack:
         old, new = system_on(source, tmp_path / "old", stack), system_on(target, tmp_path / "new", stack)
@@ -88,7 +87,7 @@ def test_a_scheduler_of_the_previous_release_leads_only_after_the_resume(
         succeeds(old, "backup", file)
         succeeds(new, "restore", file)
         new.start("manager-1", "api-1", "agent-1")
-        new.start("scheduler-1", source=unpack("0.2.0", tmp_path), logs="leading")
+        new.start("scheduler-1", source=source_of("0.2.0"), logs="leading")
         until(lambda: "stepped down: a newer term has begun" in new.log("scheduler-1"), WITHIN)
         assert new.ask("GET", "/tasks/t")[1]["status"] == "PENDING"
         assert "scheduler scheduler-1, which don't know the hold" in new.dts("doctor").stdout

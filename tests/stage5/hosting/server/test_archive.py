@@ -18,7 +18,7 @@ from tests.conftest import OwnRedis
 from tests.stage5.console.login import log_in
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.archives import local_variables, opened
-from tests.upgrade.releases import unpack
+from tests.upgrade.conftest import SourceOf
 
 
 @pytest.fixture
@@ -70,8 +70,10 @@ def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDire
 
 @pytest.mark.needs("git history")
 @pytest.mark.long
-def test_a_directory_of_0_4_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(tmp_path: Path) -> None:
-    release = unpack("0.4.0", tmp_path)
+def test_a_directory_of_0_4_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(
+    source_of: SourceOf, tmp_path: Path
+) -> None:
+    release = source_of("0.4.0")
     with ServerProcess(tmp_path / "home", env={"PYTHONPATH": str(release)}) as server:
         with server.start().client() as client:
             before = client.run("echo from 0.4.0")

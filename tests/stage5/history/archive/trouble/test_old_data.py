@@ -12,8 +12,7 @@ from common.transports.redis.client import connect
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage5.roles import WITHIN, Roles, roles
-from tests.upgrade.conftest import SETTINGS
-from tests.upgrade.releases import unpack
+from tests.upgrade.conftest import SETTINGS, SourceOf
 
 pytestmark = pytest.mark.long
 
@@ -88,11 +87,11 @@ def known_to(old: Any, new: Any) -> Any:
 @pytest.mark.needs("git history")
 @pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
 def test_data_of_release_0_2_0_leaves_redis_and_reads_the_same(
-    own_redis: OwnRedis, archive_settings: Mapping[str, str], tmp_path: Path
+    source_of: SourceOf, own_redis: OwnRedis, archive_settings: Mapping[str, str], tmp_path: Path
 ) -> None:
     url, old = own_redis().url, ("manager-1", "scheduler-1", "api-1", "agent-1")
     with roles(tmp_path, SETTINGS | {"DTS_REDIS_URL": url, "DTS_RPC_TIMEOUT": "60"}) as system, connect(url) as redis:
-        system.start(*old, source=unpack("0.2.0", tmp_path))
+        system.start(*old, source=source_of("0.2.0"))
         fill(system)
         wanted = list(paths(system))
         of_old_release = answers(system, wanted)
