@@ -7,6 +7,7 @@ from flask import Response, request
 
 from common.domain.errors import DtsError, Rejected, Unavailable
 from common.text.phrases import Phrase, id_of, values_of
+from stage5_ops.automation.jobs.console.job_list import all_matches
 from stage5_ops.automation.pause_pages.forms import NONE_TICKED, back_path, count_message, selected_rows
 from stage5_ops.automation.pause_pages.operations import Selection, StorePausePages
 from stage5_ops.automation.pause_pages.schedules import pause_schedules
@@ -25,6 +26,8 @@ def pause_selected(visit: PageRequest) -> Response:
         return pause_schedules(visit)
     if "extends" in request.form and "reason" not in request.form:
         return _extension_form(visit, request.form["extends"])
+    if "all-pages" in request.form:
+        return _form(visit, all_matches(visit, request.form.get("search", "")[:200], request.form.get("only", "")[:20]))
     if not (rows := selected_rows()):
         return visit.then(back_path(), NONE_TICKED)
     if "reason" not in request.form:

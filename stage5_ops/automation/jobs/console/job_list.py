@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import Rejected
+from common.domain.errors import Rejected, Unavailable
 from common.process.tokens import Role
 from common.text.decoding import trimmed
 from stage5_ops.automation.jobs.console.editor import EXAMPLE
@@ -15,6 +15,7 @@ from stage5_ops.automation.jobs.console.list_order import BY_NEXT_RUN
 from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing
 from stage5_ops.automation.jobs.console.lookup import jobs_of
 from stage5_ops.base.runs import Run
+from stage5_ops.console.caching_service import reset_deadline, stale
 from stage5_ops.console.page_request import PageRequest
 
 LISTED = 250
@@ -69,11 +70,31 @@ def find_jobs(visit: PageRequest, cursor: str, search: str, failing: bool, limit
     return _find(visit, _Query(limit, cursor, search, "failing" if failing else ""))
 
 
-def _find(visit: PageRequest, query: _Query) -> tuple[Listing, bool]:
+def all_matches(visit: PageRequest, search: str, only: str) -> list[str]:
+    """Return the ids of the rows that the user could tick, on all pages of the list. Raises DtsError."""
+    ids = []
+    cursor = ""
+    while True:
+        page = _listing(visit, _Query(LISTED, cursor, search, only))
+        if old := stale():
+            raise Unavailable(old.why)
+        reset_deadline()
+        for row in page["jobs"]:
+            if visit.may("operator", str(row.get("project") or "default")):
+                ids.append(str(row.get("jobId") or row.get("scheduleId")))
+        if not (cursor := page["cursor"]):
+            return ids
+
+
+def _listing(visit: PageRequest, query: _Query) -> Listing:
     projects = visit.rights.projects(Role.OPERATOR)
     urls_of = None if projects is None else sorted(projects)
+    return StoreJobListing.on(visit.context.service).job_list(*query, None, urls_of)
+
+
+def _find(visit: PageRequest, query: _Query) -> tuple[Listing, bool]:
     with suppress(Rejected):
-        return StoreJobListing.on(visit.context.service).job_list(*query, None, urls_of), False
+        return _listing(visit, query), False
     with suppress(Rejected):
         page = jobs_of(visit).jobs(query.limit, query.cursor, query.search, query.only == "failing")
         return {**page, "paused": 0, "pausedSchedules": 0}, True

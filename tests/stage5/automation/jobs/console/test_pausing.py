@@ -229,3 +229,13 @@ def test_extend_fills_the_form_from_a_pause(browser: Browser, backend: ConsoleBa
     assert fields.items() <= set(re.findall(r'name="(\w+)" value="([^"]*)"', form))
     browser.post(f"/pauses/{pause_id}/resume", all="1")
     assert "This pause has ended" in browser.followed(browser.post("/jobs/pause", extends=pause_id)).text
+
+
+def test_the_matches_of_all_pages_can_be_paused(browser: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "Pause all" not in browser.get("/jobs").text
+    monkeypatch.setattr("stage5_ops.automation.jobs.console.job_list.LISTED", 2)
+    assert "Pause all 3…" in browser.get("/jobs?search=daily").text
+    assert "further pages" in browser.post("/jobs/pause", schedule=["backup", "line"], search="daily").text
+    fields = {"all-pages": "1", "search": "daily"}
+    form = browser.post("/jobs/pause", **fields).text
+    assert re.findall(r'value="(\w+)" checked', form) == ["backup", "line", "audit"]
