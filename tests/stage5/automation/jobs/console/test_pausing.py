@@ -239,3 +239,11 @@ def test_the_matches_of_all_pages_can_be_paused(browser: Browser, monkeypatch: p
     fields = {"all-pages": "1", "search": "daily"}
     form = browser.post("/jobs/pause", **fields).text
     assert re.findall(r'value="(\w+)" checked', form) == ["backup", "line", "audit"]
+
+
+@pytest.mark.parametrize(("paused", "other"), [("audit", "pause"), ("pause", "audit")])
+def test_the_link_between_a_job_and_its_follower_shows_a_pause(browser: Browser, paused: str, other: str) -> None:
+    browser.post("/jobs/pause", one=paused, reason="upgrade")
+    marked_link = r'href="/jobs/(\w+)">[^<]*</a> <span class="badge s-PENDING">Paused'
+    assert re.findall(marked_link, browser.get(f"/jobs/{other}").text) == [paused]
+    assert re.findall(marked_link, browser.get(f"/jobs/{paused}").text) == []
