@@ -10,7 +10,7 @@ from common.features.schedules.schedule import Schedule
 from common.features.schedules.timing import format_time
 from stage5_ops.access.tokens.operations import issue
 from stage5_ops.history.runs.operations import StoreRuns
-from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
 from tests.stage5.automation.jobs.console.test_list import listed
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 
@@ -247,3 +247,11 @@ def test_the_link_between_a_job_and_its_follower_shows_a_pause(browser: Browser,
     marked_link = r'href="/jobs/(\w+)">[^<]*</a> <span class="badge s-PENDING">Paused'
     assert re.findall(marked_link, browser.get(f"/jobs/{other}").text) == [paused]
     assert re.findall(marked_link, browser.get(f"/jobs/{paused}").text) == []
+
+
+def test_a_pause_of_most_jobs_comes_before_past_failures(browser: Browser, backend: ConsoleBackend) -> None:
+    play(backend, "backup", "-+")
+    browser.post("/jobs/pause", one="audit", reason="retired")
+    assert "<h1>Some runs failed" in browser.get("/").text
+    browser.post("/jobs/pause", schedule=ALL, reason="upgrade")
+    assert "<h1>Some jobs are paused" in browser.get("/").text
