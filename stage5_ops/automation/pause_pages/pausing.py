@@ -32,6 +32,10 @@ def pause_selected(visit: PageRequest) -> Response:
         return visit.then(back_path(), NONE_TICKED)
     if "reason" not in request.form:
         return _form(visit, rows)
+    return _store_pause(visit, rows)
+
+
+def _store_pause(visit: PageRequest, rows: Sequence[str]) -> Response:
     reason = " ".join(request.form["reason"].split())
     zone = named_zone(request.form)
     start = with_zone(request.form.get("from", "")[:100], zone) or None

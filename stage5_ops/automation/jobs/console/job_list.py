@@ -72,16 +72,15 @@ def find_jobs(visit: PageRequest, cursor: str, search: str, failing: bool, limit
 
 def all_matches(visit: PageRequest, search: str, only: str) -> list[str]:
     """Return the ids of the rows that the user could tick, on all pages of the list. Raises DtsError."""
-    ids = []
+    ids: list[str] = []
     cursor = ""
     while True:
         page = _listing(visit, _Query(LISTED, cursor, search, only))
         if old := stale():
             raise Unavailable(old.why)
         reset_deadline()
-        for row in page["jobs"]:
-            if visit.may("operator", str(row.get("project") or "default")):
-                ids.append(str(row.get("jobId") or row.get("scheduleId")))
+        own = [row for row in page["jobs"] if visit.may("operator", str(row.get("project") or "default"))]
+        ids += [str(row.get("jobId") or row.get("scheduleId")) for row in own]
         if not (cursor := page["cursor"]):
             return ids
 
