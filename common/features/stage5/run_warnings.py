@@ -33,6 +33,7 @@ ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
 OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
 WAIVED = "waived"
 OTHER_DAY = "other-day"
+DURING_PAUSE = "during-pause"
 AT_START = (OVERLAP, NOT_SCHEDULED, OTHER_DAY)
 """The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 Warnings = tuple[RunWarning, ...]
@@ -58,7 +59,7 @@ def task_warnings(fields: Mapping[str, str]) -> Warnings:
     warnings = decode_warnings(fields.get("warnings"))
     if fields.get("status") == "SUCCESS" or not warnings:
         return warnings
-    in_any_status = (DROPPED, TWO_RATES, ROLLBACK_SKIPPED, OUTPUT_LOST, *AT_START)
+    in_any_status = (DROPPED, TWO_RATES, ROLLBACK_SKIPPED, OUTPUT_LOST, DURING_PAUSE, *AT_START)
     return tuple(warning for warning in warnings if warning.kind in in_any_status)
 
 
@@ -164,7 +165,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED, OLDER_REVISION):
         return _about_old_work(record)
-    if record["kind"] in (*AT_START, PARTIAL_ARTIFACTS, TWO_RATES):
+    if record["kind"] in (*AT_START, PARTIAL_ARTIFACTS, TWO_RATES, DURING_PAUSE):
         return _about_start(record)
     if "message" in record:
         return _from_executor(record)
@@ -188,6 +189,8 @@ def _from_executor(record: Mapping[str, Any]) -> str:
 
 
 def _about_start(record: Mapping[str, Any]) -> str:
+    if record["kind"] == DURING_PAUSE:
+        return phrase("run-warning.during-pause", "it was started while its job was paused")
     if record["kind"] == OTHER_DAY:
         return other_day(record)
     if record["kind"] == NOT_SCHEDULED:

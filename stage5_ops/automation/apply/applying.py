@@ -22,6 +22,7 @@ from stage5_ops.automation.apply.effective import effective_values
 from stage5_ops.automation.apply.kinds import KINDS, Key, Stored
 from stage5_ops.automation.apply.models import ApplyRequest, ApplyResult
 from stage5_ops.automation.apply.operations import LOCK_SECONDS, StoreApply
+from stage5_ops.automation.apply.paused import explain_pauses
 from stage5_ops.automation.apply.plan import Plan, make_plan
 from stage5_ops.automation.apply.reader import Definition, FileError, rate_conflicts, read_files, similar_names
 from stage5_ops.automation.apply.selections import NOT_SENT
@@ -31,7 +32,6 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.references.checks import BrokenReference
 from stage5_ops.automation.jobs.unfinished import job_stop_warnings, lost_work_warnings
 from stage5_ops.automation.open_work.operations import StoreOpenWork
-from stage5_ops.automation.pauses.texts import lost_pause_warnings
 from stage5_ops.automation.pausing.operations import StorePauses
 
 BATCH = 200
@@ -107,26 +107,11 @@ class Applying:
             raise _invalid([*errors, *plan.errors])
         plan.effective, warnings = effective_values(wanted, stored, self._context.clock.time())
         plan.warnings += warnings
-        plan.warnings += self._lost_pauses(plan, stored)
+        # Task-managers before 0.21.0 have no pauses.
+        with suppress(UnknownMethod):
+            explain_pauses(plan, wanted, stored, StorePauses.on(self._context.service).pauses()["pauses"])
         self._service.renew_apply(self._id)
         return plan
-
-    def _lost_pauses(self, plan: Plan, stored: Mapping[Key, Stored]) -> list[str]:
-        """Warn of paused jobs and schedules that the plan deletes, and of schedules that now name a job."""
-        deleted = {(change.step["kind"], change.step["id"]) for change in plan.changes if change.action == "delete"}
-        # A job and a schedule with the same id share their pauses.
-        kept = {name for kind, name in stored.keys() - deleted if kind in ("job", "schedule")}
-        names = [name for kind, name in deleted if kind in ("job", "schedule") and name not in kept]
-        for change in plan.changes:
-            name = change.step["id"]
-            old = stored.get(("schedule", name)) if change.step["kind"] == "schedule" else None
-            job_id = (change.step["definition"] or {}).get("job")
-            if old and not old["definition"].get("job") and job_id not in (None, name):
-                names.append(name)
-        if names:
-            with suppress(UnknownMethod):
-                return lost_pause_warnings(names, StorePauses.on(self._context.service).pauses()["pauses"])
-        return []
 
     def _unfinished_runs(self, plan: Plan) -> Iterator[str]:
         """Yield warnings about the runs of the jobs and schedules that the plan deletes or pauses."""

@@ -19,6 +19,8 @@ class LeftOutTimes:
     timetable: str
     first: str
     last: str
+    zone: str = ""
+    """The `timezone` that its job had then, if any."""
     pause: Mapping[str, str] | None = None
     """The author (`by`) and the `reason` of the pause, if they are known."""
 

@@ -59,7 +59,10 @@ def runs_anyway(pause: Pause) -> str:
 
 def lost_pause_warnings(names: Sequence[str], before: Sequence[Pause], after: Sequence[Pause] = ()) -> list[str]:
     """Return a warning for each pause that these jobs or schedules lose, given all pauses around their removal."""
-    english = "{}: no longer {}. To pause a job that replaces it: `dts job pause JOB --reason TEXT`"
+    english = (
+        "{}: no longer {}. Its left-out runs are not caught up. "
+        "To pause a job that replaces it: `dts job pause JOB --reason TEXT`"
+    )
     lost = set(names).difference(job_id for pause in after for job_id in pause["jobs"])
     return [
         phrase("pauses.lost", english, some_names(jobs), describe(pause))

@@ -6,6 +6,7 @@ The parameters are computed only then, because a maintenance often changes the j
 import json
 import logging
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta, tzinfo
 from itertools import islice, takewhile
 
@@ -78,6 +79,10 @@ def _owed_by_schedule(store: TaskStore, job_id: str, left_out: LeftOutTimes) -> 
         return Owed()
     revision = find(stored_jobs(store), job_id) if schedule.job else None
     kind: OwnerKind = "job" if revision else "schedule"
+    # A new time zone must not change which days were left out.
+    zone = left_out.zone or Timetable.parse(left_out.timetable).timezone
+    if revision:
+        revision = replace(revision, job=revision.job.model_copy(update={"timezone": zone}))
 
     def values_at(time: int) -> Mapping[str, object]:
         request = RunRequest(job_id, "", time, schedule.params, schedule.timezone, stored=schedule.params)
@@ -94,7 +99,7 @@ def _owed_by_schedule(store: TaskStore, job_id: str, left_out: LeftOutTimes) -> 
     if first == last:
         following: Iterator[int] = iter([first])
     elif revision and Work.of(values) != Work.without_dates(values):
-        following = _first_of_each_day(timing, first, load_zone(revision.job.timezone or schedule.timezone).info)
+        following = _first_of_each_day(timing, first, load_zone(zone).info)
     else:
         following = timing.times(first - 1)
     in_pause = takewhile(lambda time: time <= last, following)

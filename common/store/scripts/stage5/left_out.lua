@@ -52,10 +52,13 @@ end
 -- only the first and the last. A time without a `pause_id`, like one that has waited, gets a note of its own.
 local function note_time(job, schedule_id, time, pause_id)
   local schedule = space .. 'schedule:' .. schedule_id
-  local name = table.concat({ schedule_id, (hmget(schedule, 'revision')), pause_id or time }, ' ')
+  local zone = decoded(hmget(space .. 'job:' .. job, 'spec')).timezone
+  zone = type(zone) == 'string' and zone or nil
+  local name = table.concat({ schedule_id, (hmget(schedule, 'revision')), pause_id or time, zone }, ' ')
   local note = decoded(hmget(notes_key(job), name))
   if not note.first then
     note = { schedule = schedule_id, timetable = timetable_of(hmget(schedule, 'spec')), first = time, last = time }
+    note.zone = zone
     note.pause = pause_of(job, (string.gsub(time, 'Z$', '.000Z')))
   elseif time > note.last then
     note.last = time

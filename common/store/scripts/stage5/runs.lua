@@ -86,6 +86,16 @@ local function watch_lateness(new, name)
   redis.call('ZADD', space .. 'late:watched', at, name)
 end
 
+-- Marks a run that somebody starts during a pause. A step is not marked, because it may start long after its creation.
+local function warn_of_pause(job, name)
+  if Pauses.is_paused(job) then
+    local workflow, parent = hmget(space .. name, 'workflow', 'parent')
+    if not (workflow or parent) then
+      Warnings.add_warnings(space .. name, '{"kind":"during-pause"}\n')
+    end
+  end
+end
+
 -- Gives a new run the next number of its job and the commit of its revision, and adds it to the job's runs.
 local function number_run(job, revision, name)
   local commit = decoded(hmget(space .. 'job:' .. job .. ':revisions', revision .. ':about')).commit
@@ -96,6 +106,7 @@ local function number_run(job, revision, name)
   redis.call('HSET', space .. name, 'jobNumber', number)
   redis.call('ZADD', space .. 'job:' .. job .. ':numbers', number, name)
   add_run(job, name)
+  warn_of_pause(job, name)
 end
 
 -- Warns the run of a new or retried task whose command relies on TASK_SCHEDULED_AT, if no schedule has set that.

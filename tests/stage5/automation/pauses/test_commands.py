@@ -107,3 +107,24 @@ def test_refusals_lead_to_the_command_that_pauses(dts: Dts, ops: Maintenance) ->
     assert "`dts job pause`" in dts("schedule", "pause", "close").stderr
     assert "$(dts job list" in dts("job", "pause", "p*", "--reason", "x").stderr
     assert ops.listed() == []
+
+
+def test_an_apply_names_the_pause_of_a_changed_or_renamed_job(dts: Dts, ops: Maintenance, tmp_path: Path) -> None:
+    def apply(job_id: str, command: str) -> str:
+        file = tmp_path / "job.json"
+        file.write_text(json.dumps({"jobId": job_id, "schedule": NIGHTLY, "task": {"content": command}}))
+        return dts("apply", str(file), "--source", "git", "--prune").output
+
+    assert "; next " in apply("dump", "./old")
+    ops.pause("dump")
+    changed = apply("dump", "./new")
+    assert "dump: still paused by ops: database upgrade" in changed
+    assert "; next " not in changed
+    assert "dump: no longer paused by ops" in apply("export", "./new")
+
+
+def test_a_run_by_hand_keeps_its_warning(dts: Dts, ops: Maintenance) -> None:
+    ops.pause("pay", "close")
+    for job_id, count in (("pay", 1), ("close", 1), ("sync", 0)):
+        dts("run", job_id)
+        assert dts("get", f"{job_id}#1", "--json").stdout.count("while its job was paused") == count

@@ -8,7 +8,7 @@ from common.domain.errors import InvalidJob
 from common.features.audit.entry import AuditQuery
 from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.pausing.operations import StorePauses
-from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 from tests.stage5.projects import add_projects, member, runner_service
 
@@ -123,3 +123,14 @@ def test_a_runner_learns_that_its_job_is_paused_but_not_why(ops: Maintenance) ->
     assert not runner.job("pay")["paused"]
     assert runner.open_work()["total"] == 1
     assert "upgrade" not in str([runner.open_work(), runner.open_causes()])
+
+
+def test_a_new_time_zone_does_not_change_the_day_that_was_left_out(ops: Maintenance) -> None:
+    west = {"timezone": "America/Lima"}
+    ops.nightly("pay", params=DAY, schedule=NIGHTLY | west, **west)
+    ops.nightly("sync", params=DAY, schedule=NIGHTLY | west)
+    for job_id in ("pay", "sync"):
+        ops.leave_out(job_id, TUESDAY)
+        ops.nightly(job_id, params=DAY)
+        ops.resume(job_id)
+    assert ops.owed() == [f"pay {MONDAY}", f"sync {MONDAY}"]
