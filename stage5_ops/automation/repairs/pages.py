@@ -16,6 +16,7 @@ from stage5_ops.automation.open_work.model import WorkState, declinable_work
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.repairs.documents import RepairPlan, RepairSummary
 from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.automation.repairs.planning import MOST_ITEMS
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.caching_service import reset_deadline, use_form_limit
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -33,7 +34,7 @@ def show_plan(visit: PageRequest) -> Response:
     reset_deadline()
     jobs = request.args.getlist("job")
     if "cause" in request.args:
-        groups = StoreWorkPages.on(visit.context.service).open_causes()["groups"]
+        groups = StoreWorkPages.on(visit.context.service).open_causes(None, MOST_ITEMS)["groups"]
         jobs = [job["jobId"] for job in groups.get(request.args["cause"], ())]
         if not jobs:
             return visit.then("/", FlashMessage("repairs.cause-gone", "note"))
@@ -52,7 +53,10 @@ def decline(visit: PageRequest) -> Response:
     open_work = StoreOpenWork.on(visit.context.service)
     entries = filter(None, map(str.split, request.form.get("work", "").split(";")))
     note = visit.words("repairs.declined")
-    answers = [open_work.close_work(job_id, work_ids, note, visit.by) for job_id, *work_ids in entries]
+    answers = []
+    for job_id, *work_ids in entries:
+        reset_deadline()
+        answers.append(open_work.close_work(job_id, work_ids, note, visit.by))
     # For a job of another project, the service answers None.
     count = sum(len(answer["closed"]) for answer in filter(None, answers))
     return visit.then("/", FlashMessage("work.closed-count", values={"n": count}))

@@ -42,9 +42,12 @@ class StoreWorkPages(Operations):
     """`patterns` are those of a runner's jobs."""
 
     @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
-    def open_causes(self, patterns: Sequence[str] | None = None) -> OpenCauses:
-        """Group the jobs that have open work by their errors, with the largest group first."""
-        found = StoreOpenWork(self._store).open_work("", JOBS_READ, WORK_PER_JOB, patterns)
+    def open_causes(self, patterns: Sequence[str] | None = None, limit: int = 0) -> OpenCauses:
+        """Group the jobs that have open work by their errors, with the largest group first.
+
+        Without a `limit`, it reads as many jobs as the start page lists.
+        """
+        found = StoreOpenWork(self._store).open_work("", limit or JOBS_READ, WORK_PER_JOB, patterns)
         jobs = [FailedJob(**job, cause=_recorded_cause(job)) for job in found["jobs"]]
         with suppress(ArchiveUnavailable):
             self._add_errors([job for job in jobs if _last_failure(job)["cause"]], for_runner=patterns is not None)

@@ -13,6 +13,7 @@ from stage5_ops.history.runs.operations import StoreRuns
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
 from tests.stage5.automation.jobs.console.test_list import listed
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
+from tests.stage5.console.sample_schedules import failed, run_for
 
 ALL = ["audit", "backup", "line", "pause"]
 
@@ -255,3 +256,17 @@ def test_a_pause_of_most_jobs_comes_before_past_failures(browser: Browser, backe
     assert "<h1>Some runs failed" in browser.get("/").text
     browser.post("/jobs/pause", schedule=ALL, reason="upgrade")
     assert "<h1>Some jobs are paused" in browser.get("/").text
+
+
+def test_a_cause_is_repaired_also_for_jobs_that_the_start_page_does_not_list(
+    browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.automation.open_work.console.operations.JOBS_READ", 2)
+    dated = {"params": {"day": {"type": "date", "default": "today"}}, "schedule": {"cron": "@daily"}}
+    for job_id in ("a", "b", "c"):
+        put(backend, job_id, PLAIN | dated)
+        backend.ends(backend.run(run_for(backend, job_id, "2026-01-01")), failed(1, "no database"))
+    page = browser.get("/").text
+    assert "2+ jobs" in page
+    (path,) = re.findall(r"/repairs/new\?cause=\w+", page)
+    assert "Will run: 3" in browser.get(path).text
