@@ -17,6 +17,7 @@ from common.features.schedules.stage5 import with_calendar
 from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import Timing, format_time, parse_time
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from common.text.timestamps import from_seconds
 from stage5_ops.automation.jobs.flows.followers import RunEnd, follower_params
 from stage5_ops.automation.jobs.references.checks import stored_jobs
@@ -31,19 +32,22 @@ log = logging.getLogger("dts.pauses")
 
 MOST_TIMES = 20_000
 """How many times of a note one step goes through."""
-MOST_AT_RESUME = 500
-"""For how many jobs a request opens the work itself. The service does the rest."""
+MOST_AT_RESUME = 100
+"""For how many jobs a request opens the work itself, so that it answers in time. The service does the rest."""
 
 
-def open_after_resume(store: TaskStore, job_ids: Sequence[str]) -> list[str]:
-    """Open the left-out work of these jobs now, and return those that have any. Raises Unavailable."""
+def open_after_resume(store: TaskStore, job_ids: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Open the left-out work of these jobs now. Returns those that have any, and warnings. Raises Unavailable."""
     with_notes = set(job_ids).intersection(LeftOutStore(store).resumed_jobs())
     for job_id in sorted(with_notes)[:MOST_AT_RESUME]:
         open_left_out(store, job_id)
     # The service may have been quicker.
     works = OpenWorkStore(store)
     rows = works.of_jobs(sorted(set(job_ids).intersection(works.job_ids())))
-    return [row["jobId"] for row in rows if any(work["leftOutByPause"] for work in row["work"])]
+    owing = [row["jobId"] for row in rows if any(work["leftOutByPause"] for work in row["work"])]
+    later = set(sorted(with_notes)[MOST_AT_RESUME:]).difference(owing)
+    english = "further jobs may have left-out runs ({}); the start page and `dts retry --open` will list those shortly"
+    return owing, [phrase("pauses.later", english, len(later))] if later else []
 
 
 def open_left_out(store: TaskStore, job_id: str) -> None:

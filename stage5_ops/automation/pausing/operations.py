@@ -69,8 +69,8 @@ class StorePauses(Operations):
             return Resumed(pause=None, resumed=[], leftOut=[], warnings=warnings)
         resumed = sorted(set(left).difference(store.paused_jobs())) if pause["state"] == "active" else []
         warnings += undated_warnings(self._store, resumed)
-        left_out = open_after_resume(self._store, resumed)
-        return Resumed(pause={**pause, "jobs": left}, resumed=resumed, leftOut=left_out, warnings=warnings)
+        left_out, later = open_after_resume(self._store, resumed)
+        return Resumed(pause={**pause, "jobs": left}, resumed=resumed, leftOut=left_out, warnings=later + warnings)
 
 
 def _checked_jobs(store: TaskStore, names: Sequence[str]) -> list[str]:

@@ -134,3 +134,15 @@ def test_a_new_time_zone_does_not_change_the_day_that_was_left_out(ops: Maintena
         ops.nightly(job_id, params=DAY)
         ops.resume(job_id)
     assert ops.owed() == [f"pay {MONDAY}", f"sync {MONDAY}"]
+
+
+def test_a_large_resume_says_that_its_list_is_not_complete(ops: Maintenance, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.automation.pausing.left_out.MOST_AT_RESUME", 1)
+    ops.nightly("pay", params=DAY)
+    ops.nightly("sync", params=DAY)
+    ops.pause("pay", "sync")
+    ops.fire("pay", MONDAY)
+    ops.fire("sync", MONDAY)
+    answer = ops.resume("pay", "sync")
+    assert answer["leftOut"] == ["pay"]
+    assert answer["warnings"][0].startswith("further jobs may have left-out runs (1)")
