@@ -32,7 +32,7 @@ from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from tests.stage5.shared import *  # noqa: F403  fixtures
 from tests.support.archives import *  # noqa: F403  fixtures
-from tests.support.caches import cache_templates, cache_url_rules
+from tests.support.caches import cache_lua_scripts, cache_templates, cache_url_rules
 from tests.support.callers import require_callers
 from tests.support.forks import load_more
 from tests.support.needs import skip_or_fail
@@ -69,6 +69,7 @@ def pytest_configure(config: pytest.Config) -> None:
     _hide_the_users_login(config)
     ForkServer.load = load_more  # type: ignore[assignment,method-assign]
     cache_url_rules()
+    cache_lua_scripts()
     logging.root.manager.loggerDict = _Loggers(logging.root.manager.loggerDict)
     if worker := getattr(config, "workerinput", None):
         config.stash[SHARED] = RemoteSharedServers(worker["servers"])

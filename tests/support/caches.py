@@ -1,9 +1,11 @@
 """Caches for work that a process of dts does once, but that the tests would repeat with the same result."""
 
 import sys
+from functools import cache
 from pathlib import Path
 from typing import Any
 
+from fakeredis.commands_mixins.scripting_mixin import ScriptingCommandsMixin
 from jinja2 import FileSystemBytecodeCache
 from werkzeug.routing import Rule
 
@@ -30,3 +32,30 @@ def cache_templates(folder: Path) -> None:
     """Share the console's compiled templates with the other workers, if the collected tests have loaded it."""
     if console := sys.modules.get("stage5_ops.system.pages.blueprint"):
         console._templates().bytecode_cache = FileSystemBytecodeCache(str(folder))
+
+
+def cache_lua_scripts() -> None:
+    """Let each fake server compile a script once, as Redis does. fakeredis would compile it for each call."""
+    # The oldest fakeredis that dts allows may lack this method.
+    if not (runtime_of := getattr(ScriptingCommandsMixin, "_get_server_runtime", None)):
+        return
+
+    def caching_runtime_of(socket: Any, server: Any) -> "_CachingLua":
+        if not hasattr(server, "caching_lua"):
+            server.caching_lua = _CachingLua(runtime_of(socket, server))
+        return server.caching_lua
+
+    ScriptingCommandsMixin._get_server_runtime = caching_runtime_of
+
+
+class _CachingLua:
+    def __init__(self, runtime: Any) -> None:
+        self._runtime = runtime
+        self._compile = cache(runtime.compile)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._runtime, name)
+
+    def execute(self, source: str | bytes) -> Any:
+        # Lua collects its garbage by itself, and a full collection would go through all cached scripts.
+        return None if source == "collectgarbage()" else self._compile(source)()
