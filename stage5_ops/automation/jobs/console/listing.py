@@ -212,7 +212,9 @@ class StoreJobListing(Operations):
     def _job_rows(self, job_ids: Sequence[str]) -> dict[str, JobRow]:
         jobs = [job for job in JobStore(self._store).read(job_ids) if job]
         briefs = zip(jobs, brief_documents(self._store, jobs), strict=True)
-        rows: dict[str, JobRow] = {job.job_id: {**brief, **_plan_of(job), "match": ""} for job, brief in briefs}
+        rows: dict[str, JobRow] = {
+            job.job_id: {**brief, **_plan_of(job), "match": "", "hasOwnPause": False} for job, brief in briefs
+        }
         for job_id, time in RunReader(self._store, scope()).missed(list(rows)).items():
             rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
         names = Names(self._store)

@@ -48,7 +48,7 @@ class StoreWorkPages(Operations):
         Without a `limit`, it reads as many jobs as the start page lists.
         """
         found = StoreOpenWork(self._store).open_work("", limit or JOBS_READ, WORK_PER_JOB, patterns)
-        jobs = [FailedJob(**job, cause=_recorded_cause(job)) for job in found["jobs"]]
+        jobs = [FailedJob(**job, step="", cause=_recorded_cause(job)) for job in found["jobs"]]
         with suppress(ArchiveUnavailable):
             self._add_errors([job for job in jobs if _last_failure(job)["cause"]], for_runner=patterns is not None)
         groups: dict[str, list[FailedJob]] = {}
