@@ -18,12 +18,13 @@ from dts_tools.demo.engine.in_process.logs import MemberLogs
 from dts_tools.demo.engine.in_process.network import FakeRedisServer, NetworkPart, RedisLink
 from dts_tools.demo.engine.in_process.roles import Role
 from dts_tools.demo.engine.snapshot import MemberSnapshot
-from dts_tools.lab.aliases import resolve_alias
+from dts_tools.lab.aliases import LEADER, resolve_alias
 from dts_tools.lab.cluster.bus_tap import BusTap
 from dts_tools.lab.cluster.guard import temporary_home
 from dts_tools.lab.errors import NoSuchMember, NoSuchStage, StopTimeout, WrongState
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.stages import CABLE, DOORS, REDIS, USUAL, MemberSpec, RoleCounts, StageSpec
+from dts_tools.lab.until import WaitTimeout, until
 
 FAULTS = {
     "kill": (("running", "frozen"), "dead"),
@@ -85,6 +86,10 @@ class InProcessWorld:
         return self._logs.lines(member)
 
     def fault(self, kind: str, name: str) -> None:
+        if name == LEADER and (registry := self.registry):
+            # On a busy machine, a term can end by itself.
+            with suppress(WaitTimeout):
+                until(lambda: registry.leader("scheduler"))
         name = resolve_alias(name, [(member.name, member.state) for member in self.members()], self.registry)
         if name not in self._members:
             raise NoSuchMember(f"there is no {name!r} here; members: {', '.join(self._members)}")
