@@ -7,6 +7,7 @@ from functools import cache
 from common.domain.task import Task
 from common.features.stage5.jobs.answers import ApprovalDocument
 from common.features.stage5.jobs.approval import LATER, WAITING, WITHDRAWN, decode_approval
+from common.features.stage5.run_warnings import DURING_PAUSE
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from stage5_ops.automation.approvals.answers import RequestDocument
@@ -14,6 +15,7 @@ from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval
 from stage5_ops.automation.approvals.run_context import run_context
 from stage5_ops.automation.approvals.same_work import earlier_approvers, requesters, work_of
 from stage5_ops.automation.approvals.store import ApprovalStore
+from stage5_ops.automation.pauses.warnings import start_warnings
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
@@ -91,7 +93,12 @@ class RequestReader:
         # After the decision, today's jobs would not be what the approver has seen.
         covered = [*members, *(self._behind(members) if undecided and members and task.workflow else ())]
         tasks = list(CoveredTasks(self._store, with_child_runs=undecided).of(covered))
-        return {**self._summary(task, members), "tasks": tasks, **run_context(self._store, members or [task])}
+        summary = self._summary(task, members)
+        context = run_context(self._store, members or [task])
+        if undecided:
+            texts = start_warnings(self._store, summary["jobId"])
+            context["warnings"] += [{"kind": DURING_PAUSE, "message": text} for text in texts]
+        return {**summary, "tasks": tasks, **context}
 
     def work(self, task: Task) -> dict[str, list[str]]:
         """Return the work of each task in the open request of this one; see `work_of`."""

@@ -55,14 +55,19 @@ def resume_warnings(store: TaskStore, jobs: Sequence[str]) -> Iterator[str]:
     yield from _paused_schedules(store, schedules_of(store, jobs))
 
 
+def start_warnings(store: TaskStore, job_id: str) -> list[str]:
+    """Return the warning for somebody who starts, retries or approves a run of a paused job."""
+    pause = PauseStore(store, scope()).active(job_id)
+    return [phrase("pauses.named-run", "{} {}", job_id, runs_anyway(pause))] if pause else []
+
+
 def schedule_warnings(store: TaskStore, schedule: StoredSchedule, verb: str) -> list[str]:
     """Return the warnings for somebody who has asked to `pause`, `resume` or `run` a schedule."""
     owner = owner_of(schedule)
     if verb == "resume":
         return list(_remaining_pauses(store, [owner]))
     if verb == "run":
-        pause = PauseStore(store).active(owner)
-        return [phrase("pauses.named-run", "{} {}", owner, runs_anyway(pause))] if pause else []
+        return start_warnings(store, owner)
     if not json_object(schedule.spec_json).get("job"):
         return []
     paused = PauseStore(store).paused_jobs()

@@ -13,6 +13,7 @@ from common.process.tokens import Role
 from stage5_ops.automation.open_work.done_steps import repeated_step
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.pauses.warnings import start_warnings
 from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.retry_checks.backfills import needless_turns
@@ -47,6 +48,7 @@ class StoreRetryChecks(Operations):
                 check["obstacle"] = obstacles.failed_need(task) or obstacles.of_task(task)
                 check["warnings"] += follower_warnings(self._store, task.job, state)
                 check["warnings"] += changed.warnings(state)
+                check["warnings"] += start_warnings(self._store, state["jobId"]) if state else []
             checks.append(check)
         return checks
 
@@ -67,6 +69,7 @@ class StoreRetryChecks(Operations):
                     check["warnings"].append(why)
                 check["warnings"] += follower_warnings(self._store, run.job, states.get(ref))
                 check["warnings"] += changed.warnings(states.get(ref))
+                check["warnings"] += start_warnings(self._store, states[ref]["jobId"]) if ref in states else []
             checks.append(check)
         return checks
 
