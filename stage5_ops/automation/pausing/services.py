@@ -23,7 +23,9 @@ class LeftOutScan(Service):
 
     def step(self) -> float:
         resumed = self._notes.resumed_jobs()
-        if resumed and not self._store.hold():
+        hold = self._store.hold() if resumed else None
+        # Opening starts nothing, and the hold after a restore is the time to close what was done since the backup.
+        if not hold or hold.complete:
             for job_id in resumed:
                 open_left_out(self._store, job_id)
         return SCAN_INTERVAL
