@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from common.domain.errors import Unanswered
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.formatting import plural
 from dts_client.json_types import Document
@@ -30,7 +31,7 @@ def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping
             f"--open takes jobs, not runs. Use `dts retry --open {job_id}`, or `dts retry {shlex.quote(name)}`."
         )
     as_json = options["as_json"]
-    plan = connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
+    plan = read_plan(connection, jobs)
     if not as_json:
         print_plan(plan)
     repair = None
@@ -48,6 +49,16 @@ def retry_open(connection: TaskConnection, jobs: Sequence[str], options: Mapping
     under_way = ("running", "in-repair", "follows")
     is_complete = not plan["more"] and all(work["reason"]["code"] in under_way for work in plan["leftOut"])
     return ExitCode.OK if is_complete else ExitCode.REFUSED
+
+
+def read_plan(connection: TaskConnection, jobs: Sequence[str]) -> Document:
+    """Return the plan for these jobs, or for all open work."""
+    try:
+        return connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
+    except Unanswered as error:
+        error.of_read = True
+        print_note("Nothing was started. A plan for fewer jobs is quicker: dts retry --open JOB...")
+        raise
 
 
 def start_plan(connection: TaskConnection, plan: Document, *, one_at_a_time: bool) -> Document:

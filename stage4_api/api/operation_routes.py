@@ -7,6 +7,7 @@ from typing import Any, TypedDict, Unpack
 from pydantic import BaseModel
 from pydantic.alias_generators import to_camel
 
+from common.domain.errors import Unanswered
 from common.domain.status import Answer
 from common.features.operations.declarations import Document, operation_of, role_of
 from stage4_api.api.problems import NOT_FOUND, Problem, ProblemType
@@ -58,10 +59,11 @@ def plain_route(
         values = operation.values(ids, named)
         call = partial(getattr(context.service, operation.name), *values)
         is_repeatable_change = operation.call.changes and operation.call.repeatable(operation.payload(values))
-        if is_repeatable_change:
-            result = retry_once(call)
-        else:
-            result = call()
+        try:
+            result = retry_once(call) if is_repeatable_change else call()
+        except Unanswered as error:
+            error.of_read = not operation.call.changes
+            raise
         if not ids:
             return Reply(reply(result, ""))
         if _is_not_found(result):

@@ -406,7 +406,7 @@ def register_error_handlers(app: Flask) -> None:
 
     @app.errorhandler(DtsError)
     def handle_dts_error(error: DtsError) -> Response:
-        if isinstance(error, Unanswered) and request.method == "GET":
+        if isinstance(error, Unanswered) and (request.method == "GET" or error.of_read):
             # A read changes nothing, so it needs no warning that it may have been carried out.
             return problem_response(Problem(UNANSWERED, str(error)))
         return problem_response(problem_from_error(error))

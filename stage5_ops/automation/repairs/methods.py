@@ -24,6 +24,9 @@ from stage5_ops.automation.repairs.store import Item
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.work import Work
 
+MOST_EXAMINED = 100
+"""After so many kinds of work, a plan no longer tries out first runs. That would take most of its time."""
+
 
 class Method(NamedTuple):
     """How work runs and what the person should know first, or why it can't run."""
@@ -76,6 +79,8 @@ class Methods:
     def _first_run(self, item: Item) -> Method:
         alike = (item.job_id, item.schedule, frozenset(Work.without_dates(item.params).digests.items()))
         if alike not in self._known:
+            if len(self._known) >= MOST_EXAMINED:
+                return Method(as_new_run=True)
             try:
                 prepare_first_run(self._store, item)
                 self._known[alike] = Method(as_new_run=True)

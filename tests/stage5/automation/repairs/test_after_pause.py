@@ -193,3 +193,26 @@ def test_work_that_is_closed_while_the_queue_is_full_never_starts(morning: Morni
     morning.scan(1)
     assert morning.states(repair) == ["settled"]
     assert morning.runs_of("pay") == []
+
+
+def test_left_out_work_can_be_closed_while_a_restored_system_is_on_hold(morning: Morning) -> None:
+    pause(morning, "pay", endsAt=from_seconds(morning.clock.time() + DAY + HOUR))
+    morning.clock.advance(2 * HOUR)
+    hold = morning.store.keys.hold
+    morning.store.redis.hset(hold, mapping={"since": from_seconds(morning.clock.time()), "restoring": 1})
+    assert owed(morning) == []
+    morning.store.redis.hdel(hold, "restoring")
+    assert owed(morning) == ["pay 2"]
+    morning.do("ann", "POST", "open-work/close", jobId="pay", note="paid before the restore")
+    assert owed(morning) == []
+
+
+def test_a_large_plan_leaves_checks_to_the_repair(morning: Morning, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.automation.repairs.methods.MOST_EXAMINED", 0)
+    resume(morning, pause(morning, "pay"))
+    params = {"day": {"type": "date", "default": "yesterday"}}
+    morning.put("root", "jobs/pay", task=PLAIN, params=params, schedule={"cron": "@daily"})
+    repair = morning.repair()
+    assert morning.rounds() == []
+    assert "run the job with these parameters" in morning.get(f"repairs/{repair}")["items"][0]["reason"]["text"]
+    assert owed(morning) == ["pay 2"]
