@@ -11,6 +11,10 @@ from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.security import safe_return_path
 
 NONE_TICKED = FlashMessage("jobs.none-ticked", "note")
+ROOM = 800
+"""How many characters of the cookie warnings may take. That is enough for two of any length."""
+OVERHEAD = 50
+"""What a message takes besides its text."""
 
 
 def sent_ids(field: str) -> list[str]:
@@ -37,7 +41,14 @@ def count_message(visit: PageRequest, ids: Sequence[str], one: str, many: str) -
 
 def warning_messages(visit: PageRequest, warnings: Sequence[str]) -> list[FlashMessage]:
     """Return the warnings that fit into the cookie, and count the others."""
-    messages = visit.warnings(warnings)
+    messages = []
+    room = ROOM
+    for warning in warnings:
+        (message,) = visit.warnings([warning])
+        room -= OVERHEAD + len(str(message.values["why"]))
+        if room < 0:
+            break
+        messages.append(message)
     if more := len(warnings) - len(messages):
         messages.append(FlashMessage("pausing.more-warnings", "note", {"n": more}))
     return messages

@@ -17,7 +17,7 @@ from stage5_ops.automation.pause_pages.operations import StorePausePages
 from stage5_ops.automation.pause_pages.schedules import resume_schedules
 from stage5_ops.automation.pauses.documents import Pause
 from stage5_ops.automation.pausing.operations import StorePauses
-from stage5_ops.automation.repairs.pages import plan_path
+from stage5_ops.automation.repairs.pages import offer_plan
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 
 
@@ -38,9 +38,11 @@ def resume_selected(visit: PageRequest) -> Response:
     schedules = selection["pausedSchedules"]
     if not (pauses or schedules):
         return visit.then(back_path(), FlashMessage("pausing.not-paused", "note"))
-    if len(rows) == 1 and not pauses:
+    # The list always asks, because it does not show the whole pause, and a switch is easy to hit by mistake.
+    at_once = len(rows) == 1 and "ask" not in request.form
+    if at_once and not pauses:
         return resume_schedules(visit, rows)
-    if len(rows) == 1 and not schedules and [pause["jobs"] for pause in pauses] == [rows]:
+    if at_once and not schedules and [pause["jobs"] for pause in pauses] == [rows]:
         return _resume(visit, pauses[0]["pauseId"], rows)
     return visit.page("pause-choice.html", live=False, pauses=pauses, schedules=schedules, back=back_path())
 
@@ -76,5 +78,7 @@ def _resume(visit: PageRequest, pause_id: str, jobs: Sequence[str]) -> Response:
         message = count_message(visit, pause["jobs"], "pausing.called-off-one", "pausing.called-off-many")
     else:
         message = count_message(visit, pause["jobs"], "pausing.ended-one", "pausing.ended-many")
-    place = plan_path(answer["leftOut"]) if answer["leftOut"] else back_path()
-    return visit.then(place, message, *warning_messages(visit, answer["warnings"]))
+    messages = [message, *warning_messages(visit, answer["warnings"])]
+    if answer["leftOut"]:
+        return offer_plan(visit, answer["leftOut"], messages)
+    return visit.then(back_path(), *messages)

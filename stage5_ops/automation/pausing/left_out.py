@@ -46,7 +46,10 @@ def open_after_resume(store: TaskStore, job_ids: Sequence[str]) -> tuple[list[st
     rows = works.of_jobs(sorted(set(job_ids).intersection(works.job_ids())))
     owing = [row["jobId"] for row in rows if any(work["leftOutByPause"] for work in row["work"])]
     later = set(sorted(with_notes)[MOST_AT_RESUME:]).difference(owing)
-    english = "further jobs may have left-out runs ({}); the start page and `dts retry --open` will list those shortly"
+    english = (
+        "further jobs may have left-out runs ({}), which are not listed here. "
+        "The start page and `dts status` will show them shortly. To run only those: `dts retry --open JOB...`"
+    )
     return owing, [phrase("pauses.later", english, len(later))] if later else []
 
 

@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Unavailable
 from common.features.operations.declarations import role_of
 from common.text.timestamps import to_seconds
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -38,14 +38,25 @@ def show_plan(visit: PageRequest) -> Response:
         jobs = [job["jobId"] for job in groups.get(request.args["cause"], ())]
         if not jobs:
             return visit.then("/", FlashMessage("repairs.cause-gone", "note"))
-    plan = _repairs(visit).plan_repair(jobs)
-    return visit.page("repair-plan.html", live=False, plan=plan, declinable=declinable_work(plan), back="/")
+    return _plan_page(visit, _repairs(visit).plan_repair(jobs))
 
 
-def plan_path(job_ids: Sequence[str]) -> str:
-    """Return the page with the plan for these jobs. If they don't fit into a URL, it is that for all open work."""
+def offer_plan(visit: PageRequest, job_ids: Sequence[str], messages: Sequence[FlashMessage]) -> Response:
+    """Answer a form with the plan for these jobs: by a redirect, or directly if they don't fit into a URL."""
     query = urlencode({"job": job_ids}, doseq=True)
-    return f"/repairs/new?{query}" if len(query) <= LONGEST_QUERY else "/repairs/new"
+    if len(query) <= LONGEST_QUERY:
+        return visit.then(f"/repairs/new?{query}", *messages)
+    reset_deadline()
+    try:
+        plan = _repairs(visit).plan_repair(job_ids)
+    except Unavailable:
+        return visit.then("/", *messages, FlashMessage("repairs.no-plan", "note"))
+    visit.messages = list(messages)
+    return _plan_page(visit, plan)
+
+
+def _plan_page(visit: PageRequest, plan: RepairPlan) -> Response:
+    return visit.page("repair-plan.html", live=False, plan=plan, declinable=declinable_work(plan), back="/")
 
 
 def decline(visit: PageRequest) -> Response:

@@ -6,22 +6,31 @@ from collections.abc import Sequence
 import click
 
 from common.text.formatting import plural
+from dts_client.json_types import Document
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.open_retry import PATH, print_plan, start_plan
+from dts_tools.cli.open_retry import print_plan, read_plan, start_plan
 from dts_tools.output.console import print_note
 from stage5_ops.automation.open_work.model import declinable_work
 from stage5_ops.automation.open_work.terminal import PATH as OPEN_WORK
 
 
-def offer_left_out(connection: TaskConnection, jobs: Sequence[str]) -> None:
-    """Show the repair of these jobs. At a terminal, ask whether to start it, or to close the left-out work."""
-    plan = connection.http.ask("POST", f"{PATH}/plan", {"jobs": list(jobs)})
-    left_out = declinable_work(plan)
-    if not left_out:
-        return
-    runs = plural(sum(map(len, left_out.values())), "dated run")
-    print_note(f"The pause has left out {runs}. This is the plan to catch up:")
+def show_left_out(connection: TaskConnection, jobs: Sequence[str]) -> Document | None:
+    """Print and return the plan for these jobs, if they have left-out work."""
+    # Without jobs, the plan would have all open work.
+    if not jobs:
+        return None
+    plan = read_plan(connection, jobs)
+    count = sum(map(len, declinable_work(plan).values()))
+    if not count:
+        return None
+    print_note(f"This plan has {plural(count, 'dated run')} that the pause has left out:")
     print_plan(plan)
+    return plan
+
+
+def offer_left_out(connection: TaskConnection, plan: Document) -> None:
+    """At a terminal, ask whether to start the plan, or to close its left-out work."""
+    left_out = declinable_work(plan)
     answer = _ask(["run", "close", "later"] if plan["runs"] else ["close", "later"])
     if answer == "run":
         start_plan(connection, plan, one_at_a_time=False)

@@ -76,7 +76,7 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str, as_json: bool
     Exit codes: 0 ended · 2 an unknown job, or several pauses · 3 no such pause · 4 not allowed · 5 no server
     """
     from stage5_ops.automation.jobs.cli.connection import open_jobs
-    from stage5_ops.automation.jobs.cli.left_out import offer_left_out
+    from stage5_ops.automation.jobs.cli.left_out import offer_left_out, show_left_out
 
     if not (jobs or pause_id):
         raise click.UsageError("name jobs, or a pause with --pause ID. `dts status` lists the pauses.")
@@ -86,8 +86,13 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str, as_json: bool
             print_json(answer)
         else:
             _note_resumed(answer)
-            if answer["leftOut"]:
-                offer_left_out(api.connection, answer["leftOut"])
+            try:
+                plan = show_left_out(api.connection, answer["leftOut"])
+            finally:
+                # Above a long plan, nobody would see that it is not complete.
+                _note_warnings(answer["warnings"])
+            if plan:
+                offer_left_out(api.connection, plan)
         if not answer["pause"]:
             missing = "such pause" if pause_id else "active pause of these jobs"
             raise NotFound(f"nothing was resumed: there is no {missing}. `dts status` lists the pauses")
@@ -99,7 +104,6 @@ def _note_resumed(answer: Resumed) -> None:
     if ended := answer["pause"]:
         done = "has ended" if ended["state"] == "active" else "is called off"
         print_note(f"The pause {ended['reason']!r} {done} for {some_names(ended['jobs'])}.")
-    _note_warnings(answer["warnings"])
 
 
 def _note_warnings(warnings: Sequence[str]) -> None:

@@ -5,11 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from common.domain.errors import Unanswered
 from common.features.schedules.schedule import Schedule
 from dts_tools.output.exit_codes import ExitCode
 from tests.client.backend import ApiBackend
 from tests.stage5.automation.jobs.cli.conftest import _api, backend, client, dts
-from tests.stage5.automation.open_work.nights import NIGHTLY
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 from tests.tools.cli.conftest import Dts
 
@@ -128,3 +129,31 @@ def test_a_run_by_hand_keeps_its_warning(dts: Dts, ops: Maintenance) -> None:
     for job_id, count in (("pay", 1), ("close", 1), ("sync", 0)):
         dts("run", job_id)
         assert dts("get", f"{job_id}#1", "--json").stdout.count("while its job was paused") == count
+
+
+def test_a_retry_warns_of_the_pause(dts: Dts, ops: Maintenance) -> None:
+    ops.fail("sync", MONDAY)
+    ops.pause("sync")
+    assert dts("retry", "sync#1").stderr.count("although the job is paused by ops: database upgrade") == 1
+
+
+def test_a_partial_plan_says_so_below_its_list(dts: Dts, ops: Maintenance, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.automation.pausing.left_out.MOST_AT_RESUME", 1)
+    ops.pause("pay", "sync")
+    for job_id in ("pay", "sync"):
+        ops.nightly(job_id, params=DAY)
+        ops.fire(job_id, MONDAY)
+    below = dts("job", "resume", "pay", "sync").output.partition("(due during a pause)")[2]
+    assert "further jobs may have left-out runs (1)" in below
+    assert below.endswith("dts retry --open pay\n")
+
+
+def test_a_plan_without_an_answer_has_done_nothing(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
+    def lose_answer(*_: object) -> None:
+        raise Unanswered("no answer")
+
+    monkeypatch.setattr("stage5_ops.automation.repairs.planning.Planner.plan", lose_answer)
+    monkeypatch.setattr("dts_client.http.rest_of", lambda *_: 0)
+    failed = dts("retry", "--open", "--yes")
+    assert failed.exit_code == ExitCode.UNREACHABLE
+    assert "carried out" not in failed.stderr
