@@ -19,10 +19,10 @@ DOCS := .venv/.ready-to-document
 PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo up replay test test-long test-all check static docs reference fmt setup clean format lint types layers unused linux
+.PHONY: help demo up replay test test-long test-exhaustive test-all check static docs reference fmt setup clean format lint types layers unused linux
 
 help: ## show this
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: linux $(RUN) ## install what is needed, then show stage 1 at work (N=5 shows the whole system, ARGS=--step waits for a key)
 	@$(BIN)/dts demo $(or $(N),1) $(ARGS)
@@ -48,7 +48,10 @@ test: linux $(DEV) ## install what is needed, then run the tests of the core and
 test-long: linux $(DEV) ## run the long tests; those that lack root, a program or a server are skipped
 	$(PYTEST) --dist loadgroup -m 'long and not exhaustive' $(ARGS)
 
-test-all: linux $(DEV) ## run the quick, the long and the exhaustive tests, in an hour on two cores (ARGS='-k word' chooses)
+test-exhaustive: linux $(DEV) ## run the costly tests that CI has only at night
+	$(PYTEST) --dist loadgroup -m exhaustive $(ARGS)
+
+test-all: linux $(DEV) ## run the quick, the long and the exhaustive tests, in over an hour on two cores (ARGS='-k word' chooses)
 	$(PYTEST) --dist loadgroup $(ARGS)
 
 check: linux static test ## all that must hold before a commit

@@ -4,12 +4,14 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -36,4 +38,4 @@ jobs:
       - name: Run all checks
         run: |
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/run
+          .ci/run ${{ github.event_name == 'schedule' && 'test-exhaustive' || 'test-long' }}

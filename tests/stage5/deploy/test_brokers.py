@@ -108,6 +108,7 @@ def assert_history_is_whole(there: Site) -> None:
     there.run("server-1", "(set -a; . ~/.config/dts/server.env; dts doctor --history)")
 
 
+@pytest.mark.exhaustive
 def test_the_page_leads_from_a_cluster_to_tasks_through_kafka(there: Site) -> None:
     with switched_to_kafka(there):
         assert_history_is_whole(there)

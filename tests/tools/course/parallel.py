@@ -95,9 +95,9 @@ Mistake = tuple[str, str, int, str, str, str]
 claim that it fails."""
 
 
-def played(jobs: Iterable[Job]) -> list[ParameterSet]:
+def played(jobs: Iterable[Job], *marks: pytest.MarkDecorator) -> list[ParameterSet]:
     """Return the parameter `job` for tests."""
-    return [pytest.param(job, id=job.number, marks=PLAYED) for job in jobs]
+    return [pytest.param(job, id=job.number, marks=(*PLAYED, *marks)) for job in jobs]
 
 
 def solved(stage: int) -> list[ParameterSet]:
@@ -106,8 +106,9 @@ def solved(stage: int) -> list[ParameterSet]:
 
 
 def shown(stage: int) -> list[ParameterSet]:
-    """Return the demonstrations of a stage."""
-    return played(Demonstration(str(one)) for one in lessons(stage))
+    """Return the demonstrations of a stage. CI has the first one."""
+    first, *others = (Demonstration(str(one)) for one in lessons(stage))
+    return played([first]) + played(others, pytest.mark.exhaustive)
 
 
 def wrong(mistakes: Sequence[Mistake]) -> list[ParameterSet]:

@@ -100,6 +100,12 @@ def contents(variables: Mapping[str, str]) -> list[Any]:
         return [files, archive.tables.totals(), *dump.tasks(rows), *dump.audit(rows)]
 
 
+ON_POSTGRES_IN_CI = pytest.mark.parametrize(
+    "archive_settings", [pytest.param("sqlite", marks=pytest.mark.exhaustive), "postgres"], indirect=True
+)
+
+
+@ON_POSTGRES_IN_CI
 def test_the_next_start_finishes_a_killed_move(machine: Machine, archive_settings: dict[str, str]) -> None:
     before = contents(machine.own)
     for point in BEFORE_THE_END + AFTER_THE_END:
@@ -118,6 +124,7 @@ def test_files_are_not_copied_twice(machine: Machine, archive_settings: dict[str
     assert set(archive.objects.list()) == copied != set()
 
 
+@ON_POSTGRES_IN_CI
 def test_a_move_that_was_given_up_is_whole_later(machine: Machine, archive_settings: dict[str, str]) -> None:
     machine.start_and_die(archive_settings, f"{MOVING}.rebind")
     machine.start_without_settings()
@@ -140,6 +147,7 @@ def test_nobody_uses_an_incomplete_copy(machine: Machine, archive_settings: dict
         bind(machine.store.redis, machine.store.keys, archive)
 
 
+@ON_POSTGRES_IN_CI
 def test_an_old_image_of_the_machine_does_not_overwrite_the_moved_archive(
     machine: Machine, archive_settings: dict[str, str]
 ) -> None:
