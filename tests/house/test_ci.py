@@ -100,6 +100,7 @@ def test_a_misspelled_need_does_not_just_remove_its_test(tmp_path: Path) -> None
     assert (done.returncode, "unknown need 'bwarp'" in done.stdout + done.stderr) == (2, True)
 
 
+@pytest.mark.exhaustive
 def test_the_tests_ignore_the_users_server_proxy_and_temporary_folder(tmp_path: Path) -> None:
     (temporary := tmp_path / ("long " * 20)).mkdir()
     closed = f"http://{LOOPBACK}:{next(free_ports())}"

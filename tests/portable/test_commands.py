@@ -221,6 +221,7 @@ def test_the_client_commands_and_the_client_work_with_a_server_on_linux(tmp_path
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_a_redis_of_dts_infra_starts_serves_commands_and_stops(tmp_path: Path) -> None:
     lines = list(WITH_A_REDIS.items())
     try:

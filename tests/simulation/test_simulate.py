@@ -72,6 +72,7 @@ print(kept[2], kept[-1], file=sys.__stdout__)
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_a_schedule_has_an_outcome_for_each_night_of_years() -> None:
     (found,) = run_seeds(SimulationRequest(seeds=1, years=True))
     assert not found["violations"]

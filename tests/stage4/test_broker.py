@@ -67,6 +67,7 @@ def test_a_frozen_broker_is_waited_for(apis: ClusterApis, tmp_path: Path) -> Non
     assert [task.task_id for task in assert_consistent(apis, journal, loaded) if task.lost] == []
 
 
+@pytest.mark.exhaustive
 def test_a_broker_with_a_full_disk_is_waited_for_also_by_processes_that_start_meanwhile(
     apis: ClusterApis, disk: SmallDisk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -104,6 +105,7 @@ def test_a_broker_with_a_full_disk_is_waited_for_also_by_processes_that_start_me
     until(lambda: apis.ended([apis.submit().body["taskId"]])[0].agent == "agent-3", WITHIN, what="agent-3 to work")
 
 
+@pytest.mark.exhaustive
 def test_managers_say_that_the_broker_has_damaged_its_groups_and_the_manual_helps(
     apis: ClusterApis, disk: SmallDisk, tmp_path: Path
 ) -> None:

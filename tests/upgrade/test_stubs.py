@@ -35,12 +35,10 @@ def install(kind: str, folder: Path) -> Path:
 
 @pytest.mark.parametrize(
     ("kind", "checker"),
-    [
-        ("standard", "mypy --strict --python-executable"),
-        pytest.param("editable", "pyright --pythonpath", marks=pytest.mark.exhaustive),
-    ],
+    [("standard", "mypy --strict --python-executable"), ("editable", "pyright --pythonpath")],
     ids=["mypy", "pyright"],
 )
+@pytest.mark.exhaustive
 def test_the_released_names_of_moved_modules_have_their_types(kind: str, checker: str, tmp_path: Path) -> None:
     if checker.startswith("pyright"):
         require("node")

@@ -181,6 +181,7 @@ def test_a_stage_that_was_killed_continues_with_its_schedules_and_tasks(home: Pa
 
 @pytest.mark.long
 @pytest.mark.usefixtures("zookeeper")
+@pytest.mark.exhaustive
 def test_tasks_run_after_a_change_of_the_profile(home: Path, binary_of: BinaryOf) -> None:
     binary_of("embedded")
     # The epochs of leaders come from Redis' clock in one profile, and are much smaller in the other.

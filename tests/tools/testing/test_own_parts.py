@@ -63,6 +63,7 @@ def test_the_examples_pass_their_contracts() -> None:
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_the_examples_carry_stage_3() -> None:
     (script,) = re.findall(r"^```sh\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
     ran = shell(f"trap 'dts down' ERR\n{script}")
@@ -139,6 +140,7 @@ def test_the_trial_finds_parts_that_work_only_within_one_process() -> None:
 
 @pytest.mark.long
 @pytest.mark.timed
+@pytest.mark.exhaustive
 def test_verify_passes_on_the_examples_after_the_managers_were_killed() -> None:
     ran = shell(
         f"""trap 'dts down' EXIT; DTS_SESSION=5 dts up 3 -d --bus {QUEUE} --registry {REGISTRY}

@@ -110,6 +110,7 @@ def test_the_next_boot_removes_the_build_of_a_killed_agent(site: Site, packages:
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_a_package_from_git_runs_on_a_new_machine_and_a_retry_keeps_its_code(
     site: Site, packages: Path, work: Path, tmp_path: Path
 ) -> None:

@@ -56,6 +56,7 @@ def test_a_rollout_waits_for_an_agent_whose_requests_hang(tmp_path: Path, port: 
 
 @pytest.mark.needs("nginx")
 @pytest.mark.parametrize("arrives", [False, True])
+@pytest.mark.exhaustive
 def test_an_agent_whose_renewals_hang_is_reported_as_losing_its_lease(tmp_path: Path, port: int, arrives: bool) -> None:
     settings = {"DTS_JOINED_LEASE": "4", "DTS_PROBLEM_AFTER": "1"}
     with (

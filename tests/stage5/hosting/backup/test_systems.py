@@ -37,6 +37,7 @@ def succeeds(system: Roles, *words: object) -> str:
 
 
 @pytest.mark.needs("git history")
+@pytest.mark.exhaustive
 def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
     own_redis: OwnRedis, server_address: AddressOf, file: Path, source_of: SourceOf, tmp_path: Path
 ) -> None:

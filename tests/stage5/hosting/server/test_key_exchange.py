@@ -109,6 +109,7 @@ def test_the_rpc_secret_and_a_certificate_are_not_enough_to_get_a_key(machines: 
                 connection.call("member_key", request, 30)
 
 
+@pytest.mark.exhaustive
 def test_after_the_loss_of_all_key_files_a_new_one_on_one_member_is_enough(machines: list[MemberProcess]) -> None:
     first, second, _ = machines
     with second.frozen():

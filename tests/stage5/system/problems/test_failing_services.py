@@ -130,6 +130,7 @@ def test_each_service_of_a_server_and_of_a_joined_agent_is_reported_when_it_fail
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_an_agent_that_restarts_quickly_because_its_lease_service_fails_is_a_problem(tmp_path: Path) -> None:
     (tmp_path / "switches").mkdir()
     (tmp_path / "switches/agent.lease").write_text("broken")
