@@ -58,6 +58,7 @@ def test_a_problem_causes_an_alert_that_clears_afterwards(monitored: MonitoredCl
     until(lambda: monitored.heard("resolved", "DeadLetters", since), WITHIN, every=0.2)
 
 
+@pytest.mark.exhaustive
 def test_the_command_monitors_the_local_stage_until_ctrl_c_and_leaves_nothing(
     monitored: MonitoredCluster, tmp_path: Path
 ) -> None:

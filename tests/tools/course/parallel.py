@@ -112,7 +112,7 @@ def shown(stage: int) -> list[ParameterSet]:
 
 
 def wrong(mistakes: Sequence[Mistake]) -> list[ParameterSet]:
-    """Return the parameters `job` and `claim` for tests of wrong programs. CI has the first one of each step."""
+    """Return the parameters `job` and `claim` for tests of wrong programs. Only the first of a step can be in CI."""
     parameters = []
     seen_steps = set()
     for name, step, solution, old, new, claim in mistakes:

@@ -157,6 +157,7 @@ def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_b
 
 @pytest.mark.long
 @pytest.mark.timed
+@pytest.mark.exhaustive
 def test_a_student_who_has_begun_the_service_keeps_the_steps_before(dts: Dts, binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
     dts("learn", "4.4", "--save")
@@ -176,6 +177,7 @@ def test_a_step_without_a_program_still_shows_its_task(dts: Dts) -> None:
 
 @pytest.mark.long
 @pytest.mark.timed
+@pytest.mark.exhaustive
 def test_a_person_finds_out_what_is_broken(dts: Dts) -> None:
     Path("learn.toml").write_text('agent = "python agent.py"')
     assert dts("learn", "5.1", "label", "gpu").returncode == 2

@@ -64,6 +64,7 @@ def test_a_large_step_and_its_last_item_say_how_long_they_wait(own_site: Site) -
 
 
 @pytest.mark.timed
+@pytest.mark.exhaustive
 def test_a_rate_holds_after_a_failover_of_the_store_and_the_leader(tmp_path: Path) -> None:
     with ExitStack() as stack:
         first, second, third = new_members(stack, tmp_path, 3)

@@ -50,6 +50,7 @@ def test_every_promise_of_a_stage_holds_on_fakeredis(number: str) -> None:
 @pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.parametrize("broken", BROKEN_GUARDS, ids=lambda broken: broken[0])
+@pytest.mark.exhaustive
 def test_a_broken_guard_fails_the_replay_of_its_stage(broken: tuple[str, ...], tmp_path: Path) -> None:
     number, claim, file, code, replacement = broken
     for package in {"dts_start", "dts_client", "common", file.partition("/")[0]}:
