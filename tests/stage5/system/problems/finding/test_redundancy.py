@@ -166,6 +166,10 @@ def test_a_sentinel_whose_clock_has_stepped_back_is_reported_until_it_restarts(
     monkeypatch.setenv("LD_PRELOAD", clock.library)
     sentinel.stop()
     sentinel.start()
+    with closing(sentinel.client()) as client:
+        service = parse_sentinel_url(group.url).service
+        # If its first answers came after the step, it would have no time in the future.
+        until(lambda: client.execute_command("SENTINEL MASTER", service)["runid"], within=60)
     clock.step_back()
     advice = f"Restart these Sentinels, one at a time: 127.0.0.1:{sentinel.port}."
     until(lambda: [problem.advice for problem in finder.find()] == [advice], within=60)
