@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 
 import psutil
 import pytest
@@ -32,7 +33,8 @@ def simulator() -> Iterator[Simulator]:
     pipe = subprocess.PIPE
     with subprocess.Popen(command, env=environment(), stdin=pipe, stdout=pipe, text=True) as process:
         yield Simulator(process)
-        # A fork is left only by a test that has run out of time.
+        # The last fork may just be ending. That of a test that has run out of time would go on.
         for fork in psutil.Process(process.pid).children():
-            fork.kill()
+            with suppress(psutil.NoSuchProcess):
+                fork.kill()
         process.kill()
