@@ -111,12 +111,14 @@ def test_the_tests_ignore_the_users_server_proxy_and_temporary_folder(tmp_path: 
     assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.exhaustive
 def test_on_a_busy_machine_timed_tests_run_alone(tmp_path: Path) -> None:
     done = run(tmp_path, TIMED, *CI, options="-n3 --dist loadgroup")
     assert done.stdout.endswith("\n4 passed, 0 failed\n"), done.stdout
     assert re.search(r" 4  all\n\nseconds  the 30 slowest tests\n(.*test_.*\n){4}", done.stdout)
 
 
+@pytest.mark.exhaustive
 def test_heavy_tests_run_alone_even_while_the_cores_are_idle(tmp_path: Path) -> None:
     idle = "psutil.cpu_percent = lambda seconds, percpu: [0.0]"
     done = run(tmp_path, idle + TIMED.replace("timed", "timed(alone=True)"), *CI, options="-n3 --dist loadgroup")

@@ -203,6 +203,7 @@ def test_an_agent_says_that_it_needs_linux_before_it_looks_for_redis(tmp_path: P
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_the_client_commands_and_the_client_work_with_a_server_on_linux(tmp_path: Path) -> None:
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
@@ -235,5 +236,6 @@ def test_a_redis_of_dts_infra_starts_serves_commands_and_stops(tmp_path: Path) -
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_commands_without_a_server_work(tmp_path: Path) -> None:
     assert_exit_codes(ALONE, tmp_path)

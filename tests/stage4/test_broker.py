@@ -54,6 +54,7 @@ def apis(binary_of: Callable[[str], Path], disk: SmallDisk) -> Iterator[ClusterA
         apis.redis.close()
 
 
+@pytest.mark.exhaustive
 def test_a_frozen_broker_is_waited_for(apis: ClusterApis, tmp_path: Path) -> None:
     journal, longer_than_a_lease = Journal(tmp_path), 22
     with load(apis, journal, every=2) as loaded:

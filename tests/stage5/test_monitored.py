@@ -48,6 +48,7 @@ def test_prometheus_answers_the_queries_of_each_panel(monitored: MonitoredCluste
         until(lambda: not _without_data(monitored), WITHIN, every=1, what="every panel to have data")
 
 
+@pytest.mark.exhaustive
 def test_a_problem_causes_an_alert_that_clears_afterwards(monitored: MonitoredCluster) -> None:
     since = len(monitored.told)
     unreadable(monitored)

@@ -54,6 +54,7 @@ def test_inhibit_rules_name_existing_alerts() -> None:
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_each_alert_fires_only_during_its_problem(program_of: ProgramOf, files: Path) -> None:
     assert "SUCCESS" in _ran(files, program_of("promtool"), "test", "rules", "alerts_test.yml")
 

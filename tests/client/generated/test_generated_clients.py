@@ -136,7 +136,6 @@ def test_the_java_client_sends_and_reads_the_right_values(built: Billing, tmp_pa
     }
 
 
-@pytest.mark.exhaustive
 def test_the_typescript_client_compiles(built: Billing, tmp_path: Path) -> None:
     document = f"{built.site.url}/api/v1/openapi.json"
     settings = {"generatorName": "typescript-fetch", "inputSpec": document, "output": tmp_path}

@@ -49,6 +49,7 @@ def test_an_empty_folder_is_told_how_to_begin(dts: Dts) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_an_agent_in_sh_passes_although_its_shell_trims_the_output(dts: Dts, binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
     dts("learn", "start", "sh")
@@ -132,6 +133,7 @@ def test_ctrl_c_leaves_nothing_also_of_a_program_that_refuses_to_end(dts: Dts) -
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
     for name, solution in (("ann", 1), ("bo", 0)):
         Path(name).mkdir()
@@ -148,6 +150,7 @@ def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
 @pytest.mark.needs("bwrap", "user namespaces")
 @pytest.mark.long
 @pytest.mark.timed
+@pytest.mark.exhaustive
 def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_before(dts: Dts) -> None:
     _solve(1, stage=2)
     Path(".learn.json").write_text('{"passed": ["1.1", "1.2", "2.1"]}')

@@ -193,6 +193,7 @@ def test_tasks_run_after_a_change_of_the_profile(home: Path, binary_of: BinaryOf
 
 @pytest.mark.long
 @pytest.mark.usefixtures("embedded")
+@pytest.mark.exhaustive
 def test_the_end_of_the_foreground_leaves_only_the_data_with_the_schedules(home: Path) -> None:
     environment, pipe = {**os.environ, "DTS_HOME": str(home)}, subprocess.PIPE
     # tests/tools/demo/terminal/test_ctrl_c.py presses Ctrl-C.

@@ -74,6 +74,7 @@ def test_the_examples_carry_stage_3() -> None:
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_the_contracts_find_mistakes() -> None:
     change(QUEUE, "id <= ?", "? > 0")
     change(REGISTRY, "draft.replace(file)", "pass")
@@ -121,6 +122,7 @@ def test_up_starts_no_role_on_a_broken_queue() -> None:
         (REGISTRY, "draft.replace(file)", "pass", "does not list a member of another handle"),
     ],
 )
+@pytest.mark.exhaustive
 def test_the_trial_names_a_mistake(part: str, old: str, new: str, seen: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(own_parts, "WITHIN", 1.5)
     change(part, old, new)
@@ -131,6 +133,7 @@ def test_the_trial_names_a_mistake(part: str, old: str, new: str, seen: str, mon
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_the_trial_finds_parts_that_work_only_within_one_process() -> None:
     change(QUEUE, '"queues.db"', '"file:queues?mode=memory&cache=shared", uri=True')
     change(REGISTRY, '"registry.json"', 'str(__import__("os").getpid())')

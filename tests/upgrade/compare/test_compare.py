@@ -37,6 +37,7 @@ def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> N
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_the_checkout_does_not_differ_from_itself(tmp_path: Path) -> None:
     cases = dict(all_cases(2))
     with comparing(CHECKOUT, CHECKOUT, tmp_path) as comparison:

@@ -31,6 +31,7 @@ def limited() -> Iterator[Path]:
     remove_groups(group, GONE_WITHIN)
 
 
+@pytest.mark.exhaustive
 def test_a_killed_child_names_memory_and_a_task_with_its_own_limit_waits(limited: Path, tmp_path: Path) -> None:
     with Site(tmp_path) as site:
         site.start()

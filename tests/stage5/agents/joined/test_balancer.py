@@ -40,6 +40,7 @@ def balancer(site: Site, port: int, hangs: str, *, arrives: bool = False) -> Ite
 
 
 @pytest.mark.needs("nginx")
+@pytest.mark.exhaustive
 def test_a_rollout_waits_for_an_agent_whose_requests_hang(tmp_path: Path, port: int) -> None:
     with Site(tmp_path, {"DTS_JOINED_LEASE": "30"}) as site, site.start().store() as store:
         with balancer(site, port, hangs="start") as url:

@@ -53,6 +53,7 @@ def test_a_rate_holds_after_an_agent_was_frozen_and_the_server_was_killed(own_si
         assert_rates_hold(store)
 
 
+@pytest.mark.exhaustive
 def test_a_large_step_and_its_last_item_say_how_long_they_wait(own_site: Site) -> None:
     own_site.join("a1")
     step = {"content": "true", "forEach": list(range(25)), "atOnce": 3, "rates": {"bank": "1/h"}}

@@ -55,6 +55,7 @@ def tasks_get_the_secret(member: MemberProcess) -> bool:
     return all(task.result and sha256(VALUE.encode()).hexdigest() in task.result.output for task in tasks)
 
 
+@pytest.mark.exhaustive
 def test_members_get_the_keys_that_they_have_missed_but_no_removed_one(machines: list[MemberProcess]) -> None:
     first, second, third = machines
     (old,), new = keys(first), rotate(first)
@@ -76,6 +77,7 @@ def test_members_get_the_keys_that_they_have_missed_but_no_removed_one(machines:
     assert tasks_get_the_secret(first)
 
 
+@pytest.mark.exhaustive
 def test_a_key_is_not_used_on_one_machine_nor_given_up_while_one_is_away(machines: list[MemberProcess]) -> None:
     first, second, _ = machines
     file = first.directory.keys / SECRET_KEYS

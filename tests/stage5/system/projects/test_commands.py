@@ -72,6 +72,7 @@ def test_the_chosen_project_gets_new_tasks_and_limits_lists(server: Server, monk
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_all_three_servers_know_a_project_and_get_the_new_format(tmp_path: Path) -> None:
     with ExitStack() as stack:
         first, *others = servers = new_members(stack, tmp_path, 3)

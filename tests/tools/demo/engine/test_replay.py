@@ -77,6 +77,7 @@ def test_a_demo_on_fakeredis_names_no_second_terminal() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda number: number.name)
+@pytest.mark.exhaustive
 def test_an_interrupted_replay_leaves_nothing_behind(ending: signal.Signals, tmp_path: Path) -> None:
     environment = os.environ | {"TMPDIR": str(tmp_path)}
     with subprocess.Popen([DTS, "replay", "3"], env=environment, stdout=subprocess.DEVNULL) as replay:

@@ -170,6 +170,7 @@ def test_all_reads_are_the_same_after_each_step(history: History, archive: Archi
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_reads_stay_the_same_after_retries_of_archived_tasks(history: History, local_archive: Archive) -> None:
     history.use(local_archive)
     history.moves.drop_stubs()
