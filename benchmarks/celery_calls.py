@@ -1,9 +1,9 @@
 """Prints how many short calls Celery finishes in a second, for `benchmarks.server --celery`.
 
-    PYTHON benchmarks/celery_calls.py COUNT
+    PYTHON benchmarks/celery_calls.py COUNT [OPTION OF REDIS…]
 
 That Python needs celery[redis], and no dts. Celery has no batches, so one thread submits the calls one by one. There
-are two worker processes that prefetch 64 calls each, and a Redis that saves nothing to disk.
+are two worker processes that prefetch 64 calls each, and a Redis that by default saves nothing to disk.
 """
 
 import os
@@ -38,11 +38,11 @@ def rate(count: int) -> float:
     return count / (time.monotonic() - began)
 
 
-def main(count: int) -> None:
+def main(count: int, *redis_options: str) -> None:
     with tempfile.TemporaryDirectory() as folder, ExitStack() as running:
         socket = f"{folder}/redis.sock"
         os.environ.update(dict.fromkeys(("CELERY_BROKER_URL", "CELERY_RESULT_BACKEND"), f"redis+socket://{socket}"))
-        redis = ["redis-server", "--port", "0", "--unixsocket", socket, "--save", "", "--dir", folder]
+        redis = ["redis-server", "--port", "0", "--unixsocket", socket, "--save", "", "--dir", folder, *redis_options]
         for command in (redis, [sys.executable, *WORKER.split()]):
             process = subprocess.Popen(command, cwd=Path(__file__).parent, stdout=sys.stderr)
             running.enter_context(process)
@@ -53,4 +53,4 @@ def main(count: int) -> None:
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]))
+    main(int(sys.argv[1]), *sys.argv[2:])

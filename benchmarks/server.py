@@ -18,7 +18,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 from statistics import median
@@ -33,13 +33,20 @@ from common.startup.waker import LONGEST_REST
 from dts_client import submittable
 from dts_tools.bench.server import BenchServer
 from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE
+from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.cluster.infra import servers
+from dts_tools.lab.profile import Profile
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import run_dts
 from tests.upgrade.releases import unpack
 
 MIB = 1_048_576
 JOB = "nothing"
-CLIENTS, CALLS = 8, 4000
+CLIENTS = 8
+THREADS = 16
+CALLS = 4000
+ITEMS = 1000
+SYNCS = ("--appendonly", "yes", "--appendfsync", "always")
 ARCHIVING = 1.5
 """Seconds after the last run whose processor time still counts, because the server archives the runs then."""
 AFTER_WORK = 55.0
@@ -77,7 +84,7 @@ def running(server: ServerProcess, scale: float) -> Rows:
 
 
 def waiting(server: ServerProcess, scale: float) -> Rows:
-    """Measure an idle server with work for later. That work stays, so this is the last measurement."""
+    """Measure an idle server with work for later. That work stays, so this comes late."""
     in_twelve_hours = f"0 {(time.gmtime().tm_hour + 12) % 24} * * *"
     steps = {"asks": COMMAND | {"approval": {"role": "operator"}}, "then": COMMAND | {"needs": ["asks"]}}
     with server.client() as client:
@@ -128,40 +135,86 @@ def mapped(server: ServerProcess, scale: float) -> Rows:
 
 
 def single(server: ServerProcess, scale: float) -> Rows:
-    with server.client() as client:
-        quote = submittable(client=client, reuse=True)(shlex.quote)
+    yield from _one_by_one("the same one by one", server, 1, round(600 * scale))
+
+
+def threads(server: ServerProcess, scale: float) -> Rows:
+    yield from _one_by_one(f"the same from {THREADS} threads", server, THREADS, round(1200 * scale))
+
+
+def delayed(server: ServerProcess, scale: float) -> Rows:
+    """Only store functions. They stay, so this is the last measurement."""
+    with server.client() as client, ThreadPoolExecutor(THREADS) as pool:
+        quote = submittable(client=client, reuse=True, delay=86_400)(shlex.quote)
 
         def run(count: int) -> None:
-            tasks = [quote.submit("a") for _ in range(count)]
-            assert {task.get(300) for task in tasks[-CLIENTS:]} == {"a"}
+            list(pool.map(quote.submit, ["a"] * count))
 
-        yield from _throughput("the same one by one", server, run, round(600 * scale))
+        yield from _throughput(f"only stored, {THREADS} threads", server, run, round(1200 * scale))
 
 
 def functions(server: ServerProcess, scale: float) -> Rows:
+    yield from _in_batches("functions with reuse", server, CALL | {"reuse": True}, round(CALLS * scale))
+
+
+def commands(server: ServerProcess, scale: float) -> Rows:
+    yield from _in_batches("commands in batches", server, COMMAND, round(ITEMS * scale))
+
+
+def items(server: ServerProcess, scale: float) -> Rows:
+    with server.client() as client:
+
+        def run(count: int) -> None:
+            listing = {"content": f"seq {count} >$TASK_RETURN", "returns": "lines"}
+            steps = {"list": listing, "each": COMMAND | {"forEach": {"task": "list"}}}
+            ended = client.wait_for_workflow(client.submit_workflow(steps), 300)
+            assert ended["status"] == "SUCCESS", ended
+
+        yield from _throughput("the same by forEach", server, run, round(ITEMS * scale))
+
+
+OF_LATENCY = (restart, idle, running, result, command)
+OF_THROUGHPUT = (runs, commands, items, functions, mapped, single, threads)
+MEASUREMENTS = {measure.__name__: measure for measure in (*OF_LATENCY, *OF_THROUGHPUT, waiting, delayed)}
+
+
+def _one_by_one(name: str, server: ServerProcess, thread_count: int, total: int) -> Rows:
+    with server.client() as client, ThreadPoolExecutor(thread_count) as pool:
+        quote = submittable(client=client, reuse=True)(shlex.quote)
+
+        def run(count: int) -> None:
+            tasks = list(pool.map(quote.submit, ["a"] * count))
+            assert {task.get(300) for task in tasks[-THREADS:]} == {"a"}
+
+        yield from _throughput(name, server, run, total)
+
+
+def _in_batches(name: str, server: ServerProcess, task: Mapping[str, Any], total: int) -> Rows:
     assert server.process
     with server.client() as client:
         bench = BenchServer(server.process.pid, server.home, client, server.env)
 
         def run(count: int) -> None:
-            bench.run_all(CALL | {"reuse": True}, count, lambda *_: None)
+            bench.run_all(task, count, lambda *_: None)
 
-        yield from _throughput("functions with reuse", server, run, round(CALLS * scale))
-
-
-MEASUREMENTS = {
-    measure.__name__: measure
-    for measure in (restart, idle, running, result, command, runs, functions, mapped, single, waiting)
-}
+        yield from _throughput(name, server, run, total)
 
 
 def _throughput(name: str, server: ServerProcess, run: Callable[[int], None], count: int) -> Rows:
     run(2 * CLIENTS)
-    before, began = _processor_seconds(server), time.monotonic()
+    scripts = _count_scripts(server)
+    before = _processor_seconds(server)
+    began = time.monotonic()
     run(count)
     yield f"{name}: a second", count / (time.monotonic() - began)
     _pause(ARCHIVING)
     yield from _by_part(f"{name}: processor ms each", _used_since(before, server), 1000 / count)
+    yield f"{name}: scripts each", (_count_scripts(server) - scripts) / count
+
+
+def _count_scripts(server: ServerProcess) -> int:
+    with server.store() as store:
+        return int(store.redis.info("commandstats")["cmdstat_evalsha"]["calls"])
 
 
 def _run_job(server: ServerProcess, count: int, pause: float = 0) -> list[float]:
@@ -249,6 +302,20 @@ def _measure(env: Mapping[str, str], only: Sequence[str], scale: float) -> Rows:
         server.stop()
 
 
+@contextmanager
+def _brokers() -> Iterator[dict[str, str]]:
+    """Run ZooKeeper and Kafka during the block, and yield their settings."""
+    with Cluster.temporary(servers(("zookeeper", "kafka"), 1), Profile.REAL) as cluster:
+        yield {name: cluster.environment[name] for name in ("DTS_ZOOKEEPER", "DTS_KAFKA")}
+
+
+def _measure_celery(python: str, scale: float) -> Rows:
+    words = [python, str(Path(__file__).with_name("celery_calls.py")), str(round(CALLS * scale))]
+    for name, redis_options in (("without syncs", ()), ("with syncs", SYNCS)):
+        done = subprocess.run([*words, *redis_options], capture_output=True, check=True)
+        yield f"functions one by one, {name}: a second", float(done.stdout)
+
+
 def _print(rows: Mapping[str, Mapping[str, list[float]]], versions: Sequence[str]) -> None:
     click.echo(f"{'median (lowest to highest)':46}" + "".join(f"{version:>9}{'':20}" for version in versions).rstrip())
     for name in sorted(rows, key=lambda name: list(rows).index(name.partition("/")[0])):
@@ -266,9 +333,11 @@ def _print(rows: Mapping[str, Mapping[str, list[float]]], versions: Sequence[str
 @click.option("--only", type=click.Choice(list(MEASUREMENTS)), multiple=True, help="Can be repeated.")
 @click.option("--rounds", type=click.IntRange(1), default=3, show_default=True, help="Each has a new server.")
 @click.option("--scale", type=click.FloatRange(0.1), default=1.0, help="A factor for the length of each measurement.")
+@click.option("--slots", type=click.IntRange(1), default=4, show_default=True, help="Those of the server's agent.")
+@click.option("--brokers", is_flag=True, help="Use ZooKeeper and Kafka. Their own processor time is not counted.")
 @click.option("--celery", metavar="PYTHON", help="A Python with celery[redis], to measure that in each round too.")
-def main(against: str | None, only: tuple[str, ...], rounds: int, scale: float, celery: str | None) -> None:
-    of_celery: list[float] = []
+def main(against: str | None, only: tuple[str, ...], rounds: int, scale: float, **options: Any) -> None:
+    of_celery: dict[str, dict[str, list[float]]] = defaultdict(dict)
     rows: dict[str, dict[str, list[float]]] = defaultdict(dict)
     with tempfile.TemporaryDirectory() as folder:
         versions = {against: {"PYTHONPATH": str(unpack(against, Path(folder)))}} if against else {}
@@ -276,14 +345,16 @@ def main(against: str | None, only: tuple[str, ...], rounds: int, scale: float, 
         for number in range(rounds):
             for version, env in versions.items():
                 click.echo(f"round {number + 1} of {rounds}: {version}", err=True)
-                for name, value in _measure(env, only or list(MEASUREMENTS), scale):
-                    rows[name].setdefault(version, []).append(round(value, 3))
-            if celery:
-                words = [celery, str(Path(__file__).with_name("celery_calls.py")), str(round(CALLS * scale))]
-                of_celery.append(float(subprocess.run(words, capture_output=True, check=True).stdout))
+                with _brokers() if options["brokers"] else nullcontext({}) as addresses:
+                    settings = {**env, **addresses, "DTS_SLOTS": str(options["slots"])}
+                    for name, value in _measure(settings, only or list(MEASUREMENTS), scale):
+                        rows[name].setdefault(version, []).append(round(value, 3))
+            if options["celery"]:
+                for name, value in _measure_celery(options["celery"], scale):
+                    of_celery[name].setdefault("Celery", []).append(value)
     _print(rows, list(versions))
-    if celery:
-        _print({"functions one by one: a second": {"Celery": of_celery}}, ["Celery"])
+    if of_celery:
+        _print(of_celery, ["Celery"])
 
 
 if __name__ == "__main__":
