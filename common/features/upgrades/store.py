@@ -81,7 +81,12 @@ class Features(ClockOperations):
 
         Raises `refusal` if a process lacks one of the features.
         """
-        for feature in features:
+        wanted = list(features)
+        # This is never cached, because a restore or a failover can bring back a store without a mark.
+        used = self.used_features() if wanted else set()
+        for feature in wanted:
+            if feature in used:
+                continue
             of_stage_5 = feature in STAGE_5_FEATURES
             args: list[str | int] = [feature, int(of_stage_5), int(_marking.get())]
             answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), args)

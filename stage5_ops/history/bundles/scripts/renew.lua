@@ -10,6 +10,9 @@ for at = 5, #ARGV do
   bundles[at - 4] = ARGV[at]
 end
 
+-- The grace period is a day. A write for each submission would cost each one a sync.
+local PRECISION_MS = 1000
+
 local function has_any(its_owners, wanted)
   for owner in string.gmatch(wanted, '%S+') do
     if string.find(' ' .. its_owners .. ' ', ' ' .. owner .. ' ', 1, true) then
@@ -24,7 +27,10 @@ local unknown = {}
 for _, bundle in ipairs(bundles) do
   local its_owners = redis.call('HGET', owners, bundle) or 'default'
   if redis.call('HEXISTS', stored, bundle) == 1 and has_any(its_owners, only_of) then
-    redis.call('ZADD', used, Time.now_text, bundle)
+    local renewed = tonumber(redis.call('ZSCORE', used, bundle)) or 0
+    if math.abs(Time.now - renewed) > PRECISION_MS then
+      redis.call('ZADD', used, Time.now_text, bundle)
+    end
     if not has_any(its_owners, new) then
       redis.call('HSET', owners, bundle, its_owners .. ' ' .. new)
     end
