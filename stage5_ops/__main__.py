@@ -81,6 +81,7 @@ from stage5_ops.system.metrics.endpoint import process_metrics
 from stage5_ops.system.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
+from stage5_ops.system.submissions.grouping import GroupingService
 
 if TYPE_CHECKING:
     from stage4_api.api.routes import Route
@@ -266,12 +267,16 @@ def compose_manager(
     return announce_features(manager, services)
 
 
+def _grouping_service(managers: ManagerClient, resources: Resources) -> RemoteService:
+    return GroupingService(managers, resources.clock)
+
+
 def compose_api(
     settings: Settings,
     client: Callable[..., Redis],
     beside: Sequence[Callable[..., Service]] = (),
     *,
-    task_service: Callable[[ManagerClient, Resources], RemoteService] = lambda managers, _: RemoteService(managers),
+    task_service: Callable[[ManagerClient, Resources], RemoteService] = _grouping_service,
     unlisted: Sequence["Route"] = (),
     create_resources: CreateResources = Resources,
 ) -> RegisteredProcess:

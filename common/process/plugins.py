@@ -50,6 +50,7 @@ BUILT_IN = (
     "stage5_ops.automation.followers",
     "stage5_ops.automation.reruns",
     "stage5_ops.system.runners",
+    "stage5_ops.system.submissions",
     "stage5_ops.history.runs",
     "stage5_ops.access.secrets",
     "stage5_ops.hosting.server",

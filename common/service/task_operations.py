@@ -41,8 +41,8 @@ _SUBMITS = Audited(
 )
 
 
-def _in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submission]:
-    """Give the caller's project to the new tasks that name none. Raises NeedsProject."""
+def in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submission]:
+    """Give the caller's project to the new tasks that name none. Raises NeedsProject. Internal."""
     if scope() is None:
         return submissions
     with_projects = []
@@ -64,7 +64,7 @@ def _audit_each_task(verb: str) -> Audited:
 
 
 def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
-    admit_new_tasks(store, _in_callers_project(submissions))
+    admit_new_tasks(store, in_callers_project(submissions))
 
 
 def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
@@ -101,7 +101,7 @@ class StoreTaskOperations(Operations):
 
         A submission can only be repeated safely if it has a task_id or a request_id.
         """
-        submissions = _in_callers_project(submissions)
+        submissions = in_callers_project(submissions)
         submitted = self._store.submit(submissions, by, self._ids)
         if len(submitted) == 1 and submitted[0].answer is Answer.CONFLICT:
             refused = submissions[0]

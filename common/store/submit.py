@@ -1,13 +1,13 @@
 """The operations of clients: submit, cancel and retry."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from common.domain.batches import batches
 from common.domain.errors import Unready
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.tracing import caller
+from common.domain.tracing import Caller, called_by, caller
 from common.features import store_hooks
 from common.store import BATCH
 from common.store.base import BaseWriter, ScriptInput, decode_answers
@@ -24,7 +24,13 @@ class SubmitOperations(BaseWriter):
     """The operations of clients. Internal."""
 
     def submit(
-        self, submissions: Iterable[Submission], by: str, ids: IdGenerator, *, quotas: bool = True
+        self,
+        submissions: Iterable[Submission],
+        by: str,
+        ids: IdGenerator,
+        *,
+        quotas: bool = True,
+        callers: Mapping[str, Caller] | None = None,
     ) -> list[Submitted]:
         """Create tasks. A submission without a task_id gets an id from `ids`.
 
@@ -33,12 +39,18 @@ class SubmitOperations(BaseWriter):
         SAME means that a task with this task_id or request_id exists, with the same fields. CONFLICT means that it
         exists with other fields, or with another request_id. FULL means that too many tasks wait. To repeat a call
         safely after Unanswered, set a task_id or a request_id. Without `quotas`, a project's maxWaiting is ignored.
+
+        `callers` is internal. If the tasks come from several requests, it has the caller for each task_id.
         """
         keys = self.keys
 
         def encode(submission: Submission, task_id: str) -> ScriptInput:
             request_id = store_hooks.stored_key(submission.project, submission.request_id or "")
-            fields = self._fields(submission)
+            if callers:
+                with called_by(callers[task_id]):
+                    fields = self._fields(submission)
+            else:
+                fields = self._fields(submission)
             task_key = keys.task(task_id)
             # The script takes three keys for each task. Without a request_id, it ignores the third.
             request_key = keys.request(request_id) if request_id else task_key

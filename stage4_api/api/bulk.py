@@ -28,6 +28,7 @@ from stage4_api.api.problems import (
     problem_from_error,
     task_not_found,
 )
+from stage4_api.api.read_back import reading_back
 from stage4_api.api.requests import json_body
 from stage4_api.api.retry_notes import RetryNotes
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
@@ -39,7 +40,8 @@ def submit_batch(context: Context, request: Request) -> Reply:
     items = [_parse_item(text, context, _key_of_item(request, at)) for at, text in enumerate(request.body.tasks)]
     items = [_check_args(context, request, item) for item in items]
     warnings = [_warnings_of(item, context) for item in items]
-    submitted = _submit_valid(context, request, items)
+    with reading_back(wanted=_wants_task(request)) as documents:
+        submitted = _submit_valid(context, request, items)
     log_outcomes("submitted", request, [(outcome.answer, outcome.task_id) for outcome in submitted])
     # Only the valid items have an outcome.
     outcomes = iter(submitted)
@@ -52,9 +54,10 @@ def submit_batch(context: Context, request: Request) -> Reply:
             results.append(_submit_result(context, item, outcome, its_warnings))
     is_single_success = len(results) == 1 and not results[0]["problem"]
     if is_single_success and _wants_task(request):
+        task_id = submitted[0].task_id
         # The task is stored, so a failed read must not fail the request.
         with suppress(DtsError, Problem):
-            results[0]["task"] = read_task(context, submitted[0].task_id)
+            results[0]["task"] = read_task(context, task_id, known=documents.get(task_id))
     return Reply({"results": results, "nextCursor": None})
 
 

@@ -176,9 +176,9 @@ def log_outcomes(what: str, request: Request, answers: Iterable[tuple[Answer, st
     log_by_outcome(log, f"{what} by {request.by}", [(answer, task_id, 0) for answer, task_id in answers])
 
 
-def read_task(context: Context, task_id: str, log_bytes: int = 0) -> TaskDocument:
+def read_task(context: Context, task_id: str, log_bytes: int = 0, *, known: TaskDocument | None = None) -> TaskDocument:
     """Return the task's document, with the addresses of its output. Raises Problem if it does not exist."""
-    task = context.service.document(task_id)
+    task = known or context.service.document(task_id)
     if task is None:
         raise task_not_found(task_id)
     href = f"/api/v1/tasks/{task_id}/log"

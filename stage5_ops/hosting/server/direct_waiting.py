@@ -8,20 +8,20 @@ from collections.abc import Sequence
 from common.features.queries.reader import Progress
 from common.rpc.client import RpcClient
 from common.startup.resources import Resources
-from stage4_api.manager.service import RemoteService
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import REACHABLE_EVERY
 from stage5_ops.base.agent_api.protocol import POLL
 from stage5_ops.base.store.tasks import read_progress
+from stage5_ops.system.submissions.grouping import GroupingService
 
 
-class DirectWaiting(RemoteService):
+class DirectWaiting(GroupingService):
     """Gives the same answers as a task-manager. Thread-safe, but only one thread may call `agent_wakeups`."""
 
     def __init__(self, managers: RpcClient, resources: Resources) -> None:
-        super().__init__(managers)
-        self._store, self._clock, self._remote = resources.store(), resources.clock, RemoteService(managers)
+        super().__init__(managers, resources.clock)
+        self._store = resources.store()
         self._own_gateway, self._gateway = Gateway(self._store), Gateway.on(self._remote)
         self._wakeups = Wakeups(self._store.redis, self._store.keys)
         self._proof_due = float("-inf")

@@ -7,8 +7,9 @@
 They are subclasses, so that the other methods of TaskStore, like `get` and `cancel_workflow`, find archived tasks too.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from typing import Any
 
 from redis import Redis
@@ -19,6 +20,7 @@ from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
+from common.domain.tracing import Caller
 from common.features.audit.entry import AuditDocument, AuditQuery
 from common.features.audit.store import entry_document
 from common.features.queries.reader import Progress
@@ -81,17 +83,22 @@ class ReadingStore(TaskStore):
         self._taken_ids = TakenIds(live, source)
 
     def submit(
-        self, submissions: Iterable[Submission], by: str, ids: IdGenerator, *, quotas: bool = True
+        self,
+        submissions: Iterable[Submission],
+        by: str,
+        ids: IdGenerator,
+        *,
+        quotas: bool = True,
+        callers: Mapping[str, Caller] | None = None,
     ) -> list[Submitted]:
+        store = partial(super().submit, by=by, ids=ids, quotas=quotas, callers=callers)
         if not isinstance(submissions, Sequence):
             # Only commands that work on Redis itself send a stream.
-            return super().submit(submissions, by, ids, quotas=quotas)
+            return store(submissions)
         chosen = {task.task_id: task.project for task in submissions if task.task_id and not task.job_run}
         if not (taken := self._taken_ids.foreign(chosen)):
-            return super().submit(submissions, by, ids, quotas=quotas)
-        stored = iter(
-            super().submit([task for task in submissions if task.task_id not in taken], by, ids, quotas=quotas)
-        )
+            return store(submissions)
+        stored = iter(store([task for task in submissions if task.task_id not in taken]))
         return [
             Submitted(str(task.task_id), Answer.CONFLICT) if task.task_id in taken else next(stored)
             for task in submissions

@@ -7,6 +7,7 @@ import random
 import secrets
 import tempfile
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,17 +15,21 @@ import click
 import psutil
 
 from common.domain.errors import Unavailable
-from dts_client import Status
+from dts_client import Client, Status
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
 from tests.stage5.hosting.server.running import QUICK, ServerProcess
 
 COMMAND = "flock -n {0}/${{TASK_ID:?}} sleep 0.02 || [ $? != 1 ] || touch {0}/../overlap"
 """flock exits with 1 if another attempt has the lock."""
+THREADS = 16
 
 
-def kill_under_load(home: Path, kills: int, seed: int) -> int:
-    """Returns how many tasks were confirmed. Raises AssertionError."""
+def kill_under_load(home: Path, kills: int, seed: int, pause: float = 0.8) -> int:
+    """Returns how many tasks were confirmed. Raises AssertionError.
+
+    THREADS threads submit a task at the same time, and again after `pause` seconds.
+    """
     chance, confirmed, done = random.Random(seed), list[str](), threading.Event()
     (locks := home / "locks").mkdir()
     # Between a kill and the next start, Linux could give a port of its own choice to another program.
@@ -32,11 +37,14 @@ def kill_under_load(home: Path, kills: int, seed: int) -> int:
     with ServerProcess(home, env={**QUICK, "DTS_MAX_LOST": "1000"}) as server:
         server.start(*listen)
 
+        def submit(client: Client) -> None:
+            with suppress(Unavailable):
+                confirmed.append(client.submit(COMMAND.format(locks)).task_id)
+
         def load() -> None:
-            with server.client() as client:
-                while not done.wait(0.05):
-                    with suppress(Unavailable):
-                        confirmed.append(client.submit(COMMAND.format(locks)).task_id)
+            with server.client() as client, ThreadPoolExecutor(THREADS) as threads:
+                while not done.wait(pause):
+                    list(threads.map(submit, [client] * THREADS))
 
         loader = threading.Thread(target=load)
         loader.start()
@@ -78,10 +86,11 @@ def _kill(server: ServerProcess, *, everything: bool) -> None:
 @click.command(help=__doc__)
 @click.option("--kills", default=50, show_default=True)
 @click.option("--seed", type=int, default=lambda: secrets.randbelow(1_000_000))
-def main(kills: int, seed: int) -> None:
+@click.option("--pause", default=0.0, show_default=True, help="Seconds between two bursts of submissions.")
+def main(kills: int, seed: int, pause: float) -> None:
     click.echo(f"seed {seed}")
     with tempfile.TemporaryDirectory() as home:
-        confirmed = kill_under_load(Path(home), kills, seed)
+        confirmed = kill_under_load(Path(home), kills, seed, pause)
     click.echo(f"{kills} kills: all {confirmed} confirmed tasks succeeded, and no attempts overlapped")
 
 

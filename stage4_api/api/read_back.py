@@ -1,0 +1,21 @@
+"""Lets a service bring back the document of a task that it stores, which saves the handler a call. Internal."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+from common.features.queries.answers import TaskDocument
+
+wanted_documents = ContextVar[dict[str, TaskDocument] | None]("wanted_documents", default=None)
+"""If it is set, `submit_all` may add documents to it, by task id. Only the service of stage 5 does."""
+
+
+@contextmanager
+def reading_back(*, wanted: bool) -> Iterator[dict[str, TaskDocument]]:
+    """Yield the documents that the submissions in the block bring back."""
+    documents: dict[str, TaskDocument] = {}
+    token = wanted_documents.set(documents if wanted else None)
+    try:
+        yield documents
+    finally:
+        wanted_documents.reset(token)
