@@ -46,6 +46,8 @@ CLIENTS = 8
 THREADS = 16
 CALLS = 4000
 ITEMS = 1000
+FILES = ["benchmarks/__init__.py"]
+"""A function of an application brings its files."""
 SYNCS = ("--appendonly", "yes", "--appendfsync", "always")
 ARCHIVING = 1.5
 """Seconds after the last run whose processor time still counts, because the server archives the runs then."""
@@ -145,7 +147,7 @@ def threads(server: ServerProcess, scale: float) -> Rows:
 def delayed(server: ServerProcess, scale: float) -> Rows:
     """Only store functions. They stay, so this is the last measurement."""
     with server.client() as client, ThreadPoolExecutor(THREADS) as pool:
-        quote = submittable(client=client, reuse=True, delay=86_400)(shlex.quote)
+        quote = submittable(client=client, reuse=True, files=FILES, delay=86_400)(shlex.quote)
 
         def run(count: int) -> None:
             list(pool.map(quote.submit, ["a"] * count))
@@ -180,7 +182,7 @@ MEASUREMENTS = {measure.__name__: measure for measure in (*OF_LATENCY, *OF_THROU
 
 def _one_by_one(name: str, server: ServerProcess, thread_count: int, total: int) -> Rows:
     with server.client() as client, ThreadPoolExecutor(thread_count) as pool:
-        quote = submittable(client=client, reuse=True)(shlex.quote)
+        quote = submittable(client=client, reuse=True, files=FILES)(shlex.quote)
 
         def run(count: int) -> None:
             tasks = list(pool.map(quote.submit, ["a"] * count))
