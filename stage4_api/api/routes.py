@@ -90,6 +90,8 @@ class Context:
     """Internal. Is called with the seconds that a request has waited for `working`."""
     inherited: tuple[When, ...] = field(default=(), kw_only=True)
     """Internal. The conditions of variables that a submitting task may fulfil for its children."""
+    shared_placing: PlacementCheck | None = field(default=None, kw_only=True)
+    """Internal. Like `placing`, but it outlives a context that is made for one request."""
     # Finds out whether any agent could run a task.
     placing: PlacementCheck = field(init=False)
 
@@ -105,21 +107,28 @@ class Context:
 
     def warning(self, task: TaskSpec) -> str | None:
         """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
+        return self._warning_of(self.placing, task)
+
+    def _warning_of(self, placing: PlacementCheck, task: TaskSpec) -> str | None:
         # TaskSpec has no field `project`; only its subclass Submission has one.
         project = vars(task).get("project") or self.project or DEFAULT_PROJECT
         if self.project not in ("", project):
             # The service lists only the machines of the chosen project.
             return None
         try:
-            return self.placing.warning(task, project) or None
+            return placing.warning(task, project) or None
         except DtsError:
             # The task is stored already, so the request succeeds without the warning.
             return None
 
     def warning_fields(self, task: TaskSpec, mistakes: Sequence[str]) -> dict[str, Any]:
         """Return `warning` and `warnings` for the answer to a submitted task, if it has any. Internal."""
+        warning = self._warning_of(self.shared_placing or self.placing, task)
+        if warning and self.shared_placing:
+            # The shared list of agents may be from before the right one joined.
+            warning = self.warning(task)
         # Older clients read only `warning`.
-        warning = self.warning(task) or strategy_warning(task)
+        warning = warning or strategy_warning(task)
         fields: dict[str, Any] = {}
         if warning:
             fields["warning"] = warning

@@ -1,10 +1,13 @@
 """Internal. Gives an API the rules for runners, projects and the tokens of attempts."""
 
 from dataclasses import replace
+from functools import lru_cache
 
+from common.clock import SystemClock
 from common.domain.errors import NeedsAdmin
 from common.domain.rights import Grant, Rights, Role
 from common.features.admission.variables import When
+from common.features.queries.documents import PlacementCheck
 from common.process.tokens import Token
 from common.service.tasks import TaskService
 from stage4_api.api.access import RunnerRules
@@ -18,12 +21,16 @@ from stage5_ops.system.confinement.streams import ProjectStreams
 from stage5_ops.system.confinement.workers import ProjectWorkers
 from stage5_ops.system.runners.rules import PAGES, ROUTES
 
+MAX_PLACEMENT_CHECKS = 32
+"""For so many different rights, the list of agents is kept between submissions."""
+
 
 class Rules(RunnerRules):
     """Opens some routes and pages to runners, and gives handlers a ConfinedService or an AttemptService."""
 
     def __init__(self, service: TaskService) -> None:
         self._service = service
+        self._placing_for = lru_cache(MAX_PLACEMENT_CHECKS)(self._new_placing)
 
     def of_attempt(self, secret: str) -> Token | None:
         proof = Proof.of(secret)
@@ -60,7 +67,13 @@ class Rules(RunnerRules):
             return replace(context, service=of_attempt, longest_rest=RENEW_EVERY, inherited=(When.FILES, When.CHILD))
         name = token.name if token else ""
         service = ConfinedService(context.service, rights, project, name)
-        return replace(context, service=service, project=project or _only_project_of_operator(rights))
+        placing = self._placing_for(rights, project)
+        project = project or _only_project_of_operator(rights)
+        return replace(context, service=service, project=project, shared_placing=placing)
+
+    def _new_placing(self, rights: Rights, project: str) -> PlacementCheck:
+        # A ConfinedService remembers the projects, so each read gets a new one.
+        return PlacementCheck(lambda: ConfinedService(self._service, rights, project).agents(), SystemClock())
 
 
 def _only_project_of_operator(rights: Rights) -> str:

@@ -31,6 +31,7 @@ def with_projects(redis: Redis, keys: Keys, entries: Sequence[AuditEntry]) -> li
     """Return the entries with their projects. One with ids of several projects is split. Raises Unavailable."""
     # Without the archive: a run that has just changed is in Redis.
     owners = _EntryOwners(TaskStore(redis, keys))
+    owners.look_up_tasks([task_id for entry in entries if entry.verb.startswith("task.") for task_id in entry.ids])
     return [part for entry in entries for part in owners.split(entry)]
 
 
@@ -73,6 +74,11 @@ class _EntryOwners:
     def __init__(self, store: TaskStore) -> None:
         self._store = store
         self._projects = read_projects(store.redis, store.keys).keys() - {DEFAULT_PROJECT}
+        self._of_tasks: dict[str, str] = {}
+
+    def look_up_tasks(self, task_ids: Sequence[str]) -> None:
+        """Read the projects of these tasks in one round trip, instead of one for each entry."""
+        self._of_tasks = dict(zip(task_ids, self._owners("task", task_ids), strict=True))
 
     def split(self, entry: AuditEntry) -> Iterator[AuditEntry]:
         """Yield the entry with its projects: one copy per project, if its ids can belong to several."""
@@ -118,6 +124,8 @@ class _EntryOwners:
 
     def _owners(self, noun: str, ids: Sequence[str]) -> Sequence[str]:
         store = self._store
+        if noun == "task" and self._of_tasks.keys() >= set(ids):
+            return [self._of_tasks[task_id] for task_id in ids]
         if noun in _NAMED:
             return [project_of_name(name, self._projects) for name in ids]
         if noun == "token":

@@ -92,16 +92,16 @@ class GroupingService(RemoteService):
             group.outcomes = StoreSubmissions.on(self._remote).submit_group(group.tasks, group.senders, by)
         except UnknownMethod:
             # Task-managers before 0.21.0 lack the operation.
-            self._pause()
+            self._pause_grouping()
         except (Rejected, CorruptTask):
             # The error is about one of the tasks. Sending each alone shows which.
             return
         except Unavailable as error:
             group.error = error
             # If one task has caused this, it must not fail the next tries of the others too.
-            self._pause()
+            self._pause_grouping()
 
-    def _pause(self) -> None:
+    def _pause_grouping(self) -> None:
         self._paused_until = self._clock.monotonic() + PAUSE_AFTER_FAILURE
 
     def _finish(self, key: Hashable, group: _Group) -> None:

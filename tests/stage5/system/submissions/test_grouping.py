@@ -28,6 +28,7 @@ from common.rpc.connections import RpcConnection
 from common.rpc.server import RpcServer
 from common.service.store_service import StoreService
 from common.store.keys import Keys
+from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from stage4_api.api.bulk import WITH_TASK
@@ -211,3 +212,22 @@ def test_a_feature_is_checked_again_when_the_store_has_lost_its_mark(system: Sys
     system.store.announce("scheduler old", [], [], 600)
     with pytest.raises(InvalidTask, match="scheduler old"):
         system.submit("b", **call)
+
+
+def test_a_teams_submissions_share_the_list_of_agents_but_get_no_stale_warning(
+    system: System, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("common.features.queries.documents.FRESH", 2 * PATIENCE)
+    system.release()
+    leases = Leases(system.store.redis, system.store.keys)
+    with closing(ApiClient(system.service, Settings.load({}), str)) as api:
+
+        def submit(kind: str) -> Any:
+            return api("POST", "/api/v1/tasks?project=default", {"content": "true", "type": kind}).json
+
+        leases.take("web", "boot", 600, {"slots": 1, "types": "SHELL"})
+        assert [submit("SHELL").get("warning") for _ in range(3)] == [None] * 3
+        assert system.calls.count("agents") == 1
+        assert "type SQL" in submit("SQL")["warning"]
+        leases.take("db", "boot", 600, {"slots": 1, "types": "SQL"})
+        assert "warning" not in submit("SQL")
