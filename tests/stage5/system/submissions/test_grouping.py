@@ -225,8 +225,8 @@ def test_a_teams_submissions_share_the_list_of_agents_but_get_no_stale_warning(
         def submit(kind: str) -> Any:
             return api("POST", "/api/v1/tasks?project=default", {"content": "true", "type": kind}).json
 
-        leases.take("web", "boot", 600, {"slots": 1, "types": "SHELL"})
-        assert [submit("SHELL").get("warning") for _ in range(3)] == [None] * 3
+        leases.take("web", "boot", 600, {"slots": 1, "types": "PDF"})
+        assert [submit("PDF").get("warning") for _ in range(3)] == [None] * 3
         assert system.calls.count("agents") == 1
         assert "type SQL" in submit("SQL")["warning"]
         leases.take("db", "boot", 600, {"slots": 1, "types": "SQL"})
