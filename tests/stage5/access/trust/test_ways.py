@@ -33,6 +33,7 @@ from tests.stage5.console.conftest import BOOT
 TABLE = """
 way             of    role       secrets  revision  files  receivers  approval  outer   features  limits   trust
 submit          task  operator   refused  no-job    old    refused    no-job    no-job  refused   refused  sender
+group           task  operator   refused  no-job    old    refused    no-job    no-job  refused   refused  sender
 batch           task  operator   refused  no-job    old    refused    no-job    no-job  refused   refused  sender
 workflow        task  operator   refused  no-job    old    refused    no-job    no-job  refused   refused  sender
 workflow        job   operator   refused  new       new    not-sent   asks      no-job  earlier   refused  author
@@ -155,6 +156,7 @@ CALLERS = {
     "stage5_ops/automation/reruns/starting.py start_rerun": "from_step",
     "stage5_ops/automation/retry_checks/order.py retry_in_order": "retry_ids retry_filter",
     "stage5_ops/automation/webhooks/receiver.py _start": "hook",
+    "stage5_ops/system/submissions/operations.py _store_and_audit": "group",
 }
 """The functions that use one of these, and the rows that try them."""
 

@@ -6,12 +6,15 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from common.domain.result import success
+from common.domain.task import Submission
 from common.features.schedules.timing import format_time
 from common.text.timestamps import to_seconds
+from dts_client.status import Submitted
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.repairs.services import Repairer
+from stage5_ops.system.submissions.operations import Sender
 from tests.stage5.access.trust.ways_site import ADMIN, STRANGER, Refused, Site
 from tests.stage5.automation.webhooks.conftest import SECRET, github
 
@@ -47,6 +50,17 @@ class Work:
 
 def submit(work: Work) -> Enter:
     return work.post("tasks", **work.task)
+
+
+def group(work: Work) -> Enter:
+    service = work.site.api.app.context.service
+
+    def as_group(tasks: list[Submission], by: str) -> list[Submitted]:
+        senders = [Sender.current(wants_document=False)] * len(tasks)
+        return [outcome.submitted for outcome in service.submit_group(tasks, senders, by)]
+
+    service.submit_all = as_group
+    return submit(work)
 
 
 def batch(work: Work) -> Enter:
