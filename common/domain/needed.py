@@ -1,7 +1,8 @@
 """The whole result of a needed task, as an agent writes it to $TASK_NEEDS. Internal."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from common.domain.responses import LogPage
 from common.domain.status import Status
@@ -23,3 +24,19 @@ class NeededResult:
     """Whether its value is omitted because it is large. Thousands of tasks may need this task, but not its value."""
     masked: bool = False
     """Whether a secret in its value was replaced."""
+
+
+class NeededUpload(NamedTuple):
+    """The attempt of a needed task that has left files."""
+
+    task_id: str
+    name: str
+    attempt: int
+
+
+@dataclass(frozen=True, slots=True)
+class GrantedNeeds:
+    """The results of all tasks that an attempt needs, as they were at its start. Reading them takes no request."""
+
+    results: Sequence[NeededResult]
+    uploads: Sequence[NeededUpload]

@@ -263,7 +263,10 @@ class CommandRunner:
         needs = self._directories.make_needs()
         try:
             writer = NeedsWriter(needs, cancelled, str(task.spec.content))
-            result_warnings = writer.write(lambda: self._context.needed(task))
+            if task.granted_needs:
+                result_warnings = writer.write_granted(task.granted_needs)
+            else:
+                result_warnings = writer.write(lambda: self._context.needed(task))
             file_warnings = self._context.needed_files(task, needs, cancelled)
             return needs, [*result_warnings, *file_warnings]
         except OSError:

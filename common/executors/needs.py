@@ -2,7 +2,7 @@
 
 import select
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, wait
 from dataclasses import replace
 from functools import partial
@@ -11,7 +11,7 @@ from typing import BinaryIO, TypeVar
 
 from common.contracts import Cancellation
 from common.domain.errors import Unavailable
-from common.domain.needed import NeededResult
+from common.domain.needed import GrantedNeeds, NeededResult
 from common.domain.responses import LogPage
 from common.domain.result import Result
 from common.domain.task import Task
@@ -107,9 +107,23 @@ class NeedsWriter:
         Returns early if the attempt is cancelled; its command must not start then.
         """
         try:
-            return [warning for result in self._ask(results) if (warning := self._write_one(result))]
+            return self._write_all(map(self._with_patient_reader, self._ask(results)))
         except _CancelledError:
             return []
+
+    def write_granted(self, needs: GrantedNeeds) -> list[str]:
+        """Like `write`, for results that are in memory. It never waits."""
+        return self._write_all(needs.results)
+
+    def _with_patient_reader(self, result: NeededResult) -> NeededResult:
+        """Return the result with a reader that outlasts an outage, and ends at a cancellation."""
+        read = result.read
+        if not read:
+            return result
+        return replace(result, read=lambda offset: self._ask(partial(read, offset)))
+
+    def _write_all(self, results: Iterable[NeededResult]) -> list[str]:
+        return [warning for result in results if (warning := self._write_one(result))]
 
     def _write_one(self, result: NeededResult) -> str:
         if result.status is None:
@@ -136,7 +150,7 @@ class NeedsWriter:
         """Copy an output to the file. Returns what is missing, or ''."""
         offset = 0
         while True:
-            page = self._ask(partial(read, offset))
+            page = read(offset)
             offset += file.write(page.data)
             if page.complete:
                 return f"{page.lost:,} bytes were cut from its middle; raise its outputLimit" if page.lost else ""

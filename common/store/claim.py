@@ -52,7 +52,8 @@ class ClaimOperations(StartOperations):
     ) -> Pipelined[tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]]:
         """Internal. Do `report` and then `start` in one script. Returns the answers of both.
 
-        Pass at most BATCH results and at most BATCH attempts. Either list may be empty.
+        Pass at most BATCH results and at most BATCH attempts. Either list may be empty. The tasks come without
+        `needed`, which joined agents don't use.
         """
         report = self._encode_report(ends)
         start = [self._encode_start_header(agent, boot, VALUES_AT_ONCE), *map(self._encode_start, attempts)]
@@ -71,7 +72,9 @@ class ClaimOperations(StartOperations):
         if not started:
             return decode_reports(reported), []
         self.observe("start", started)
-        grants = self._complete_grants(attempts, decode_grants(started), agent, boot)
+        grants = decode_grants(started)
+        self._add_shared_values([grant.fields for grant in grants])
+        grants = self._complete_grants(attempts, grants, agent, boot)
         return decode_reports(reported), self._decode_granted_tasks(attempts, grants, agent, boot)
 
     def _build_call(self, script: str, by: str, inputs: Sequence[ScriptInput]) -> ScriptCall:

@@ -105,11 +105,11 @@ class StartOperations(ReportOperations):
             last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-BATCH:])
             max_bytes = 0 if last_batch_was_full else VALUES_AT_ONCE
             grants += self._ask_gate(batch, agent, boot, max_bytes)
+        self.add_ended(grant.fields for grant in grants)
         return self._complete_grants(attempts, grants, agent, boot)
 
     def _complete_grants(self, attempts: Sequence[Attempt], grants: list[Grant], agent: str, boot: str) -> list[Grant]:
-        """Add the results of needed tasks, the variables of runs and the values of secrets to the grants."""
-        self.add_ended(grant.fields for grant in grants)
+        """Add the variables of runs and the values of secrets to the grants."""
         for attempt, grant in zip(attempts, grants, strict=True):
             if traceparent := grant.fields.get("traceparent"):
                 remember_trace(attempt.task_id, trace_id_of(traceparent))
@@ -175,6 +175,19 @@ class StartOperations(ReportOperations):
         This changes only the given dicts, which get the field ENDED, and not the store.
         """
         hashes = list(hashes)
+        self._add_shared_values(hashes)
+        with_needs = [fields for fields in hashes if fields.get("needs")]
+        # The items or shards of one step need the same results.
+        encoded: dict[tuple[str | None, ...], str] = {}
+        for fields in with_needs:
+            key = (fields["needs"], fields.get("workflow"), fields.get("input"))
+            if key not in encoded:
+                max_bytes = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(with_needs))
+                results = _read_needed_results(self._redis, self.keys, fields, max_bytes)
+                encoded[key] = encode_dependency_results(results)
+            fields[ENDED] = encoded[key]
+
+    def _add_shared_values(self, hashes: Sequence[dict[str, str]]) -> None:
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes)
         for fields in hashes:
@@ -182,11 +195,6 @@ class StartOperations(ReportOperations):
             if fields.get(store_hooks.SHARED):
                 # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
                 fields["kwargs"] = "gone from the store; retry the workflow"
-        with_needs = [fields for fields in hashes if fields.get("needs")]
-        for fields in with_needs:
-            max_bytes = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(with_needs))
-            results = _read_needed_results(self._redis, self.keys, fields, max_bytes)
-            fields[ENDED] = encode_dependency_results(results)
 
     def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], by: str) -> list[Answer]:
         """Store the starts of attempts that did not use the start gate: SCHEDULED or DISPATCHED -> RUNNING.

@@ -1,13 +1,15 @@
 """Reads the whole results of the tasks that a task needs, for its agent. Internal."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from redis import Redis
 
 from common.domain.batches import batches
 from common.domain.ids import name_of
 from common.domain.needed import NeededResult
+from common.domain.responses import LogPage
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
 from common.domain.task import Task
@@ -22,7 +24,22 @@ PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 AT_ONCE = 50
 """How many tasks to read with one request. Each task may have returned a value of 64 KiB."""
-_FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes", "gaps", "type")
+FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes", "gaps", "type")
+
+
+class NeededFields(NamedTuple):
+    """The values of FIELDS in the hash of a needed task."""
+
+    status: str | None
+    exit_code: str | None
+    attempt: str | None
+    reason: str | None
+    stub: str | None
+    trusted: str | None
+    output_bytes: str | None
+    log_bytes: str | None
+    gaps: str | None
+    type: str | None
 
 
 class NeededResults:
@@ -45,7 +62,7 @@ class NeededResults:
         for task_ids in batches(needs, AT_ONCE):
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for task_id in task_ids:
-                    pipe.hmget(self._keys.task(task_id), *_FIELDS)
+                    pipe.hmget(self._keys.task(task_id), *FIELDS)
                     pipe.hstrlen(self._keys.task(task_id), "returned")
                 answers = pipe.execute()
             values = self._values(dict(zip(task_ids, answers[1::2], strict=True)))
@@ -65,25 +82,34 @@ class NeededResults:
         return list(values.values())
 
     def _result(
-        self, workflow_id: str, wanted: str, task_id: str, fields: list[str | None], returned: str | None
+        self, workflow_id: str, wanted: str, task_id: str, values: list[str | None], returned: str | None
     ) -> NeededResult:
-        status, exit_code, attempt, reason, stub, trusted, printed, late, gaps, task_type = fields
-        name = name_of(task_id, workflow_id)
-        # A stub counts as deleted: whatever the archive still has was brought back before the task became ready.
-        if not status or stub:
-            return NeededResult(name, None)
-        code = int(exit_code) if exit_code else None
-        if not gives(wanted, trusted == "1"):
-            return NeededResult(name, Status(status), code)
-        # A task that was skipped after a retry still has the log of its earlier run.
-        ran = Status(status).final and reason != Reason.SKIPPED
+        fields = NeededFields(*values)
+        attempt = int(fields.attempt or 0)
         # Offer no reader for empty output. Otherwise each of 10,000 items would request the empty output of the task
         # that listed them.
+        reported_none = fields.output_bytes == "0" and not fields.log_bytes
         with redis_errors():
-            silent = printed == "0" and not late and not self._redis.exists(self._keys.log(task_id, int(attempt or 0)))
-        read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran and not silent else None
-        returned = returned and plain_returned(task_type, returned)
-        masked = f'"{MASKED}"' in (gaps or "")
-        return NeededResult(
-            name, Status(status), code, returned or "", read, large_value=returned is None, masked=masked
-        )
+            silent = reported_none and not self._redis.exists(self._keys.log(task_id, attempt))
+        read = None if silent else partial(self._logs.read, task_id, attempt, limit=PAGE)
+        return needed_result(name_of(task_id, workflow_id), wanted, fields, returned, read)
+
+
+def needed_result(
+    name: str, wanted: str, fields: NeededFields, returned: str | None, read: Callable[[int], LogPage] | None
+) -> NeededResult:
+    """Return what a task with the `input` `wanted` gets of a needed task. `returned` is None for a large value."""
+    # A stub counts as deleted: whatever the archive still has was brought back before the task became ready.
+    if not fields.status or fields.stub:
+        return NeededResult(name, None)
+    status = Status(fields.status)
+    code = int(fields.exit_code) if fields.exit_code else None
+    if not gives(wanted, fields.trusted == "1"):
+        return NeededResult(name, status, code)
+    # A task that was skipped after a retry still has the log of its earlier run.
+    ran = status.final and fields.reason != Reason.SKIPPED
+    returned = returned and plain_returned(fields.type, returned)
+    masked = f'"{MASKED}"' in (fields.gaps or "")
+    return NeededResult(
+        name, status, code, returned or "", read if ran else None, large_value=returned is None, masked=masked
+    )

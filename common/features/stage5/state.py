@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from common.domain.needed import GrantedNeeds
 from common.features.stage5.attempt_paths import NO_PATHS, AttemptPaths
 from common.features.stage5.family import NO_FAMILY, Family
 from common.features.stage5.run_warnings import Warnings
@@ -28,6 +29,8 @@ class Stage5State:
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
     run_variables: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
     """Internal. TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
+    granted_needs: GrantedNeeds | None = field(default=None, repr=False, compare=False)
+    """Internal. Only joined agents get this, with the permission to start, and only if the results are small."""
     paths: AttemptPaths = field(default=NO_PATHS, compare=False, repr=False)
     """Internal. Only its agent sets them, for a task with `sandbox`."""
     family: Family = field(default=NO_FAMILY, compare=False, repr=False)

@@ -3,16 +3,18 @@
 import hashlib
 import select
 from base64 import b64decode
+from collections.abc import Sequence
 from pathlib import Path
 
 from common.clock import Clock
 from common.contracts import Cancellation
 from common.domain.errors import Rejected, Unavailable
+from common.domain.needed import NeededUpload
 from common.domain.task import Task
 from common.executors.needs import incomplete_input, unless_cancelled
 from stage5_ops.agents.artifacts.server import KnownLimits, Server
 from stage5_ops.base.agent_api import artifact_protocol as protocol
-from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, NeededFiles, NeededListAnswer, Own
+from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, NeededListAnswer, Own
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import A, Call, Q
 
@@ -39,8 +41,10 @@ class NeededArtifacts:
         for needed in directory.iterdir():
             (needed / FOLDER).mkdir()
         own = Own(task_id=task.task_id, attempt=task.attempt, boot=task.boot)
+        download = _Download(self._server, own, cancelled, self._clock)
         try:
-            return _Download(self._server, own, cancelled, self._clock).into(directory, str(task.spec.content))
+            uploads = task.granted_needs.uploads if task.granted_needs else download.list_uploads()
+            return download.into(directory, uploads, str(task.spec.content))
         except _CancelledError:
             return []
 
@@ -52,16 +56,22 @@ class _Download:
         self._server, self._own, self._cancelled, self._clock = server, own, cancelled, clock
         self._pause, self._answering_since = FIRST_PAUSE, clock.monotonic()
 
-    def into(self, directory: Path, command: str) -> list[str]:
+    def list_uploads(self) -> list[NeededUpload]:
+        needs = self._ask(protocol.NEEDS, self._own).needs
+        return [NeededUpload(need.task_id, need.name, need.attempt) for need in needs]
+
+    def into(self, directory: Path, uploads: Sequence[NeededUpload], command: str) -> list[str]:
+        if not uploads:
+            return []
         warnings, there = [], {entry.name for entry in directory.iterdir()}
-        for need in self._ask(protocol.NEEDS, self._own).needs:
+        for need in uploads:
             if need.name in there and (missing := self._fetch(need, directory / need.name / FOLDER)):
                 (directory / need.name / MISSING).write_text("".join(f"{line}\n" for line in missing), "utf-8")
                 more = f" (and {len(missing) - 1:,} more)" if len(missing) > 1 else ""
                 warnings.append(incomplete_input(need.name, FOLDER, missing[0][:400] + more, command))
         return warnings
 
-    def _fetch(self, need: NeededFiles, folder: Path) -> list[str]:
+    def _fetch(self, need: NeededUpload, folder: Path) -> list[str]:
         """Write the files of one task. Returns a line for each that is missing."""
         request = protocol.NeededListRequest(**dict(self._own), need=need.task_id, need_attempt=need.attempt)
         listed = self._wait_for(request)

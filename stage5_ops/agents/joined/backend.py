@@ -1,6 +1,6 @@
 """GatewayBackend: gives an agent its lease, its permissions and its tasks' needs from its server. Internal."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -8,7 +8,7 @@ from typing import Any
 from common.domain.attempt import Attempt
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask, Unavailable
-from common.domain.needed import NeededResult
+from common.domain.needed import GrantedNeeds, NeededResult, NeededUpload
 from common.domain.responses import LogPage
 from common.domain.status import Answer
 from common.domain.task import Task
@@ -19,6 +19,9 @@ from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import attempt_ids, log_bytes, task_from_wire
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import MAX_BATCH, A, Call, Q
+
+_NEEDS = "granted:needs"
+"""The key under which `read_grants` passes a task's GrantedNeeds to `decode`."""
 
 
 class GatewayBackend:
@@ -33,18 +36,18 @@ class GatewayBackend:
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts. `decode` reads the tasks in the answers."""
-        return read_grants(self._grants(attempts, boot, confirm=False))
+        return self._grants(attempts, boot, confirm=False)
 
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
         """Ask whether attempts that run already still count."""
-        return [Answer(grant.answer) for grant in self._grants(attempts, boot, confirm=True)]
+        return [answer for answer, _ in self._grants(attempts, boot, confirm=True)]
 
-    def _grants(self, attempts: Sequence[Attempt], boot: str, *, confirm: bool) -> list[protocol.Grant]:
-        grants: list[protocol.Grant] = []
+    def _grants(self, attempts: Sequence[Attempt], boot: str, *, confirm: bool) -> list[tuple[Answer, dict[str, Any]]]:
+        grants: list[tuple[Answer, dict[str, Any]]] = []
         for batch in batches(attempts, MAX_BATCH):
             asked = attempt_ids(batch)
             answer = self._ask(protocol.START, protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm))
-            grants += answer.grants
+            grants += read_grants(answer)
             self.takes_results = answer.ends is not None
         return grants
 
@@ -52,6 +55,8 @@ class GatewayBackend:
         """Read a granted task. Raises CorruptTask."""
         try:
             task = task_from_wire(document, self._agent, self._boot)
+            if _NEEDS in document:
+                task = replace(task, granted_needs=document[_NEEDS])
             return replace(task, secret_values=document[GRANTED]) if GRANTED in document else task
         except (KeyError, TypeError, ValueError) as error:
             raise CorruptTask(f"the server's description of the task can't be read: {error!r}") from error
@@ -64,11 +69,7 @@ class GatewayBackend:
             answer = self._ask(protocol.NEEDS, request)
             for need in answer.needs:
                 read = partial(self._output, task, need.task_id) if need.has_output else None
-                results.append(
-                    NeededResult(
-                        need.name, need.status, need.exit_code, need.returned_json, read, need.large_value, need.masked
-                    )
-                )
+                results.append(_result(need, read))
             first = answer.next
         return results
 
@@ -76,9 +77,7 @@ class GatewayBackend:
         request = protocol.NeededOutputRequest(
             task_id=task.task_id, attempt=task.attempt, boot=self._boot, need=need, offset=offset
         )
-        answer = self._ask(protocol.NEEDED_OUTPUT, request)
-        data = log_bytes(answer)
-        return LogPage("", offset, offset + len(data), data, answer.complete, answer.lost)
+        return _page(self._ask(protocol.NEEDED_OUTPUT, request), offset)
 
     def _ask(self, call: Call[Q, A], request: Q) -> A:
         try:
@@ -89,9 +88,33 @@ class GatewayBackend:
             raise Unavailable(str(error)) from error
 
 
-def read_grants(grants: Sequence[protocol.Grant]) -> list[tuple[Answer, dict[str, Any]]]:
+def read_grants(answer: protocol.StartAnswer) -> list[tuple[Answer, dict[str, Any]]]:
     """Convert the answers of the start gate for an AssignedInbox."""
-    return [(Answer(grant.answer), _granted(grant)) for grant in grants]
+    grants = [(Answer(grant.answer), _granted(grant)) for grant in answer.grants]
+    needs: dict[str, GrantedNeeds] = {}
+    for shared in answer.needed:
+        needs |= dict.fromkeys(shared.task_ids, _granted_needs(shared.needs))
+    for _, document in grants:
+        if document.get("taskId") in needs:
+            document[_NEEDS] = needs[document["taskId"]]
+    return grants
+
+
+def _granted_needs(needs: Sequence[protocol.WholeNeeded]) -> GrantedNeeds:
+    results = [_result(need, partial(_page, need.output) if need.output else None) for need in needs]
+    uploads = [
+        NeededUpload(need.task_id, need.name, need.artifacts_attempt) for need in needs if need.artifacts_attempt
+    ]
+    return GrantedNeeds(results, uploads)
+
+
+def _result(need: protocol.Needed, read: Callable[[int], LogPage] | None) -> NeededResult:
+    return NeededResult(need.name, need.status, need.exit_code, need.returned_json, read, need.large_value, need.masked)
+
+
+def _page(answer: protocol.NeededOutputAnswer, offset: int) -> LogPage:
+    data = log_bytes(answer)
+    return LogPage("", offset, offset + len(data), data, answer.complete, answer.lost)
 
 
 def _granted(grant: protocol.Grant) -> dict[str, Any]:

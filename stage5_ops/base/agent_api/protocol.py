@@ -380,6 +380,44 @@ class Grant(Model):
     """The values of the task's secrets, by their names."""
 
 
+class Needed(Model):
+    """How a needed task ended."""
+
+    task_id: str
+    name: str
+    status: Status | None
+    """None if the task was deleted."""
+    exit_code: int | None
+    returned_json: str
+    has_output: bool
+    large_value: bool = False
+    masked: bool = False
+
+
+class NeededOutputAnswer(Log):
+    """Up to 1 MiB of a needed task's output."""
+
+    complete: bool
+    lost: int
+    """In the last part: how many bytes were cut from the middle."""
+
+
+class WholeNeeded(Needed):
+    """How a needed task ended, with all that further requests would say about it."""
+
+    output: NeededOutputAnswer | None = None
+    """Its complete output, if it has any."""
+    artifacts_attempt: int | None = None
+    """The attempt whose files to fetch, if it has left any."""
+
+
+class SharedNeeds(Model):
+    """All needed tasks of the granted tasks with these ids."""
+
+    task_ids: list[str]
+    needs: list[WholeNeeded]
+
+
 class StartAnswer(Model):
     """The answers of the start gate."""
 
@@ -387,6 +425,8 @@ class StartAnswer(Model):
     """One for each attempt, in their order."""
     ends: list[str] | None = None
     """As in a ReportAnswer. None with `confirm`, and from servers before 0.7.0, which ignore results."""
+    needed: list[SharedNeeds] = Field(default_factory=list)
+    """For a task that is not listed, the agent asks with NEEDS. Servers before 0.21.0 list none."""
 
 
 class ReportRequest(Model):
@@ -413,20 +453,6 @@ class NeedsRequest(AttemptId):
     """The index in the task's `needs` at which the answer begins."""
 
 
-class Needed(Model):
-    """How a needed task ended."""
-
-    task_id: str
-    name: str
-    status: Status | None
-    """None if the task was deleted."""
-    exit_code: int | None
-    returned_json: str
-    has_output: bool
-    large_value: bool = False
-    masked: bool = False
-
-
 class NeedsAnswer(Model):
     """Up to NEEDS_PAGE needed tasks."""
 
@@ -441,14 +467,6 @@ class NeededOutputRequest(AttemptId):
     boot: Boot
     need: TaskId
     offset: Offset = 0
-
-
-class NeededOutputAnswer(Log):
-    """Up to 1 MiB of it."""
-
-    complete: bool
-    lost: int
-    """In the last part: how many bytes were cut from the middle."""
 
 
 Q = TypeVar("Q", bound=Model)

@@ -28,7 +28,7 @@ GUARDS = (
         (
             "trust: results are withheld",
             "common/features/outputs/needed.py",
-            'if not gives(wanted, trusted == "1"):',
+            'if not gives(wanted, fields.trusted == "1"):',
             "if False:",
         ),
         ("trust: no approval by an author", DECIDE, "has_caller(rule.writtenBy or {})", "false"),

@@ -21,6 +21,7 @@ from common.store.tasks import TaskStore
 from dts_client.outcomes import returned_json
 from stage1_mvp.agent.reporter import stored
 from stage5_ops.agents.enrollment.identity_store import Identity
+from stage5_ops.agents.gateway.manager.needs import JoinedNeeds
 from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
@@ -47,6 +48,7 @@ class JoinedAttempts:
 
     def __init__(self, store: TaskStore) -> None:
         self._store, self._gateway = store, GatewayStore(store)
+        self._needs = JoinedNeeds(store)
 
     def start(self, who: Identity, request: protocol.StartRequest) -> Pipelined[protocol.StartAnswer]:
         """Store the results that the request brings, and ask the start gate."""
@@ -61,7 +63,9 @@ class JoinedAttempts:
             (answer, attempt.task_id, attempt.attempt) for attempt, (answer, _) in zip(attempts, answers, strict=True)
         ]
         log_by_outcome(log, "asked to start", outcomes, agent=who.agent, boot=request.boot)
-        return protocol.StartAnswer(grants=[_grant(answer, task) for answer, task in answers], ends=reported)
+        needed = yield from self._needs.of_granted([task for _, task in answers if task])
+        grants = [_grant(answer, task) for answer, task in answers]
+        return protocol.StartAnswer(grants=grants, ends=reported, needed=needed)
 
     def output(self, who: Identity, request: protocol.OutputRequest) -> Pipelined[protocol.OutputAnswer]:
         """Append output, without gaps, and up to the task's `outputLimit` and the mark at its cut."""

@@ -11,7 +11,7 @@ from common.features.upgrades.versions import GUESTS
 from stage5_ops.agents.gateway.api.limits import LANES
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.errors import ERRORS
-from stage5_ops.base.agent_api.protocol import JOIN, Call
+from stage5_ops.base.agent_api.protocol import JOIN, Call, SharedNeeds
 from tests.stage5.agents.gateway.rig import INFO, Rig
 from tests.support.doc_pages import ROOT
 
@@ -23,6 +23,10 @@ EXAMPLES = dict(re.findall(r"<!-- example: (.+?) -->\n```json\n(.*?)```", PAGE, 
 def test_the_examples_are_valid_and_show_every_field(call: Call[Any, Any]) -> None:
     for model, example in ((call.request, f"{call.name} request"), (call.answer, f"{call.name} answer")):
         assert json.loads(model.model_validate_json(EXAMPLES[example]).encode()) == json.loads(EXAMPLES[example])
+
+
+def test_the_example_of_results_that_come_with_a_start_shows_every_field() -> None:
+    assert json.loads(SharedNeeds.model_validate_json(EXAMPLES["needed"]).encode()) == json.loads(EXAMPLES["needed"])
 
 
 def test_the_examples_of_a_task_and_an_error_are_what_the_server_sends(rig: Rig) -> None:

@@ -20,6 +20,7 @@ from tests.support.live_files import paths_in
 pytestmark = pytest.mark.long
 
 SHELL = 'cd "$TASK_ARTIFACTS"; mkdir eu; echo 1 > eu/报告.csv; head -c 2000000 /dev/urandom > large; ln -s large link'
+SPOIL = "cd $TASK_NEEDS/call; cat status artifacts/*; echo x | tee status artifacts/call > artifacts/new"
 PYTHON = "import os; open(os.environ['TASK_ARTIFACTS'] + '/python', 'w').write('2'); raise SystemExit(3)"
 
 
@@ -34,12 +35,15 @@ def test_files_go_from_one_joined_machine_to_another_and_to_the_command(own_site
         "script": {"type": "PYTHON", "content": PYTHON, **on_web},
         "call": {"type": "CALL", "content": "os:system", "args": ["echo 3 > $TASK_ARTIFACTS/call"], **on_web},
         "sum": {"content": "cd $TASK_NEEDS/shell/artifacts; sha256sum large", "needs": ["shell"], **on_web},
+        # Each item spoils its copy, which the next one must not notice.
+        "each": {"content": SPOIL, "needs": ["call"], "forEach": [1, 2], "atOnce": 1, **on_db},
         "cat": {"content": "cat $TASK_NEEDS/*/artifacts/*", "needs": ["call", "script"], "when": "always", **on_db},
     }
     with site.client() as client:
         client.submit_workflow(tasks, "w")
         client.wait_for_workflow("w", 120)
         assert (client.log("w.sum"), client.log("w.cat")) == (client.log("w.shell"), "3\n2")
+        assert client.log("w.each.0") == client.log("w.each.1") == "SUCCESS\n3\n"
         assert "link was not kept" in json.loads(site.dts("get", "w.shell", "--json").stdout)["error"]
     listed = site.dts("artifacts", "w.shell")
     assert listed.stdout == "eu/报告.csv\t2\tcomplete\nlarge\t2000000\tcomplete\n"
