@@ -97,7 +97,8 @@ class AttemptDirectories:
 
         `Commands` takes an empty one, and writes the whole results there. Raises OSError, like `make`.
         """
-        directory = Path(self._make("needs"))
+        # With one name for all, each attempt that runs beside another would delete a free directory and create one.
+        directory = Path(self._make(f"needs.{next(_numbers)}"))
         try:
             for result in needed:
                 (directory / result.name).mkdir()
