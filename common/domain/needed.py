@@ -2,10 +2,22 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
-from common.domain.responses import LogPage
 from common.domain.status import Status
+
+
+class OutputPart(Protocol):
+    """What agents use of a LogPage. A Task holds these results, so this module can't import that of LogPage."""
+
+    @property
+    def data(self) -> bytes: ...
+
+    @property
+    def complete(self) -> bool | None: ...
+
+    @property
+    def lost(self) -> int: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,7 +30,7 @@ class NeededResult:
     """None if it was deleted."""
     exit_code: int | None = None
     returned_json: str = ""
-    read: Callable[[int], LogPage] | None = None
+    read: Callable[[int], OutputPart] | None = None
     """Returns the part of its output from a byte offset; raises Unavailable. None if it has no output."""
     large_value: bool = False
     """Whether its value is omitted because it is large. Thousands of tasks may need this task, but not its value."""

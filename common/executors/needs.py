@@ -11,7 +11,7 @@ from typing import BinaryIO, TypeVar
 
 from common.contracts import Cancellation
 from common.domain.errors import Unavailable
-from common.domain.needed import GrantedNeeds, NeededResult
+from common.domain.needed import GrantedNeeds, NeededResult, OutputPart
 from common.domain.responses import LogPage
 from common.domain.result import Result
 from common.domain.task import Task
@@ -146,7 +146,7 @@ class NeedsWriter:
         (directory / "truncated").write_text(f"{missing}\n")
         return incomplete_input(result.name, "output", missing, self._command)
 
-    def _copy(self, read: Callable[[int], LogPage], file: BinaryIO) -> str:
+    def _copy(self, read: Callable[[int], OutputPart], file: BinaryIO) -> str:
         """Copy an output to the file. Returns what is missing, or ''."""
         offset = 0
         while True:

@@ -55,7 +55,8 @@ def test_a_server_and_an_agent_of_0_6_0_each_work_with_a_newer_one(source_of: So
         agent = site.start().join("web1", env={"PYTHONPATH": str(Path(__file__).parents[2])})
         with site.client() as client:
             # More tasks than slots, so that the agent would send results with its starts.
-            client.put_job("count", workflow={"tasks": {"each": {"content": "true", "shards": 20, "labels": WEB1}}})
+            each = {"content": "grep hi $TASK_NEEDS/first/output", "needs": "first", "shards": 20, "labels": WEB1}
+            client.put_job("count", workflow={"tasks": {"first": {"content": "echo hi", "labels": WEB1}, "each": each}})
             assert client.wait_for_run(client.run_job("count"), 60).status == "SUCCESS"
 
         assert agent.stop() == 0

@@ -8,9 +8,8 @@ from functools import partial
 from itertools import islice
 
 from common.domain.ids import name_of
-from common.domain.needed import NeededResult
+from common.domain.needed import NeededResult, OutputPart
 from common.domain.output import as_text
-from common.domain.responses import LogPage
 from common.domain.result import Reason
 from common.domain.task import Task
 from common.features.outputs.needed import NeededResults, needed_result
@@ -115,7 +114,7 @@ def _whole_needed(needs: Needs, task_id: str, stored: StoredNeed | None) -> prot
     )
 
 
-def _output(page: LogPage) -> protocol.NeededOutputAnswer:
+def _output(page: OutputPart) -> protocol.NeededOutputAnswer:
     data = log_to_wire(as_text(page.data))
     return protocol.NeededOutputAnswer(**data, complete=bool(page.complete), lost=page.lost)
 
