@@ -186,7 +186,8 @@ class Fleet(ABC):
     def _connect(self, url: str, token: str, ca: str, cleanup: ExitStack) -> None:
         self._api_url = url
         self.client = cleanup.enter_context(Client(url, token, ca=ca))
-        self._headers = {"Authorization": f"Bearer {token}"}
+        # Under overload, the server lets dts_client wait longer than other clients.
+        self._headers = {"Authorization": f"Bearer {token}", "User-Agent": "dts-client"}
         self._pool = cleanup.enter_context(
             urllib3.PoolManager(ca_certs=ca or None, retries=False, timeout=ANSWER_WITHIN, maxsize=4)
         )

@@ -62,6 +62,11 @@ class Load:
         if seconds := self.delay(priority):
             self._clock.wait(threading.Event(), seconds)
 
+    def was_late(self, within: float) -> bool:
+        """Return whether any request was late within the last so many seconds."""
+        last_late = max(self._late_until) - REMEMBERED
+        return self._clock.monotonic() < last_late + within
+
     def is_overloaded(self) -> bool:
         return self._clock.monotonic() < self._overloaded_until
 

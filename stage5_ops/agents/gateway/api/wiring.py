@@ -7,6 +7,7 @@ from functools import partial
 from common.process.service import Service
 from common.process.settings import Settings
 from stage4_api.api.app import Api
+from stage5_ops.agents.gateway.api.backpressure import MOST_HELD, Backpressure
 from stage5_ops.agents.gateway.api.credentials import MOST_WAITING, KnownCredentials
 from stage5_ops.agents.gateway.api.limits import FILES_FOR_AGENT, LANES, AgentLimits, room_for_agents
 from stage5_ops.agents.gateway.api.load import Load, OverloadReporter, Priority
@@ -41,10 +42,13 @@ def add_agent_api(app: Api, settings: Settings, measured: Callable[[str, int, fl
     parts = AgentApiParts(queue, credentials, AgentLimits(clock), polls, load, app.refusals.add, measured)
     app.wsgi_app = AgentApi(app.wsgi_app, parts, behind_proxy=settings.api_behind_proxy)  # type: ignore[method-assign]
     app.context = replace(app.context, record_wait=partial(load.record, Priority.PEOPLE))
+    backpressure = Backpressure(app.context, load, lambda: len(polls))
+    app.before_request(backpressure.before_request)
+    app.after_request(backpressure.after_request)
     app.followers += [polls, queue, credentials]
     app.worker_class = AgentWorker
     # Threads start only when they are needed. With these, agents never take one that people could have had.
-    app.more_threads += MOST_WAITING + sum(lane.threads for lane in LANES)
+    app.more_threads += MOST_HELD + MOST_WAITING + sum(lane.threads for lane in LANES)
     app.more_connections += agents * FILES_FOR_AGENT
     services = [WakeupReader(gateway.agent_wakeups, polls), polls, OverloadReporter(load, gateway.report_overload)]
     return AgentGateway(services, polls, load)
