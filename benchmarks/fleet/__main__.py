@@ -10,7 +10,7 @@ python -m benchmarks.fleet rollout chatty leader --direct --agents 150
 idle      no tasks
 rollout   a task of one second on each agent, all at once
 chatty    two tasks on each agent print a line a second; how soon does a new task start?
-overload  measures the capacity, and offers three times as much; takes about 8 minutes
+overload  measures the capacity, and offers three times as much; takes about 10 minutes
 restart   stops and starts the server under the load of `chatty`
 leader    kills the leading scheduler under that load, and starts a rollout; needs --direct
 
