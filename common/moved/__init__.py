@@ -1,8 +1,9 @@
 """Old names of modules, classes and functions, which keep working.
 
 `import common.transports.redis_client` gives the module `common.transports.redis.client`. A class or function that has
-another name now is found by the old one, too. dts itself uses no old name, so the tables are loaded only when a module
-or a name is not found. For type checkers, hatch_build.py makes stubs from them.
+another name now is found by the old one, too. dts itself uses no old name, so those tables are loaded only when a
+module or a name is not found. For type checkers, hatch_build.py makes stubs from them. The old names of methods,
+attributes and keyword arguments are added when their module is loaded (aliases.py).
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
+from common.moved.aliases import add_aliases
 from common.moved.members import MEMBERS
 
 # The small parent process of an agent loads this: `typing` would be a tenth of its memory.
@@ -71,7 +73,7 @@ def _spec_of(name: str) -> ModuleSpec | None:
 
 
 class _RenamedLoader(SourceFileLoader):
-    """Loads a module in which classes or functions are also found by their old names."""
+    """Loads a module in which the old names of classes, functions, members and arguments work too."""
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         def look(name: str) -> object:
@@ -84,6 +86,10 @@ class _RenamedLoader(SourceFileLoader):
         module = ModuleType(spec.name)
         module.__getattr__ = look  # type: ignore[method-assign]
         return module
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        add_aliases(module)
 
 
 class _Finder:

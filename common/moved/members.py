@@ -1,4 +1,4 @@
-"""Methods and attributes that have moved to another class."""
+"""Methods and attributes that have moved to another class, or have another name."""
 
 MEMBERS = {
     "common.store.keys:Keys": {
@@ -13,3 +13,6 @@ MEMBERS = {
     },
 }
 """The old class -> the new class, which is created from an object of the old one -> the names."""
+
+RENAMED_MEMBERS = {}
+"""The module -> the class -> the old name of a member -> its new name."""
