@@ -62,8 +62,8 @@ def stored(redis: Redis, count: int, due: bool = False, **cpu_info: Any) -> Task
 def idle(redis: Redis, blocking: Redis, count: int, seconds: float) -> tuple[float, float]:
     """Return how much of a core the leader's scan and Redis use for schedules that are not due."""
     store = stored(redis, count, cron="0 0 1 1 *")
-    bell = WakeupSignal(blocking, store.keys, store.keys.schedules_bell)
-    leader = ScheduleScan(store, Term("leader", 1), SystemClock(), bell.wait)
+    wakeup = WakeupSignal(blocking, store.keys, store.keys.schedules_wakeup)
+    leader = ScheduleScan(store, Term("leader", 1), SystemClock(), wakeup.wait)
     begun, own, server, clock = time.monotonic(), time.process_time(), _server_time(redis), SystemClock()
     while time.monotonic() - begun < seconds:
         clock.wait(Event(), leader.step())

@@ -59,7 +59,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
         PromotionScan(store, name),
         ExpiryScan(store, name),
         DependencyScan(
-            store, name, WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_bell).wait
+            store, name, WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup).wait
         ),
         boot_recovery,
         RecoveryScan(store, name, resources.boot, boot_recovery.done),

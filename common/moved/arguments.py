@@ -1,4 +1,9 @@
 """Keyword arguments that have another name."""
 
-RENAMED_ARGUMENTS = {}
+RENAMED_ARGUMENTS = {
+    "common.store.wakeup": {"WakeupSignal.__init__": {"bell": "key"}},
+    "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},
+    "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup"}},
+    "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
+}
 """The module -> the function or method -> the old keyword -> the new one."""

@@ -14,5 +14,9 @@ MEMBERS = {
 }
 """The old class -> the new class, which is created from an object of the old one -> the names."""
 
-RENAMED_MEMBERS = {}
+RENAMED_MEMBERS = {
+    "common.store.keys": {
+        "Keys": {"bell": "pending_wakeup", "needs_bell": "needs_wakeup", "schedules_bell": "schedules_wakeup"}
+    }
+}
 """The module -> the class -> the old name of a member -> its new name."""

@@ -59,19 +59,19 @@ class Work:
             service.idle_rest = idle_rest
             with self._lock:
                 self.services = [*(known for known in self.services if known()), ref(service)]
-            self.stir(MARGIN)
+            self.wake(MARGIN)
         return service
 
     def quiet(self) -> bool:
         """Return whether the services may rest."""
         return self._quiet
 
-    def stir(self, seconds: float = 0.0) -> None:
+    def wake(self, seconds: float = 0.0) -> None:
         """Wake the services if they rest, and keep them awake for these seconds or for the margin."""
         _wake(self.end_quiet(seconds))
 
     def end_quiet(self, seconds: float = 0.0) -> list[Service]:
-        """Like `stir`, but returns the services that the caller has to wake."""
+        """Like `wake`, but returns the services that the caller has to wake."""
         with self._lock:
             self.awake_until = max(self.awake_until, self._waker.clock.monotonic() + (seconds or self.margin))
             was_quiet, self._quiet = self._quiet, False
@@ -98,7 +98,7 @@ class Waker(Service):
         self._works: list[Work] = []
         self.tasks = self.work(keys.pending, *sorted(map(keys.index, IN_PROGRESS)))
         """Tasks that are ready or with an agent."""
-        self.schedules = self.work(keys.schedules_bell, due=[keys.schedules])
+        self.schedules = self.work(keys.schedules_wakeup, due=[keys.schedules])
         """Apart from `tasks`, because a schedule is due again and again while one of its runs is queued."""
 
     def work(self, *keys: str, due: Sequence[str] = (), margin: float = MARGIN) -> Work:
@@ -108,7 +108,7 @@ class Waker(Service):
 
     def wake_all(self) -> None:
         for work in self._works:
-            work.stir(MARGIN)
+            work.wake(MARGIN)
 
     def step(self) -> float:
         had_hints = self.store.has_hints
@@ -148,9 +148,9 @@ class Waker(Service):
         for work in unsure:
             rest = min((left[key] for key in work.due if key in left), default=math.inf) - work.margin
             if some and self.store.any_exists(signs[work]):
-                work.stir(MARGIN)
+                work.wake(MARGIN)
             elif rest <= 0:
-                work.stir()
+                work.wake()
             else:
                 work.begin_quiet(now)
                 times.append(self.clock.monotonic() + rest)

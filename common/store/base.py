@@ -238,7 +238,7 @@ class BaseWriter(BaseReader):
 
     def _queues(self) -> list[str]:
         """Return the keys that a script needs to move tasks between the delayed and the ready ones."""
-        return [self.keys.delayed, self.keys.pending, self.keys.bell, self.keys.task_prefix]
+        return [self.keys.delayed, self.keys.pending, self.keys.pending_wakeup, self.keys.task_prefix]
 
     def _batch(
         self,

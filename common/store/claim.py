@@ -32,7 +32,7 @@ class ClaimOperations(StartOperations):
         """
         wait_command: Sequence[str | float] = ()
         if wait:
-            wait_command = ("BRPOP", self.keys.bell, min(wait, LONGEST_BLOCK))
+            wait_command = ("BRPOP", self.keys.pending_wakeup, min(wait, LONGEST_BLOCK))
         keys, args = self._encode_claim(agent, boot, limit)
         reply = self._scripts.call("claim", agent, keys, args, after=wait_command)
         return self._decode_claimed_tasks(reply, agent, boot)

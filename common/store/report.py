@@ -85,7 +85,7 @@ class ReportOperations(BaseWriter):
 
     def _encode_report_header(self) -> ScriptInput:
         """Return the keys and arguments that all results in a call of the script `report` share."""
-        keys = [self.keys.pending, self.keys.delayed, self.keys.bell, self.keys.dead, self.keys.cancelling]
+        keys = [self.keys.pending, self.keys.delayed, self.keys.pending_wakeup, self.keys.dead, self.keys.cancelling]
         return keys, [self._limits.lost, int(self._limits.longest_backoff * 1000)]
 
     def _encode_result(self, end: FinishedAttempt, *, ungated: bool = False) -> ScriptInput:

@@ -32,7 +32,7 @@ class RequeueOperations(BaseWriter):
                 [task.task_id, task.attempt, task.status, task.boot, reason],
             )
 
-        shared = [keys.epoch, keys.pending, keys.bell, keys.dead, keys.cancelling]
+        shared = [keys.epoch, keys.pending, keys.pending_wakeup, keys.dead, keys.cancelling]
         replies = self._batch("requeue", by, shared, [encode_epoch(epoch), self._limits.lost], map(encode, tasks))
         answers = []
         for answer, status in replies:

@@ -67,7 +67,7 @@ class SubmitOperations(BaseWriter):
                     task_id = submission.task_id or next(new_ids)
                     yield encode(submission, task_id)
 
-        shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
+        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         bounds = [self._limits.pending, int(quotas), self.run_budget]
         submitted = []
         for answer, task_id, *refusal in self._batch("submit", by, shared, bounds, encode_all()):
@@ -107,7 +107,7 @@ class SubmitOperations(BaseWriter):
 
         The old result stays in the history. Of several tasks, those that don't fit into the queue get the answer FULL.
         """
-        shared = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
+        shared = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]
         # Only the retry of a single task carries the caller's trust, and ignores the bound of the queue.
         if len(task_ids) == 1:
             is_trusted = caller.get().trusted

@@ -13,9 +13,9 @@ class WakeupSignal:
     `redis` must be a blocking client, because a repeated request could lose a signal.
     """
 
-    def __init__(self, redis: Redis, keys: Keys, bell: str = "") -> None:
+    def __init__(self, redis: Redis, keys: Keys, key: str = "") -> None:
         self._commands = BlockingCommands(redis)
-        self._bell = bell or keys.bell
+        self._key = key or keys.pending_wakeup
         self.interrupt = self._commands.interrupt
         """A function that ends a wait early; None if this client can't do that."""
 
@@ -25,4 +25,4 @@ class WakeupSignal:
         Returns whether the bell rang. Raises Unavailable.
         """
         with redis_errors():
-            return self._commands.pop(self._bell, min(timeout, LONGEST_BLOCK)) is not None
+            return self._commands.pop(self._key, min(timeout, LONGEST_BLOCK)) is not None

@@ -109,8 +109,8 @@ class KeySpace:
         }
         self.types = {
             **dict.fromkeys([keys.all, *map(keys.index, Status), keys.pending, keys.delayed], "zset"),
-            **dict.fromkeys([keys.dead, queue, keys.dead_letters(queue), keys.bell], "list"),
-            **dict.fromkeys([keys.ended, keys.needs_bell, keys.schedules_bell, keys.notable], "list"),
+            **dict.fromkeys([keys.dead, queue, keys.dead_letters(queue), keys.pending_wakeup], "list"),
+            **dict.fromkeys([keys.ended, keys.needs_wakeup, keys.schedules_wakeup, keys.notable], "list"),
             **dict.fromkeys([keys.known_agents, keys.drained, keys.used_features], "set"),
             **dict.fromkeys([keys.quarantined, keys.evicted, keys.cancelling, keys.expiring, keys.schedules], "zset"),
             keys.unreachable: "zset",

@@ -88,7 +88,7 @@ class TaskInspector:
             own += [task, keys.history(facts.task_id), keys.request(fields.request_id) if fields.request_id else task]
             args += [facts.task_id, fields.status, fields.updated_at, fields.request_id]
             args += [_ms(fields.created_at), _ms(fields.updated_at)]
-        queues = [keys.pending, keys.delayed, keys.bell]
+        queues = [keys.pending, keys.delayed, keys.pending_wakeup]
         shared = [keys.all, *queues, keys.agent(""), keys.cancelling, keys.expiring, keys.known_agents]
         answers = self._scripts.call("repair", BY, [*shared, *own], args)
         return ["; ".join(done) for done in answers]

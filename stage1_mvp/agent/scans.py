@@ -142,21 +142,21 @@ class PurgeScan(Service):
 class DependencyScan(Service):
     """Makes a task ready, or skips it, as soon as the tasks that it needs have ended.
 
-    `bell` waits up to the given number of seconds until a needed task has ended, and returns whether one has. The
+    `wait_for_wakeup` waits up to the given number of seconds until a needed task has ended, and returns whether one has. The
     script `promote` reads everything from the store, so any process may repeat it. `PromotionScan` runs that script
     too, and so finishes the work that a killed process left behind.
     """
 
     name = "judge"
 
-    def __init__(self, store: CoreStore, by: str, bell: Callable[[float], bool]) -> None:
+    def __init__(self, store: CoreStore, by: str, wait_for_wakeup: Callable[[float], bool]) -> None:
         self._store = store
         self._by = by
-        self._bell = bell
+        self._wait_for_wakeup = wait_for_wakeup
 
     def step(self) -> float:
         timeout = LONG_WAIT if self.interrupt else LISTEN
-        needed_task_ended = self._bell(timeout)
+        needed_task_ended = self._wait_for_wakeup(timeout)
         if needed_task_ended:
             _promote_all(self._store, self._by)
         return 0

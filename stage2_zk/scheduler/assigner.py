@@ -27,7 +27,7 @@ log = logging.getLogger("dts.assigner")
 
 
 class Assigner(Service):
-    """Assigns ready tasks while its term lasts. `bell` waits until a task is ready."""
+    """Assigns ready tasks while its term lasts. `wait_for_wakeup` waits until a task is ready."""
 
     name = "assigner"
 
@@ -38,7 +38,7 @@ class Assigner(Service):
         term: Term,
         *,
         choices: Placement,
-        bell: Callable[[float], bool],
+        wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
         assigned: Callable[[], None] = lambda: None,
         activity: Work | None = None,
@@ -49,7 +49,9 @@ class Assigner(Service):
         self._term = term
         self._placement = choices
         self._on_assigned = assigned
-        self.batches = ReadyBatches(store, term, choices, bell=bell, clock=clock, activity=activity)
+        self.batches = ReadyBatches(
+            store, term, choices, wait_for_wakeup=wait_for_wakeup, clock=clock, activity=activity
+        )
         self._unsent: list[Attempt] = []
         """Attempts that are stored, but not sent to their agents yet."""
 

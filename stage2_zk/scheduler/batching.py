@@ -83,14 +83,14 @@ class ReadyBatches:
         term: Term,
         choices: Placement,
         *,
-        bell: Callable[[float], bool],
+        wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
         activity: Work | None = None,
     ) -> None:
         self._store = store
         self._term = term
         self._placement = choices
-        self._bell = bell
+        self._wait_for_wakeup = wait_for_wakeup
         self._clock = clock
         self._activity = activity
         self.parking = Parking(store, term, choices)
@@ -109,11 +109,11 @@ class ReadyBatches:
     def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
         """Wait for ready tasks, and call `assign` if there are any. Returns the seconds to rest afterwards."""
         is_quiet = interruptible and self._activity and self._activity.quiet()
-        waits_for_bell = is_quiet or self._clock.monotonic() < self._empty_until
-        if waits_for_bell:
+        waits_for_wakeup = is_quiet or self._clock.monotonic() < self._empty_until
+        if waits_for_wakeup:
             timeout = LONG_WAIT if is_quiet else LISTEN
-            has_rung = self._bell(timeout)
-            if not has_rung:
+            was_woken = self._wait_for_wakeup(timeout)
+            if not was_woken:
                 return 0
         self._empty_until = 0.0
         self._wait_for_slot()
@@ -124,9 +124,9 @@ class ReadyBatches:
             # `stir` wakes.
             # If the step waited, the bell has rung. `_offer` sets `_empty_until` again if it leaves the queue empty, so
             # 0 means that tasks may still wait.
-            may_have_work = waits_for_bell or not self._empty_until
+            may_have_work = waits_for_wakeup or not self._empty_until
             if self._activity and may_have_work:
-                self._activity.stir()
+                self._activity.wake()
 
     def mark_later(self, sent: list[Attempt]) -> None:
         """Mark these attempts as DISPATCHED when no more tasks are ready, or after MARK_WITHIN seconds."""

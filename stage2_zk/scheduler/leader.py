@@ -72,11 +72,13 @@ class Leader:
         self.store = resources.store(witness=witness)
         self._dispatches = dispatches
         self._leases = Leases(resources.redis(), resources.keys)
-        self._bell = WakeupSignal(resources.redis(blocking=True), resources.keys)
+        self._pending_wakeup = WakeupSignal(resources.redis(blocking=True), resources.keys)
         self._intake_client = resources.redis(blocking=True)
-        self._needs_bell = WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_bell)
-        self._schedules_bell = WakeupSignal(
-            resources.redis(blocking=True), resources.keys, resources.keys.schedules_bell
+        self._dependencies_wakeup = WakeupSignal(
+            resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup
+        )
+        self._schedules_wakeup = WakeupSignal(
+            resources.redis(blocking=True), resources.keys, resources.keys.schedules_wakeup
         )
         self._slot_hints = resources.opened(KeyWatch(self.store.redis, resources.clock))
         self._placement: Placement | None = None
@@ -145,13 +147,13 @@ class Leader:
         )
         dependencies = DependencyScan(store, term.leader, self._wait_for_needs)
         due = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
-        schedules = ScheduleScan(store, term, resources.clock, self._schedules_bell.wait)
+        schedules = ScheduleScan(store, term, resources.clock, self._schedules_wakeup.wait)
         assigner = Assigner(
             store,
             dispatches,
             term,
             choices=placement,
-            bell=self._bell.wait,
+            wait_for_wakeup=self._pending_wakeup.wait,
             clock=resources.clock,
             activity=self.activity,
         )
@@ -162,9 +164,9 @@ class Leader:
         parked = ParkedTaskScan(
             store, term, assigner.batches.parking, agents=live.agents, clock=resources.clock, narrow=self._narrow
         )
-        dependencies.interrupt = self._needs_bell.interrupt
-        schedules.interrupt = self._schedules_bell.interrupt
-        assigner.interrupt = self._bell.interrupt
+        dependencies.interrupt = self._dependencies_wakeup.interrupt
+        schedules.interrupt = self._schedules_wakeup.interrupt
+        assigner.interrupt = self._pending_wakeup.interrupt
         intake = Intake(pushed_tasks(resources, self._intake_client, "leader"), store, term.leader, resources.ids)
         # The numbers are seconds between two steps while a service has no work. For 0 see `slowed`. `alone` applies
         # instead in a server that is the only user of its store.
@@ -187,10 +189,10 @@ class Leader:
 
     def _wait_for_needs(self, seconds: float) -> bool:
         """Wait for `bell:needs`, and return whether it rang. It also rings when the first delayed task is added."""
-        has_rung = self._needs_bell.wait(seconds)
-        if has_rung:
-            self._due.stir()
-        return has_rung
+        was_woken = self._dependencies_wakeup.wait(seconds)
+        if was_woken:
+            self._due.wake()
+        return was_woken
 
 
 def scheduler_process(

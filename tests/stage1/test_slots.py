@@ -147,4 +147,4 @@ def test_an_agent_with_more_slots_than_one_claim_fills_does_not_wait_for_the_bel
         held.update(map(Attempt.of, inbox.take(2 * BATCH, 1)))
         assert len(held) == count
     # A wait would have taken its entry.
-    assert queue_client.redis.llen(store.keys.bell) == 1
+    assert queue_client.redis.llen(store.keys.pending_wakeup) == 1

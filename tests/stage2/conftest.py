@@ -77,9 +77,11 @@ class LeaderHarness:
         self.parked = ParkedTaskScan(self.store, self.term, parking, agents=self.live.agents, clock=self.clock)
         self.ids = IdGenerator(self.clock)
 
-    def assigner_with(self, strategy: Strategy, bell: Callable[[float], bool] = lambda _: True) -> Assigner:
+    def assigner_with(self, strategy: Strategy, wait_for_wakeup: Callable[[float], bool] = lambda _: True) -> Assigner:
         choices = Placement(self.store, self.live.agents, {"this": strategy}, "this", self.clock)
-        return Assigner(self.store, self.told, self.term, choices=choices, bell=bell, clock=self.clock)
+        return Assigner(
+            self.store, self.told, self.term, choices=choices, wait_for_wakeup=wait_for_wakeup, clock=self.clock
+        )
 
     def agent(self, name: str, boot: str = "b", slots: int = 4, lease: float = 60, **info: object) -> None:
         """Register an agent with a lease."""

@@ -65,7 +65,7 @@ def test_a_task_wakes_a_quiet_leader(leader: Leader, delay: float) -> None:
 
 
 def test_a_quiet_leader_finds_a_task_whose_ring_was_lost(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(leader.store.keys, "bell", "unheard")
+    monkeypatch.setattr(leader.store.keys, "pending_wakeup", "unheard")
     submit(leader)
     until(lambda: leader.store.counts()[Status.DISPATCHED])
 

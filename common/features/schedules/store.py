@@ -265,7 +265,7 @@ class ScheduleOperations(ResultReader):
         `repair` is internal; see scripts/fire.lua.
         """
         keys = self.keys
-        shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
+        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         shared += [keys.epoch, keys.schedules, keys.task_prefix, keys.schedule_outcomes]
         shared += [keys.workflows, keys.workflow_prefix]
         args: list[str | int] = [encode_epoch(epoch), self._limits.pending, repair]

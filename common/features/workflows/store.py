@@ -185,7 +185,7 @@ class WorkflowOperations(TaskWriter):
                 raise
             self.await_replicas()
             return Submitted(workflow_id, Answer.SAME)
-        shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
+        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         shared += [keys.workflows, keys.task_prefix, keys.workflow_prefix]
         answer, found, *why = self._scripts.call("workflow", by, shared, [self.pending_bound, self.run_budget, *args])
         return Submitted(found, within_budget(answer, self.run_budget), *map(quota_reason, why))
@@ -363,7 +363,7 @@ class WorkflowOperations(TaskWriter):
         the round of a step that retries its child run. With a `bound`, all answers are FULL if more tasks than that
         would wait. `repair` is internal, too: see scripts/stage5/repairs.lua.
         """
-        keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
+        keys = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
         args = [
             str(int(caller.get().trusted)),

@@ -6,7 +6,7 @@ local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 
 -- It checks `count` tasks of the PENDING index from the rank `first` on, and builds the keys of their hashes.
-local delayed, pending, bell, task_prefix = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
+local delayed, pending, wakeup, task_prefix = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
 local first, count = tonumber(ARGV[3]), tonumber(ARGV[4])
 
 local ids = redis.call('ZRANGE', Status.index.PENDING, first, first + count - 1)
@@ -15,7 +15,7 @@ for _, id in ipairs(ids) do
   local task = task_prefix .. id
   if not (redis.call('ZSCORE', pending, id) or redis.call('ZSCORE', delayed, id) or Parking.place_of(task, id)) then
     Parking.leave(task, id)
-    Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task))
+    Queue.wait_in_turn(delayed, pending, wakeup, id, Queue.turn(task))
     back = back + 1
   end
 end

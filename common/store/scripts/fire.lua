@@ -274,7 +274,7 @@ local function fire(change)
   Hooks.changed.outcomes(schedule, stored)
   save(schedule, stored, change, why_full)
   if epoch == '' then
-    Queue.ring('bell:schedules')
+    Queue.send_wakeup('bell:schedules')
   end
   return { schedule.repeated and 'SAME' or 'OK', schedule.fired, schedule.skipped, schedule.missed,
     schedule.replacing == '1' and table.concat(schedule.runs, ' ') or '', table.concat(schedule.taken, ' ') }

@@ -8,7 +8,7 @@ local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
-local delayed, pending, bell, task_prefix = unpack(KEYS, 8, 11)
+local delayed, pending, wakeup, task_prefix = unpack(KEYS, 8, 11)
 local hints = KEYS[13] -- The ids of ended tasks that others wait for.
 local limit = tonumber(ARGV[3])
 
@@ -43,7 +43,7 @@ for _, id in ipairs(due) do
       Limits.look_for_place(task.key, id, task.limitedBy)
     else
       redis.call('ZREM', delayed, id)
-      Queue.ready(pending, bell, id, task.priority)
+      Queue.ready(pending, wakeup, id, task.priority)
     end
   end
 end

@@ -12,7 +12,7 @@ local Time = require 'lib.time'
 -- The task's hash has its agent, so the script builds the key of the agent's list of tasks.
 -- `seen` is what the caller has read. Its `status` is '' if the task did not exist, and its times in ms are '' for now.
 -- If its `request_id` is '', `request_key` is the hash again.
-local all, pending, delayed, bell = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
+local all, pending, delayed, wakeup = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
 local agent_prefix, cancelling, expiring, known_agents = KEYS[12], KEYS[13], KEYS[14], KEYS[15]
 local count = (#ARGV - 2) / 6
 local function request(n)
@@ -40,7 +40,7 @@ end
 local function stands_in_one_queue(task, id)
   if not (redis.call('ZSCORE', pending, id) or redis.call('ZSCORE', delayed, id) or Parking.place_of(task, id)) then
     Parking.leave(task, id)
-    Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task))
+    Queue.wait_in_turn(delayed, pending, wakeup, id, Queue.turn(task))
     done[#done + 1] = 'put into ' .. (redis.call('ZSCORE', pending, id) and pending or delayed)
   elseif redis.call('ZSCORE', pending, id) then
     leaves(delayed, id)

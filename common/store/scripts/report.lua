@@ -18,7 +18,7 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
-local pending, delayed, bell, dead, cancelling = unpack(KEYS, 8, 12)
+local pending, delayed, wakeup, dead, cancelling = unpack(KEYS, 8, 12)
 -- How many agents may be lost with one task, and the longest wait before a retry in ms, unless the task sets these.
 local most_lost, longest_wait = ARGV[3], ARGV[4]
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested', 'createdAt',
@@ -154,7 +154,7 @@ local function report(task, result)
   if wait > 0 then
     redis.call('ZADD', delayed, Time.now + wait, task.id)
   elseif after == 'PENDING' then
-    Queue.ready(pending, bell, task.id, hmget(task.key, 'priority'))
+    Queue.ready(pending, wakeup, task.id, hmget(task.key, 'priority'))
   elseif after == 'FAILED' and result.budget == 'lost' then
     Attempts.give_up(dead, task.id, task.lost)
   end

@@ -21,7 +21,7 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
-local epoch_key, pending, bell, dead, cancelling = unpack(KEYS, 8, 12)
+local epoch_key, pending, wakeup, dead, cancelling = unpack(KEYS, 8, 12)
 -- The epoch is '' if the agent itself calls. `most_lost` is how many agents may be lost with one task.
 local epoch, most_lost = ARGV[3], tonumber(ARGV[4])
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'linked', 'watches',
@@ -95,7 +95,7 @@ local function requeue(task, seen)
     Status.move(id, key, status, after, 'lost', lost)
     Hooks.moved.back_to_queue(task)
     local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'
-    Queue.ready(pending, bell, id, hmget(key, 'priority'), keeps_turn and ready_since(key) or nil)
+    Queue.ready(pending, wakeup, id, hmget(key, 'priority'), keeps_turn and ready_since(key) or nil)
   elseif after == 'CANCELLED' then
     Status.move(id, key, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
   else

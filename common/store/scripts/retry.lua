@@ -20,7 +20,7 @@ local RetryRoom = require 'lib.retry_room'
 local Status = require 'lib.status'
 local Workflows = require 'lib.workflows'
 
-local pending, bell, delayed, expiring = unpack(KEYS, 8, 11)
+local pending, wakeup, delayed, expiring = unpack(KEYS, 8, 11)
 local count = (#KEYS - 11) / 2
 local call = {
   vouched = ARGV[3], -- '1' if an admin has named these tasks
@@ -165,7 +165,7 @@ local function reopen(id, follows)
     Needs.wait_for_needs(task.key, id, task.needs, task.workflow)
   elseif Hooks.pass_or_hold.retried_task(task) then
     -- A task that was cancelled before its due time still waits for that time.
-    Queue.wait_in_turn(delayed, pending, bell, id, Queue.turn(task.key))
+    Queue.wait_in_turn(delayed, pending, wakeup, id, Queue.turn(task.key))
   end
 end
 

@@ -42,16 +42,18 @@ class ScheduleScan(Service):
     """Starts the runs of schedules that are due by the store's clock.
 
     One script records the outcome and creates the task, so that a lost answer or a new leader neither loses nor repeats
-    a run. `bell` waits until a schedule has changed.
+    a run. `wait_for_wakeup` waits until a schedule has changed.
     """
 
     name = "schedules"
 
-    def __init__(self, store: TaskStore, term: Term, clock: Clock, bell: Callable[[float], bool] | None = None) -> None:
+    def __init__(
+        self, store: TaskStore, term: Term, clock: Clock, wait_for_wakeup: Callable[[float], bool] | None = None
+    ) -> None:
         self._store = store
         self._term = term
         self._clock = clock
-        self._bell = bell
+        self._wait_for_wakeup = wait_for_wakeup
         self._definitions: OrderedDict[tuple[str, str], Schedule] = OrderedDict()
         self._unreviewed: list[str] | None = None
         """Schedules whose next time has to be computed again; None before the first check."""
@@ -85,10 +87,10 @@ class ScheduleScan(Service):
         seconds_left = longest_wait
         if next_due_at is not None:
             seconds_left = max(0.001, next_due_at - now)
-        if self._bell is None or seconds_left <= EVERY + INEXACT:
+        if self._wait_for_wakeup is None or seconds_left <= EVERY + INEXACT:
             return min(EVERY, seconds_left)
         # Stop waiting early, because Redis may end the wait late. The next step rests for the remaining time.
-        self._bell(min(longest_wait, seconds_left - INEXACT))
+        self._wait_for_wakeup(min(longest_wait, seconds_left - INEXACT))
         return 0
 
     def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:

@@ -57,7 +57,7 @@ class ApprovalStore:
     def decide(self, task_id: str, decision: Decision, *, by: str, admin: bool) -> str:
         """Decide on the request of a task. Returns the answer of decide.lua."""
         keys = self._store.keys
-        used = [keys.task(task_id), keys.delayed, keys.pending, keys.bell, keys.expiring, self._waiting]
+        used = [keys.task(task_id), keys.delayed, keys.pending, keys.pending_wakeup, keys.expiring, self._waiting]
         state, comment, asked_at, work = decision
         return str(
             self._scripts.call("decide", by, used, [task_id, state, comment, asked_at, int(admin), compact_json(work)])

@@ -30,7 +30,13 @@ class KeySelection:
         self._logins = (LoginKeys(keys).prefix, TokenKeys(keys).links)
         self._transient = {
             *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.hold, keys.clock),
-            *(keys.bell, keys.needs_bell, keys.schedules_bell, keys.retry_reserved, ArchiveKeys(keys).lock),
+            *(
+                keys.pending_wakeup,
+                keys.needs_wakeup,
+                keys.schedules_wakeup,
+                keys.retry_reserved,
+                ArchiveKeys(keys).lock,
+            ),
             *(keys.reader(keys.status_queue), keys.reader(keys.logs_queue)),
             *(keys.namespace + name for name in _OF_DIRECTORIES),
         }

@@ -36,7 +36,7 @@ class Rest:
         resources = with_long_sessions(settings, client, member)
         keys, tasks = resources.keys, resources.waker.tasks
         resources.waker.alone = True
-        tasks.keys += [keys.tasks_queue, keys.status_queue, keys.logs_queue, keys.needs_bell, keys.cancelling]
+        tasks.keys += [keys.tasks_queue, keys.status_queue, keys.logs_queue, keys.needs_wakeup, keys.cancelling]
         # A running task is no work. Its end changes an index, and the loss of its agent changes joined:boots.
         tasks.keys.remove(keys.index(Status.RUNNING))
         # The audit log stands for all that people change.

@@ -201,11 +201,11 @@ def test_outcomes_are_counted_per_schedule_and_in_total(harness: ScheduleHarness
 
 
 def test_changes_of_schedules_wake_the_leader_and_its_own_runs_do_not(harness: ScheduleHarness) -> None:
-    bell = WakeupSignal(harness.redis, harness.store.keys, harness.store.keys.schedules_bell)
+    wakeup = WakeupSignal(harness.redis, harness.store.keys, harness.store.keys.schedules_wakeup)
     harness.put(overlap="allow")
-    assert bell.wait(0.01)
+    assert wakeup.wait(0.01)
     harness.all_due("01:00")
     assert harness.became() == {"fired": ["01:00"]}
-    assert not bell.wait(0.01)
+    assert not wakeup.wait(0.01)
     harness.service.run_schedule("job", "tester")
-    assert bell.wait(0.01)
+    assert wakeup.wait(0.01)

@@ -79,7 +79,7 @@ def rest_of(stored: Snapshot, keys: Keys) -> dict[str, Any]:
         "drained": texts.get(keys.drained, set()),
         "quarantined": {name: not is_set(until) for name, until in members_in(stored, keys.quarantined).items()},
         "dead": [json.loads(note)["taskId"] for note in texts.get(keys.dead, [])],
-        "bell": len(texts.get(keys.bell, [])),
+        "bell": len(texts.get(keys.pending_wakeup, [])),
         "epoch": int(texts.get(keys.epoch) or 0),
         "left over": {key for key in texts if key.startswith("task:") and key.split(":")[1] not in known},
     }
@@ -96,7 +96,7 @@ def rest(model: Model) -> dict[str, Any]:
         "drained": model.drained,
         "quarantined": model.quarantined,
         "dead": model.dead,
-        "bell": int(model.bell),
+        "bell": int(model.wakeup),
         "epoch": model.epoch,
         "left over": set(),
     }

@@ -96,7 +96,7 @@ class Model:
         self.delayed: dict[str, int] = {}
         """The due time of each task."""
         self.dead: list[str] = []
-        self.bell = False
+        self.wakeup = False
         self.epoch = 0
 
     # Submission.
@@ -465,7 +465,7 @@ class Model:
         priority = self.tasks[task_id].asked.priority
         before = [other for other in self.ready if self.tasks[other].asked.priority >= priority]
         self.ready.insert(len(before), task_id)
-        self.bell = True
+        self.wakeup = True
 
     def _waits_in_turn(self, task_id: str) -> None:
         if self.tasks[task_id].asked.delay:

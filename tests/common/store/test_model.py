@@ -219,8 +219,8 @@ class Callers(RuleBasedStateMachine):
     @rule(place=PLACES, limit=FEW, heard=st.booleans())
     def claim(self, place: tuple[str, str], limit: int, heard: bool) -> None:
         if heard:
-            self.model.bell = False
-            self.redis.lpop(self.keys.bell)
+            self.model.wakeup = False
+            self.redis.lpop(self.keys.pending_wakeup)
 
         def answered() -> list[str] | None:
             granted = self.store.claim(*place, limit)
@@ -418,8 +418,8 @@ class Callers(RuleBasedStateMachine):
         """Delete the queue with its bell, or keep it. A scan checks the first task, then the others."""
         if lost:
             self.model.ready.clear()
-            self.model.bell = False
-            self.redis.delete(self.keys.pending, self.keys.bell)
+            self.model.wakeup = False
+            self.redis.delete(self.keys.pending, self.keys.pending_wakeup)
 
         def answered() -> tuple[int, int]:
             parts = self._queued([self.store.enqueue("scan", 0, 1), self.store.enqueue("scan", 1)])

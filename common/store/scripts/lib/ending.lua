@@ -25,7 +25,7 @@ local function settle(key, id, after)
   if Status.final[after] and redis.call('EXISTS', key .. ':needed') == 1 then
     -- This is only a hint: `judge` reads the status of the needed tasks itself.
     redis.call('RPUSH', space .. 'tasks:ended', id)
-    Queue.ring('bell:needs')
+    Queue.send_wakeup('bell:needs')
   end
 end
 

@@ -35,7 +35,7 @@ local function wait_for_needs(task, id, needs, workflow)
   else
     -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
     Queue.check_now(id)
-    Queue.ring('bell:needs')
+    Queue.send_wakeup('bell:needs')
   end
 end
 

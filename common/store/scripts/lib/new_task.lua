@@ -11,7 +11,7 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 
 -- The first own keys of every script that creates tasks.
-local keys = { all = KEYS[8], pending = KEYS[9], bell = KEYS[10], delayed = KEYS[11], expiring = KEYS[12] }
+local keys = { all = KEYS[8], pending = KEYS[9], wakeup = KEYS[10], delayed = KEYS[11], expiring = KEYS[12] }
 
 -- Adds its fields to a new task or workflow: each by its name, and all as the list `flat` for HSET. The arguments from
 -- `at` on are: how many follow, field, value, ... Returns the position after them.
@@ -52,7 +52,7 @@ local function create(task)
   if task.needs then
     Needs.wait_for_needs(task.key, task.id, task.needs, task.workflow)
   elseif Hooks.pass_or_hold.new_task(task) then
-    Queue.wait_in_turn(keys.delayed, keys.pending, keys.bell, task.id, due, task.priority)
+    Queue.wait_in_turn(keys.delayed, keys.pending, keys.wakeup, task.id, due, task.priority)
   end
 end
 

@@ -5,9 +5,9 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 
 -- Wakes whoever waits for this bell. One element is enough.
-local function ring(bell)
-  if redis.call('LLEN', space .. bell) == 0 then
-    redis.call('LPUSH', space .. bell, 1)
+local function send_wakeup(wakeup)
+  if redis.call('LLEN', space .. wakeup) == 0 then
+    redis.call('LPUSH', space .. wakeup, 1)
   end
 end
 
@@ -19,36 +19,36 @@ local function forget_id(pending, id)
 end
 
 -- Adds a task to the queue of ready tasks with its turn `at` (ms), and wakes a waiting agent or leader.
-local rung = false
-local function ready_at(pending, bell, id, at)
+local has_sent_wakeup = false
+local function ready_at(pending, wakeup, id, at)
   redis.call('ZADD', pending, at, id)
   -- One element in the bell is enough.
-  if not rung and redis.call('LLEN', bell) == 0 then
-    redis.call('LPUSH', bell, '1')
+  if not has_sent_wakeup and redis.call('LLEN', wakeup) == 0 then
+    redis.call('LPUSH', wakeup, '1')
   end
-  rung = true
+  has_sent_wakeup = true
 end
 
 -- Adds a task to the queue of ready tasks. Its turn is when it became ready: at `since` (ms), or now. Each level of
 -- priority above the default of 4 counts as a minute of waiting, so tasks of a low priority are not delayed forever.
-local function ready(pending, bell, id, priority, since)
+local function ready(pending, wakeup, id, priority, since)
   local usual = not (priority or since)
   local at = usual and Time.now_text or (since or Time.now) - ((tonumber(priority) or 4) - 4) * 60000
   local score = Hooks.reserve.turn(id, at)
-  ready_at(pending, bell, id, string.find(id, '.', 1, true) and Order.by_number(id, score) or score)
+  ready_at(pending, wakeup, id, string.find(id, '.', 1, true) and Order.by_number(id, score) or score)
 end
 
 -- Adds a PENDING task to the delayed ones if it is due later, else to the ready ones. `due` is ISO 8601 text or nil.
-local function wait_in_turn(delayed, pending, bell, id, due, priority)
+local function wait_in_turn(delayed, pending, wakeup, id, due, priority)
   local at = due and Time.instant(due)
   if at and at > Time.now then
     redis.call('ZADD', delayed, at, id)
     -- Wake the leader for the first delayed task, because a leader without tasks rarely looks for delayed ones.
     if redis.call('ZCARD', delayed) == 1 then
-      ring('bell:needs')
+      send_wakeup('bell:needs')
     end
   else
-    ready(pending, bell, id, priority)
+    ready(pending, wakeup, id, priority)
   end
 end
 
@@ -97,6 +97,6 @@ local function turn(task)
 end
 
 return {
-  ring = ring, forget_id = forget_id, ready_at = ready_at, ready = ready, wait_in_turn = wait_in_turn,
+  send_wakeup = send_wakeup, forget_id = forget_id, ready_at = ready_at, ready = ready, wait_in_turn = wait_in_turn,
   LOOK_AGAIN = LOOK_AGAIN, check_later = check_later, check_rarely = check_rarely, check_now = check_now, turn = turn,
 }

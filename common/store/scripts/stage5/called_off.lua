@@ -56,7 +56,7 @@ local function wake(run)
       Queue.check_now(run .. '.' .. name)
     end
   end
-  Queue.ring('bell:needs')
+  Queue.send_wakeup('bell:needs')
 end
 
 -- Called when a step of a waiting run ends.

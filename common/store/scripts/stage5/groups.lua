@@ -71,7 +71,7 @@ local function wake_held(held, first, last, later)
     Queue.check_now(id)
   end
   if ids[1] and not later then
-    Queue.ring('bell:needs')
+    Queue.send_wakeup('bell:needs')
   end
 end
 

@@ -30,7 +30,7 @@ end
 -- Called when a task leaves its agent. It wakes the leader, who doesn't see the tasks of a project at its quota.
 local function free_quota(id)
   if quota_of(project_of_task(id), 'maxRunning') then
-    Queue.ring('bell:pending')
+    Queue.send_wakeup('bell:pending')
   end
 end
 

@@ -59,7 +59,7 @@ local function give_turn(run)
         NewerRuns.warn_ahead({ id = id, key = task, workflow = run }) -- It may have waited for a newer run.
       end
       redis.call('ZADD', space .. 'queue:delayed', Time.now_text, id)
-      Queue.ring('bell:needs')
+      Queue.send_wakeup('bell:needs')
     end
   end
 end

@@ -47,7 +47,7 @@ local function queue_step(id)
   if not redis.call('ZSCORE', space .. 'steps:due', id) then
     redis.call('ZADD', space .. 'steps:due', turn_of_step(id), id)
   end
-  Queue.ring('bell:steps')
+  Queue.send_wakeup('bell:steps')
 end
 
 -- Reports that the work of a step has changed. An end that a task-manager has decided before is refused.

@@ -61,6 +61,6 @@ if boot and expiry then
   redis.call('HSET', boots, agent, with_member(boot, 'info', with_member(decoded(boot).info, 'labels', labels)))
   -- Schedulers read an agent again when its score has changed.
   redis.call('ZADD', expiries, expiry + 1, agent)
-  Queue.ring('bell:pending')
+  Queue.send_wakeup('bell:pending')
 end
 return { 'OK', after }

@@ -61,7 +61,7 @@ class InventoryScan(Service):
         if not boots:
             return 2 * EVERY
         drained = {agent for agent, why in self._store.shut().items() if why == "drained" and agent in boots}
-        self._wakeups.ring(drained ^ self._drained)
+        self._wakeups.wake(drained ^ self._drained)
         self._drained = drained
         new = [(boot, beat) for boot in boots.values() if (beat := boot.heartbeat) and self._is_new(boot.agent, beat)]
         for (boot, beat), assigned in zip(new, self._store.assigned_at([boot.agent for boot, _ in new]), strict=True):
@@ -112,6 +112,6 @@ class InventoryScan(Service):
             return
         self._presence.strays(one.agent, one.boot, strays)
         if strays:
-            self._wakeups.ring([one.agent])
+            self._wakeups.wake([one.agent])
             about = task_fields(strays, epoch=self._term.epoch)
             log.warning("%s runs tasks that are no longer assigned to it; stopping them", one.agent, extra=about)

@@ -31,7 +31,7 @@ class OrdersWithJoined:
             elif fields:
                 self._direct[agent] = lease.boot
         # First, because an outage of Kafka does not concern joined agents.
-        self._wakeups.ring(joined)
+        self._wakeups.wake(joined)
         if direct := [order for order in orders if order.agent in self._direct and order.agent not in joined]:
             self._orders.publish(direct)
 

@@ -25,7 +25,7 @@ class Wakeups:
         self._redis, self._key = redis, GatewayKeys(keys).wakeups
         self._scripts = Scripts(redis, keys, SCRIPTS)
 
-    def ring(self, agents: Iterable[str]) -> None:
+    def wake(self, agents: Iterable[str]) -> None:
         """Wake the polls of these agents."""
         if names := " ".join(sorted(set(agents))):
             self._scripts.call("wake_polls", "", [self._key], [KEPT, names])

@@ -13,7 +13,7 @@ local Queue = require 'lib.queue'
 local Steps = require 'stage5.steps'
 local Time = require 'lib.time'
 
-local key, delayed, pending, bell, expiring, waiting = unpack(KEYS, 8, 13)
+local key, delayed, pending, wakeup, expiring, waiting = unpack(KEYS, 8, 13)
 -- The decision is 'approved' or 'rejected'. The comment may be ''.
 -- `seen` is when the request was made, as the caller saw it.
 local id, decision, comment, seen = unpack(ARGV, 3, 6)
@@ -82,7 +82,7 @@ local function approve(member)
     Deadlines.restart_deadline(expiring, task, member.id)
     redis.call('ZREM', delayed, member.id)
     redis.call('ZREM', pending, member.id)
-    Queue.wait_in_turn(delayed, pending, bell, member.id, Queue.turn(task))
+    Queue.wait_in_turn(delayed, pending, wakeup, member.id, Queue.turn(task))
     Steps.wake_step(member.id)
   end
 end

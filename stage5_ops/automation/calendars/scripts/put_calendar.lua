@@ -66,5 +66,5 @@ end
 for _, id in ipairs(redis.call('SMEMBERS', used_by)) do
   follow(id)
 end
-Queue.ring('bell:schedules')
+Queue.send_wakeup('bell:schedules')
 return { 'OK', old and '' or '1' }

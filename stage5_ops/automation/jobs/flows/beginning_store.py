@@ -151,7 +151,14 @@ class WaitingRun:
 
     def _commit(self, plan: Mapping[str, object], rebuilt: Sequence[str] = ()) -> None:
         run, keys, budget = self.run, self._store.keys, self._store.run_budget
-        shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring, keys.workflow(run.workflow_id)]
+        shared = [
+            keys.all,
+            keys.pending,
+            keys.pending_wakeup,
+            keys.delayed,
+            keys.expiring,
+            keys.workflow(run.workflow_id),
+        ]
         args = [run.workflow_id, run.created_at, " ".join(self._waiting), str(budget), compact_json(plan), *rebuilt]
         scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
         within_budget(scripts.call("begin_run", self._by, shared, args), budget)

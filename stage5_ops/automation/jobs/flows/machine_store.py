@@ -73,7 +73,14 @@ class MachineTasks:
                 sizes = {step: len(self._each[step]["agents"]) for step in plan.groups if step in self._each}
                 fields += replace(plan, groups={**plan.groups, **sizes}).fields()
             args += [task.task_id or "", original["taskId"], str(len(fields)), *fields]
-        shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring, keys.workflow(run.workflow_id)]
+        shared = [
+            keys.all,
+            keys.pending,
+            keys.pending_wakeup,
+            keys.delayed,
+            keys.expiring,
+            keys.workflow(run.workflow_id),
+        ]
         answer = Scripts(self._store.redis, keys, f"{__package__}.scripts").call("add_machine", by, shared, args)
         return Answer(within_quota(answer))
 

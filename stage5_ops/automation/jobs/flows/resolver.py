@@ -44,24 +44,30 @@ class StepResolver(Service):
 
     name = "steps"
 
-    def __init__(self, store: TaskStore, by: str, kinds: Mapping[str, Kind], bell: WakeupSignal | None = None) -> None:
+    def __init__(
+        self, store: TaskStore, by: str, kinds: Mapping[str, Kind], wakeup_signal: WakeupSignal | None = None
+    ) -> None:
         """Without a bell, `step` never blocks."""
         self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
         self._by = by
-        self._bell, self._busy = bell, True
+        self._wakeup_signal, self._busy = wakeup_signal, True
         self._sharing, self._skips = Sharing(store), Skips(store)
         self.clock: Clock = SystemClock()
         self._large_from = 0.0
         """The monotonic time until which large runs pause."""
-        self.interrupt = interrupt_of(bell)
+        self.interrupt = interrupt_of(wakeup_signal)
 
     def step(self) -> float:
-        if self._busy or not self._bell or self._bell.wait(LONG_WAIT if self.interrupt else LONG_WAIT / 4):
+        if (
+            self._busy
+            or not self._wakeup_signal
+            or self._wakeup_signal.wait(LONG_WAIT if self.interrupt else LONG_WAIT / 4)
+        ):
             pausing = self.clock.monotonic() < self._large_from
             self._busy = self.resolve_due(only_small=pausing)
             if pausing:
                 return LOOK_AGAIN
-        return 0 if self._busy or self._bell else LONG_WAIT
+        return 0 if self._busy or self._wakeup_signal else LONG_WAIT
 
     def may_idle(self) -> bool:
         return not self._busy

@@ -10,7 +10,7 @@ from common.store.wakeup import WakeupSignal
 from stage5_ops.automation.jobs.flows.children import ChildRuns
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.flows.items import ForEach
-from stage5_ops.automation.jobs.flows.keys import BELL
+from stage5_ops.automation.jobs.flows.keys import WAKEUP
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.reuse import Reuse
 from stage5_ops.automation.jobs.flows.steps import Kind
@@ -26,11 +26,11 @@ def create_kinds(store: TaskStore, by: str) -> dict[str, Kind]:
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    bell = WakeupSignal(resources.redis(blocking=True), store.keys, store.keys.namespace + BELL)
+    wakeup_signal = WakeupSignal(resources.redis(blocking=True), store.keys, store.keys.namespace + WAKEUP)
     kinds = create_kinds(store, resources.member)
     # Tasks wake it before their steps are due. But the regular look at an open step must not wake all scans of tasks.
-    resolver = resources.waker.tasks.wakes(StepResolver(store, resources.member, kinds, bell), 0)
+    resolver = resources.waker.tasks.wakes(StepResolver(store, resources.member, kinds, wakeup_signal), 0)
     return [
-        resources.waker.work(store.keys.namespace + BELL).wakes(resolver, 0),
+        resources.waker.work(store.keys.namespace + WAKEUP).wakes(resolver, 0),
         resources.waker.work(JobKeys(store.keys).after_due).wakes(Followers(store, resources.member)),
     ]

@@ -68,8 +68,8 @@ class Http:
         until(lambda: len(self.polls) > before, what="the poll to wait")
         return connection
 
-    def ring(self, *agents: str) -> None:
-        Wakeups(self.rig.redis, self.rig.store.keys).ring(agents)
+    def wake(self, *agents: str) -> None:
+        Wakeups(self.rig.redis, self.rig.store.keys).wake(agents)
 
 
 def answer(connection: HTTPConnection) -> Document:
@@ -87,11 +87,11 @@ def http(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> Iterator[Http]:
 def test_a_waiting_poll_gets_news_at_once_and_a_refusal_after_revoking(rig: Rig, http: Http) -> None:
     agent = rig.agent("db1")
     poll, attempt = http.waiting_poll(agent), agent.assigned("a")
-    http.ring("db1")
+    http.wake("db1")
     assert answer(poll)["assigned"] == [attempt]
     poll = http.waiting_poll(agent)
     rig.identities.revoke("db1", "admin")
-    http.ring("db1")
+    http.wake("db1")
     assert answer(poll)["code"] == "REVOKED"
 
 
@@ -111,7 +111,7 @@ def test_a_started_attempt_is_no_news_but_the_end_of_a_drain_is(rig: Rig, http: 
     poll = http.send(agent, "poll", version=version, wait=25)
     until(lambda: len(http.polls) == 1, what="the poll to wait")
     rig.store.drain("db1", "admin")
-    http.ring("db1")
+    http.wake("db1")
     drained = answer(poll)
     rig.store.resume("db1", "admin")
     resumed = answer(http.send(agent, "poll", version=drained["version"], wait=25))
@@ -158,7 +158,7 @@ def test_thousands_of_polls_of_one_agent_are_all_answered_but_one_and_harm_no_ot
         until(lambda: len(answered.select(0)) >= len(flood) - 1, within=20, what="their answers")
     waiting = http.waiting_poll(other)
     other.assigned("a")
-    http.ring("web1")
+    http.wake("web1")
     assert answer(waiting)["assigned"]
 
 

@@ -159,7 +159,7 @@ class ServerProcess:
     def wake(self, agent: str) -> None:
         """Let an agent's poll look again. Otherwise it learns of a revocation only with its next request."""
         with self.store() as store:
-            Wakeups(store.redis, store.keys).ring([agent])
+            Wakeups(store.redis, store.keys).wake([agent])
 
     @property
     def token(self) -> str:

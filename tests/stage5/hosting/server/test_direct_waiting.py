@@ -59,7 +59,7 @@ def test_a_poll_needs_a_credential_and_other_requests_need_a_task_manager(servic
 def test_wake_ups_still_pass_a_task_manager_each_second(
     service: DirectWaiting, resources: Resources, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    Wakeups(resources.redis(), resources.keys).ring(["db1"])
+    Wakeups(resources.redis(), resources.keys).wake(["db1"])
     for now in (0.0, REACHABLE_EVERY):
         monkeypatch.setattr(resources.clock, "monotonic", partial(float, now))
         with pytest.raises(NoProvider):

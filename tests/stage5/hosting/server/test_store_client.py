@@ -47,7 +47,7 @@ def test_hints_need_no_disk_and_later_changes_survive_a_crash(valkey: Valkey) ->
         tasks.submit("a")
         written = redis.info()["aof_current_size"]
         store.watch("a", END, "api")
-        wakeups.ring(["agent-1"])
+        wakeups.wake(["agent-1"])
         assert redis.info()["aof_current_size"] == written
 
         store.cancel(["a"], "tester")
@@ -58,7 +58,7 @@ def test_hints_need_no_disk_and_later_changes_survive_a_crash(valkey: Valkey) ->
         valkey.start()
 
         assert redis.hget("task:a", "status") == Status.CANCELLED
-        wakeups.ring(["agent-2"])
+        wakeups.wake(["agent-2"])
         assert wakeups.after(cursor, 0)[1] == ["agent-2"]
 
 

@@ -58,7 +58,7 @@ def test_the_owner_of_a_lent_machine_does_not_wait_for_its_guests_backlog(teams:
         return []
 
     # Nothing is stored, so each round draws anew which project gets the one free slot.
-    batches = ReadyBatches(store, Term("leader", 1), placement, bell=bool, clock=SystemClock())
+    batches = ReadyBatches(store, Term("leader", 1), placement, wait_for_wakeup=bool, clock=SystemClock())
     for _ in range(30):
         placement._credits = PrefetchCredits()
         batches.offer_next(choose, interruptible=False)

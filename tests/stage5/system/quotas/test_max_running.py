@@ -31,10 +31,10 @@ def test_the_end_of_a_task_wakes_the_leader_for_the_next(team: Team) -> None:
     team.set_quotas(maxRunning=1)
     first, second = team.add(2)
     attempt = team.backend.run(first.task_id)
-    team.redis.delete(team.keys.bell)
+    team.redis.delete(team.keys.pending_wakeup)
     assert (team.offered(), team.store.next_waits()) == ([], 0)
     team.backend.ends(attempt)
-    assert (team.offered(), team.redis.llen(team.keys.bell)) == ([second.task_id], 1)
+    assert (team.offered(), team.redis.llen(team.keys.pending_wakeup)) == ([second.task_id], 1)
 
 
 def test_a_changed_quota_applies_to_tasks_that_run_or_wait_already(team: Team) -> None:

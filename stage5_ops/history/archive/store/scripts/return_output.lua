@@ -26,5 +26,5 @@ end
 redis.call('UNLINK', log_copy)
 redis.call('HDEL', wanted, id)
 redis.call('RPUSH', space .. 'tasks:ended', id)
-Queue.ring('bell:needs')
+Queue.send_wakeup('bell:needs')
 return 'OK'

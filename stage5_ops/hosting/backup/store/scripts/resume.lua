@@ -24,6 +24,6 @@ if redis.call('EXISTS', used_features) == 0 and redis.call('GET', newest_epoch) 
     redis.call('DEL', newest_epoch)
   end
 end
-Queue.ring('bell:pending')
-Queue.ring('bell:schedules')
+Queue.send_wakeup('bell:pending')
+Queue.send_wakeup('bell:schedules')
 return 'OK'

@@ -224,12 +224,12 @@ def test_an_attempt_that_is_not_the_agents_own_is_stopped(leader: JoinedLeader) 
 
 
 def test_a_new_agent_wakes_a_quiet_leader_and_a_renewal_does_not(leader: JoinedLeader, redis: Redis) -> None:
-    bell = leader.store.keys.bell
-    assert redis.lpop(bell), "db1 has joined"
+    wakeup_key = leader.store.keys.pending_wakeup
+    assert redis.lpop(wakeup_key), "db1 has joined"
     leader.renew("db1")
-    assert not redis.lpop(bell)
+    assert not redis.lpop(wakeup_key)
     assert leader.presence.renew("db1", "b", LEASE, "its disk is full")
-    assert redis.lpop(bell)
+    assert redis.lpop(wakeup_key)
 
 
 def test_the_scheduler_knows_which_kinds_of_tasks_a_joined_agent_must_not_get(leader: JoinedLeader) -> None:

@@ -9,10 +9,10 @@ from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 def test_each_reader_gets_the_agents_that_were_rung_after_its_cursor(redis: Redis) -> None:
     wakeups = Wakeups(redis, Keys())
     empty, _ = wakeups.after("", 1)
-    wakeups.ring(["early"])
+    wakeups.wake(["early"])
     cursor, before = wakeups.after("", 1)
-    wakeups.ring(["b", "a"])
-    wakeups.ring(["a"])
+    wakeups.wake(["b", "a"])
+    wakeups.wake(["a"])
     newest, rung = wakeups.after(cursor, 1)
     assert (before, rung) == ([], ["a", "b"])
     assert wakeups.after(empty, 0) == (newest, ["a", "b", "early"])

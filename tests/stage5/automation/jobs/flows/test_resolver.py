@@ -9,7 +9,7 @@ from common.domain.status import Answer, Status
 from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.wakeup import WakeupSignal
-from stage5_ops.automation.jobs.flows.keys import BELL
+from stage5_ops.automation.jobs.flows.keys import WAKEUP
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
@@ -131,10 +131,10 @@ def test_a_damaged_step_fails_alone(flows: Flows) -> None:
 
 def test_the_resolver_reads_the_store_only_when_its_bell_rings(flows: Flows, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.automation.jobs.flows.resolver.LONG_WAIT", 0.01)
-    resolver = StepResolver(flows.store, "manager-2", {}, WakeupSignal(flows.redis, flows.keys, BELL))
+    resolver = StepResolver(flows.store, "manager-2", {}, WakeupSignal(flows.redis, flows.keys, WAKEUP))
     resolver.step()
     unresolved(flows)
-    flows.redis.delete(BELL)
+    flows.redis.delete(WAKEUP)
     resolver.step()
     assert flows.task("w.install").spec.env == {}
     flows.let_time_pass()

@@ -156,10 +156,10 @@ def test_only_a_wide_step_gives_out_free_places_in_batches(rollout: Rollout, at_
     rollout.of(at_once + batch, atOnce=at_once)
     while rollout.takes():
         pass
-    bell = rollout.store.keys.needs_bell
-    rollout.redis.delete(bell)
+    wakeup_key = rollout.store.keys.needs_wakeup
+    rollout.redis.delete(wakeup_key)
     for number in range(batch):
-        assert not rollout.redis.exists(bell)
+        assert not rollout.redis.exists(wakeup_key)
         rollout.life.report(f"nightly.s.{number}", success())
-    assert rollout.redis.exists(bell)
+    assert rollout.redis.exists(wakeup_key)
     assert set(rollout.takes()) == {f"s.{at_once + number}" for number in range(batch)}
