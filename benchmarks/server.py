@@ -29,7 +29,7 @@ import click
 import psutil
 
 from common.process.environment import without_settings
-from common.startup.waker import LONGEST_REST
+from common.startup.waker import MAX_IDLE_SLEEP
 from dts_client import submittable
 from dts_tools.bench.server import BenchServer
 from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE
@@ -68,7 +68,7 @@ def restart(server: ServerProcess, _scale: float) -> Rows:
 def idle(server: ServerProcess, scale: float) -> Rows:
     _pause(AFTER_WORK)
     woken, began, before = _wake_ups(server), time.monotonic(), _processor_seconds(server)
-    _pause(LONGEST_REST * max(1, round(scale)))
+    _pause(MAX_IDLE_SLEEP * max(1, round(scale)))
     seconds = time.monotonic() - began
     yield from _by_part("idle: % of a core", _used_since(before, server), 100 / seconds)
     yield "idle: wake-ups a second", sum(n - woken.get(thread, 0) for thread, n in _wake_ups(server).items()) / seconds

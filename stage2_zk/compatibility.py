@@ -206,7 +206,7 @@ POLL_INTERVAL = 0.2
 
 
 class Activity:
-    """Never reports a quiet cluster, so its services keep their own pace. Use `Leader.resting` instead."""
+    """Never reports a quiet cluster, so its services keep their own pace. Use `Leader.sleep_when_idle` instead."""
 
     def __init__(self, store: TaskStore) -> None:
         self.under_way = threading.Event()
@@ -217,7 +217,7 @@ class Activity:
 
 
 class SlowWhenQuiet(Service):
-    """Runs the service at its own pace. Use `Leader.slowed` instead."""
+    """Runs the service at its own pace. Use `Leader.slow_when_idle` instead."""
 
     def __init__(self, service: Service, activity: Activity, rest: float) -> None:
         self.name = service.name
@@ -232,7 +232,7 @@ class SlowWhenQuiet(Service):
 
 
 class SkipWhenIdle(SlowWhenQuiet):
-    """Runs the scan at its own pace. Use `Leader.resting` instead."""
+    """Runs the scan at its own pace. Use `Leader.sleep_when_idle` instead."""
 
     def __init__(self, scan: Service, activity: Activity, rest: float) -> None:
         super().__init__(scan, activity, rest)

@@ -63,7 +63,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         return [
             *bus_services(leader, orders, term, live, heartbeats),
-            leader.resting(RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back)),
+            leader.sleep_when_idle(RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back)),
         ]
 
     return scheduler_process(resources, duties)

@@ -146,7 +146,7 @@ def compose_scheduler(
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
     leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
-    leader.pause_after = Gathering(leader.store, resources.clock).pause_after
+    leader.batch_delay = Gathering(leader.store, resources.clock).pause_after
     leader.start_room = joined.start_limit.room
     leader.server_delay = joined.server_delay
     rate_lines = resources.waker.work(resources.keys.rate_lines)
@@ -167,17 +167,17 @@ def compose_scheduler(
         return [
             *joined.sending(leader.store, term, live),
             leader.activity.wakes(absence, 4, alone=4),
-            leader.slowed(unstarted),
+            leader.slow_when_idle(unstarted),
             leader.activity.wakes(inventory, 4, alone=8),
             *bus_services(leader, joined.orders, term, live, pulse),
-            leader.resting(rebalance),
+            leader.sleep_when_idle(rebalance),
             rate_lines.wakes(rates),
             leader.activity.wakes(seen.of_term(term, live.agents), 2, alone=8),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]
 
     sync = SettingsSync(leader.store, f"scheduler {resources.member}", SettingsRecord.of_scheduler(settings))
-    return scheduler_process(resources, duties, leader.slowed(sync, 0), *first).announcing(STAGE_5_FEATURES)
+    return scheduler_process(resources, duties, leader.slow_when_idle(sync, 0), *first).announcing(STAGE_5_FEATURES)
 
 
 def compose_manager(

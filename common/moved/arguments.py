@@ -4,6 +4,10 @@ RENAMED_ARGUMENTS = {
     "common.store.wakeup": {"WakeupSignal.__init__": {"bell": "key"}},
     "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},
     "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup"}},
+    "stage2_zk.scheduler.leader": {
+        "Leader.sleep_when_idle": {"rest": "idle_interval"},
+        "Leader.slow_when_idle": {"rest": "idle_interval"},
+    },
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
 }
 """The module -> the function or method -> the old keyword -> the new one."""

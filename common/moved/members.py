@@ -15,8 +15,16 @@ MEMBERS = {
 """The old class -> the new class, which is created from an object of the old one -> the names."""
 
 RENAMED_MEMBERS = {
+    "common.executors.containment.control_groups": {
+        "ControlGroup": {"rest": "mark_idle", "resume": "mark_busy"},
+        "ControlGroups": {"rest": "mark_idle", "resume": "mark_busy"},
+    },
+    "common.executors.containment.enclosure": {"Enclosure": {"rest": "mark_idle", "resume": "mark_busy"}},
+    "common.executors.containment.process_trees": {"ProcessTree": {"rest": "mark_idle", "resume": "mark_busy"}},
     "common.store.keys": {
         "Keys": {"bell": "pending_wakeup", "needs_bell": "needs_wakeup", "schedules_bell": "schedules_wakeup"}
-    }
+    },
+    "stage2_zk.scheduler.leader": {"Leader": {"resting": "sleep_when_idle", "slowed": "slow_when_idle"}},
+    "stage4_api.api.routes": {"Context": {"resting": "hold_waiting_slot"}},
 }
 """The module -> the class -> the old name of a member -> its new name."""

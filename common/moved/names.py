@@ -894,6 +894,7 @@ RENAMED = {
     "stage3_kafka.agent.bus": {
         "LONGEST": "stage3_kafka.agent.batching:LONGEST",
         "Listener": "OrderListener",
+        "REST": "PAUSE_AFTER_RECEIVE",
         "WITH_ITS_END": "stage3_kafka.agent.batching:WITH_ITS_END",
     },
     "stage3_kafka.agent.heartbeat": {
@@ -908,7 +909,7 @@ RENAMED = {
         "LogWriter": "stage3_kafka.manager.log_writer:LogWriter",
         "TAKE_WITHIN": "stage3_kafka.manager.batching:TAKE_WITHIN",
     },
-    "stage3_kafka.scheduler.heartbeats": {"Pulse": "HeartbeatReader"},
+    "stage3_kafka.scheduler.heartbeats": {"Pulse": "HeartbeatReader", "REST": "POLL_INTERVAL"},
     "stage3_kafka.scheduler.scans.agent_queues": {"Janitor": "QueueJanitor", "Warm": "QueueWarmer"},
     "stage3_kafka.scheduler.scans.commands": {"Commands": "CommandSender"},
     "stage3_kafka.scheduler.scans.reconciliation": {"Inventory": "ReconciliationScan"},

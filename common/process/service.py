@@ -181,7 +181,7 @@ class _Runner:
                 pause = self._service.step()
                 health.step_ended(None, self._clock.monotonic())
                 self._log_recovery()
-                self._rest(pause)
+                self._sleep(pause)
             except Exception as error:  # noqa: BLE001
                 # The outermost loop: the service continues after any error.
                 health.step_ended(error, self._clock.monotonic())
@@ -189,7 +189,7 @@ class _Runner:
                 self._clock.wait(self.stopping, PAUSE_AFTER_ERROR)
         self._all_health.remove(health)
 
-    def _rest(self, seconds: float) -> None:
+    def _sleep(self, seconds: float) -> None:
         """Sleep for the `seconds` that the last step has returned, or longer if the service is idle."""
         idle_period = self._idle_period()
         # A step that returns 0 has more work, unless it blocks while it waits for work. Such services have `interrupt`.

@@ -58,8 +58,8 @@ class PeriodicThread:
 
     def _repeat(self) -> None:
         while not self.ending:
-            rest = self._tried()
-            self._clock.wait(self._woken, rest)
+            pause = self._tried()
+            self._clock.wait(self._woken, pause)
             self._woken.clear()
         while not self._finished():
             self._clock.wait(self._abandoned, PAUSE_AFTER_ERROR)
@@ -78,7 +78,7 @@ class PeriodicThread:
 
     def _tried(self) -> float:
         try:
-            rest = self._step()
+            pause = self._step()
         except Exception as error:  # noqa: BLE001
             # The outermost loop: it continues after any error.
             self._log_error(error)
@@ -86,7 +86,7 @@ class PeriodicThread:
         if self._last_error:
             self._last_error = ""
             log.info("%s: going on", self._name)
-        return rest
+        return pause
 
     def _log_error(self, error: Exception) -> None:
         problem = "away" if isinstance(error, Unavailable) else repr(error)

@@ -18,7 +18,7 @@ from common.transports.redis.key_watch import KeyWatch
 
 POLL, POLL_WITHOUT_HINTS = 4.0, 0.5
 """Seconds between two checks of the store. A lost hint delays work for at most POLL seconds."""
-LONGEST_REST = 32.0
+MAX_IDLE_SLEEP = 32.0
 """Seconds between two steps of a service without work. Shorter rests divide it, so that services wake together."""
 MARGIN = 3.0
 """For how many seconds services stay awake after their work. So a busy system wakes nobody, and is rarely checked."""
@@ -41,10 +41,10 @@ class Work:
         self.services: list[ref[Service]] = []
         """Weak references, because each term of a leader has new services."""
 
-    def wakes(self, service: Service, rest: float = LONGEST_REST, *, alone: float = LONGEST_REST) -> Service:
-        """Let the service rest for `rest` seconds at a time while there is no such work, and return it.
+    def wakes(self, service: Service, idle_sleep: float = MAX_IDLE_SLEEP, *, alone: float = MAX_IDLE_SLEEP) -> Service:
+        """Let the service rest for `idle_sleep` seconds at a time while there is no such work, and return it.
 
-        `alone` replaces `rest` in a server that is alone with its own store, because it monitors no other servers.
+        `alone` replaces `idle_sleep` in a server that is alone with its own store, because it monitors no other servers.
         Several kinds of work can wake one service; the last call decides when it rests.
         """
         waker = self._waker
@@ -52,9 +52,9 @@ class Work:
         def idle_rest() -> float:
             if not self._quiet:
                 return 0
-            return alone if waker.alone and waker.store.has_hints else rest
+            return alone if waker.alone and waker.store.has_hints else idle_sleep
 
-        if rest or waker.alone:
+        if idle_sleep or waker.alone:
             service.wakeup = service.wakeup or threading.Event()
             service.idle_rest = idle_rest
             with self._lock:

@@ -70,7 +70,7 @@ class ReadyBatches:
 
     If the store syncs each write to disk, an early mark delays the start of the task.
     """
-    pause_after: Callable[[Sequence[Task]], float] | None = None
+    batch_delay: Callable[[Sequence[Task]], float] | None = None
     """Returns the seconds to rest after all ready tasks were assigned, so that the next batch is larger."""
     start_room: Callable[[], int] | None = None
     """Returns how many more tasks can start soon, if the free slots are not the only limit."""
@@ -233,7 +233,7 @@ class ReadyBatches:
         """Note whether the assignments have emptied the queue, and return the seconds to rest."""
         if is_whole_queue and answers.count(Answer.OK) == len(ready):
             self._empty_until = now + READ_ANYWAY
-            return self.pause_after(ready) if self.pause_after else 0
+            return self.batch_delay(ready) if self.batch_delay else 0
         if Answer.FENCED in answers:
             return LOOK_AGAIN
         return 0

@@ -57,7 +57,7 @@ class Leader:
         store, and returns the `narrow` argument of Placement. For `marks_late` see ReadyBatches.
         """
         self._marks_late = marks_late
-        self.pause_after: Callable[[Sequence[Task]], float] | None = None
+        self.batch_delay: Callable[[Sequence[Task]], float] | None = None
         """Internal. See ReadyBatches."""
         self.start_room: Callable[[], int] | None = None
         """Internal. See ReadyBatches."""
@@ -102,16 +102,16 @@ class Leader:
         if self._placement:
             self._placement.take_back(agent)
 
-    def resting(self, scan: Service, rest: float = 1.0) -> Service:
-        """Let a scan rest while no task is ready or with an agent. `rest` is ignored."""
+    def sleep_when_idle(self, scan: Service, idle_interval: float = 1.0) -> Service:
+        """Let a scan rest while no task is ready or with an agent. `idle_interval` is ignored."""
         return self.activity.wakes(scan)
 
-    def slowed(self, service: Service, rest: float = 4.0) -> Service:
-        """Like `resting`, for a service that also has to check other processes every `rest` seconds.
+    def slow_when_idle(self, service: Service, idle_interval: float = 4.0) -> Service:
+        """Like `sleep_when_idle`, for a service that also has to check other processes every `idle_interval` seconds.
 
-        If `rest` is 0, the service rests only in a server that is the only user of its store.
+        If `idle_interval` is 0, the service rests only in a server that is the only user of its store.
         """
-        return self.activity.wakes(service, rest)
+        return self.activity.wakes(service, idle_interval)
 
     def duties(
         self,
@@ -158,7 +158,7 @@ class Leader:
             activity=self.activity,
         )
         assigner.batches.marks_late = self._marks_late
-        assigner.batches.pause_after = self.pause_after
+        assigner.batches.batch_delay = self.batch_delay
         assigner.batches.start_room = self.start_room
         assigner.batches.on_held_back = self.on_held_back
         parked = ParkedTaskScan(
@@ -168,23 +168,23 @@ class Leader:
         schedules.interrupt = self._schedules_wakeup.interrupt
         assigner.interrupt = self._pending_wakeup.interrupt
         intake = Intake(pushed_tasks(resources, self._intake_client, "leader"), store, term.leader, resources.ids)
-        # The numbers are seconds between two steps while a service has no work. For 0 see `slowed`. `alone` applies
+        # The numbers are seconds between two steps while a service has no work. For 0 see `slow_when_idle`. `alone` applies
         # instead in a server that is the only user of its store.
         return [
-            self.slowed(RedisFailoverScan(self._leases, term), 2),
+            self.slow_when_idle(RedisFailoverScan(self._leases, term), 2),
             self.activity.wakes(live, 4, alone=4),
             self.activity.wakes(lost, alone=8),
-            self.resting(StuckTaskScan(store, dispatches, term, spare=spare, may_blame=may_blame)),
+            self.sleep_when_idle(StuckTaskScan(store, dispatches, term, spare=spare, may_blame=may_blame)),
             self.activity.wakes(overdue, alone=8),
-            self.slowed(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
+            self.slow_when_idle(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
             self._unplaceable.wakes(parked),
             self._unplaceable.wakes(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock)),
-            self.slowed(dependencies, 0),
+            self.slow_when_idle(dependencies, 0),
             self._due.wakes(due, 4, alone=8),
             resources.waker.schedules.wakes(schedules, 0),
             self.activity.wakes(PurgeScan(store, term.leader), 0, alone=16),
-            self.slowed(intake, 0),
-            self.slowed(assigner, 0),
+            self.slow_when_idle(intake, 0),
+            self.slow_when_idle(assigner, 0),
         ]
 
     def _wait_for_needs(self, seconds: float) -> bool:

@@ -14,7 +14,7 @@ MESSAGES = 500
 """The most messages to take at once. Each can name many tasks."""
 LISTEN = 0.3
 """How long one step waits for messages, in seconds, if the wait can't be interrupted."""
-REST = 0.001
+PAUSE_AFTER_RECEIVE = 0.001
 """The pause after a step that received messages, in seconds. It leaves processor time for starting the tasks."""
 BOUND = 20_000
 """The most attempts that may wait at an agent. The leader assigns far fewer, and sends dropped attempts again."""

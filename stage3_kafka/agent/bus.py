@@ -31,7 +31,7 @@ from common.process.logs import task_fields
 from common.process.service import LONG_WAIT, Service, interrupt_of
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
-from stage3_kafka.agent.batching import BOUND, LISTEN, MESSAGES, PIECE, REST, split_output
+from stage3_kafka.agent.batching import BOUND, LISTEN, MESSAGES, PAUSE_AFTER_RECEIVE, PIECE, split_output
 from stage3_kafka.agent.send_check import SendCheck
 
 log = logging.getLogger("dts.listener")
@@ -69,7 +69,7 @@ class OrderListener(Service):
                 self._carry_out(message.body)
         # If this process dies now, the leader sends the orders again.
         self._inbox.ack()
-        return REST
+        return PAUSE_AFTER_RECEIVE
 
     def close(self) -> None:
         self._inbox.close()

@@ -11,7 +11,7 @@ from common.process.service import Service
 
 LISTEN = 0.2
 """How long one step waits for heartbeats, in seconds."""
-REST = 0.3
+POLL_INTERVAL = 0.3
 """The pause after each step, in seconds."""
 FRESH = 5.0
 """How long a heartbeat is valid, in seconds."""
@@ -58,7 +58,7 @@ class HeartbeatReader(Service):
             self._echo_at = self._read_at + ECHO_EVERY
             self._echoes += 1
             self._bus.beat(_build_echo(self._echo_name, self._boot, self._echoes))
-        return REST
+        return POLL_INTERVAL
 
     def close(self) -> None:
         if self._beats:

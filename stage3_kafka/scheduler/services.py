@@ -21,15 +21,15 @@ def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, p
     # Each term needs its own sender name, so that the markers of an earlier term don't count.
     blame = BlameCheck(resources.status_updates, store, pulse, f"{resources.boot}-{term.epoch}", clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
-    heartbeat_rest = 1.0 if resources.settings.kafka else 3.0
+    heartbeat_idle_interval = 1.0 if resources.settings.kafka else 3.0
     silent = SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock, may_blame=blame.may_blame)
     return [
         *leader.duties(term, live, pulse.busy, pulse.may_have, blame.settled, may_blame=blame.may_blame),
         blame,
-        leader.slowed(pulse, heartbeat_rest),
-        leader.slowed(QueueWarmer(orders, agents=live.agents), 2.0),
-        leader.slowed(ReconciliationScan(store, orders, term, pulse, clock, may_blame=blame.may_blame), 0),
-        leader.slowed(CommandSender(store, orders, pulse, clock), 2.0),
-        leader.slowed(silent, 2.0),
+        leader.slow_when_idle(pulse, heartbeat_idle_interval),
+        leader.slow_when_idle(QueueWarmer(orders, agents=live.agents), 2.0),
+        leader.slow_when_idle(ReconciliationScan(store, orders, term, pulse, clock, may_blame=blame.may_blame), 0),
+        leader.slow_when_idle(CommandSender(store, orders, pulse, clock), 2.0),
+        leader.slow_when_idle(silent, 2.0),
         QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
     ]

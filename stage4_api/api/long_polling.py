@@ -81,10 +81,10 @@ def _wait_for_change(context: Context, request: Request, task: TaskDocument, dea
     left = deadline - context.clock.monotonic()
     if left <= 0 or context.stopping.is_set():
         return False
-    with context.resting() as may_wait:
+    with context.hold_waiting_slot() as may_wait:
         if may_wait:
             progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
-            context.follower.wait(task["taskId"], progress, min(left, context.longest_rest))
+            context.follower.wait(task["taskId"], progress, min(left, context.max_poll_interval))
         return may_wait
 
 

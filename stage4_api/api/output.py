@@ -118,8 +118,8 @@ def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, s
                 page = read(task_id, attempt, wanted.offset, 64).read_as(wanted.encoding)
                 if page.next_offset > page.offset:
                     return progress
-            rest = min(_next_rest(rest, hinted=hinted), context.longest_rest)
-            with context.resting() as may_wait:
+            rest = min(_next_rest(rest, hinted=hinted), context.max_poll_interval)
+            with context.hold_waiting_slot() as may_wait:
                 if not may_wait:
                     return progress
                 watch.wait(progress, min(rest, left))
@@ -370,7 +370,7 @@ class _Stream:
         if progress is None:
             self._context.clock.wait(self._context.stopping, self._rest)
         else:
-            watch.wait(progress, min(self._rest, self._context.longest_rest))
+            watch.wait(progress, min(self._rest, self._context.max_poll_interval))
 
 
 def _encode_event(name: str, position: Position, data: Mapping[str, Any]) -> bytes:

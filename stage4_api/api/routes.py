@@ -84,7 +84,7 @@ class Context:
     stopping: threading.Event = field(default_factory=threading.Event)
     project: str = ""
     """Internal. The project that the request has chosen, or the only one in which its caller can submit."""
-    longest_rest: float = field(default=float("inf"), kw_only=True)
+    max_poll_interval: float = field(default=float("inf"), kw_only=True)
     """Internal. A request that waits reads its task again after at most so many seconds."""
     record_wait: Callable[[float], None] = field(default=lambda _: None, kw_only=True)
     """Internal. Is called with the seconds that a request has waited for `working`."""
@@ -173,7 +173,7 @@ class Context:
             self.streams.release()
 
     @contextmanager
-    def resting(self) -> Iterator[bool]:
+    def hold_waiting_slot(self) -> Iterator[bool]:
         """Let other requests be handled while this one waits. Yields False if too many requests wait already."""
         if not self.streams.acquire(blocking=False):
             yield False
@@ -193,9 +193,9 @@ class Context:
         left = deadline - self.clock.monotonic()
         if left <= 0 or self.stopping.is_set():
             return False
-        with self.resting() as may_wait:
+        with self.hold_waiting_slot() as may_wait:
             if may_wait:
-                self.follower.wait_for_end(task_id, min(left, self.longest_rest))
+                self.follower.wait_for_end(task_id, min(left, self.max_poll_interval))
             return may_wait
 
 

@@ -34,7 +34,7 @@ class Poller(Service, Generic[T]):
         self._first = first
         self._wanted = threading.Event()
         # Whether the poller has stopped reading, because nobody has asked for the value since the last read.
-        self._resting = False
+        self._sleeping = False
         self.wakeup: threading.Event = threading.Event()
         self._changed = threading.Condition()
         self._value: T | None = None
@@ -47,12 +47,12 @@ class Poller(Service, Generic[T]):
         self._took = 0.0
 
     def step(self) -> float:
-        # Set this before checking `_wanted`. Then either a caller sees `_resting` and wakes the service, or this step
+        # Set this before checking `_wanted`. Then either a caller sees `_sleeping` and wakes the service, or this step
         # sees the caller's request.
-        self._resting = True
+        self._sleeping = True
         if not self._wanted.is_set():
             return DEMAND_CHECK_INTERVAL
-        self._resting = False
+        self._sleeping = False
         self._wanted.clear()
         begun = self._clock.monotonic()
         self._began_at = begun
@@ -79,10 +79,10 @@ class Poller(Service, Generic[T]):
         """
         # If the value is too old, this is the time at which its read ended, which identifies that read.
         outdated_read = None
-        if self._resting and self._clock.monotonic() - self._ended_at > max_age:
+        if self._sleeping and self._clock.monotonic() - self._ended_at > max_age:
             outdated_read = self._ended_at
         self._wanted.set()
-        if self._resting:
+        if self._sleeping:
             self.wakeup.set()
         with self._changed:
             # Wait until a read has ended (`_why` is None before that), and it is not the outdated one.

@@ -225,13 +225,13 @@ class ControlGroups:
                 self._free[slot.kind].append(slot)
             return empty and self._subreaper and not self._unclaimed
 
-    def rest(self) -> bool:
+    def mark_idle(self) -> bool:
         """Count the end of an attempt whose slot stays in use. Returns whether all processes have a known attempt."""
         with self._lock:
             self._count_end()
             return self._subreaper and not self._unclaimed
 
-    def resume(self) -> None:
+    def mark_busy(self) -> None:
         """Count another attempt in such a slot."""
         with self._lock:
             self._at_work += 1
@@ -371,11 +371,11 @@ class ControlGroup:
     def alone(self) -> bool:
         return self._inside and self._slot.has_only(self._main) and not self._escapes.survivors()
 
-    def rest(self) -> bool:
-        return self._groups.rest()
+    def mark_idle(self) -> bool:
+        return self._groups.mark_idle()
 
-    def resume(self) -> None:
-        self._groups.resume()
+    def mark_busy(self) -> None:
+        self._groups.mark_busy()
         self._escapes.begin()
         if self._met:
             self._met = self._slot.met()

@@ -110,15 +110,15 @@ class Enclosure(Protocol):
         """Return whether the main process, which has no children, is the only one."""
         ...
 
-    def rest(self) -> bool:
+    def mark_idle(self) -> bool:
         """End the attempt, but keep the main process for another one (`reuse`). Call it only if it is `alone`.
 
-        Returns whether it is certain that no other process is left. Call `resume` before any other method.
+        Returns whether it is certain that no other process is left. Call `mark_busy` before any other method.
         """
         ...
 
-    def resume(self) -> None:
-        """Undo `rest`."""
+    def mark_busy(self) -> None:
+        """Undo `mark_idle`."""
         ...
 
     def release(self, code: int | None = None) -> bool:

@@ -171,12 +171,12 @@ class ProcessTree:
         with self._trees.lock:
             return self._members().keys() <= {self.main} and not self._trees.strays()
 
-    def rest(self) -> bool:
+    def mark_idle(self) -> bool:
         with self._trees.lock:
             self._trees.at_work.discard(self)
         return self._trees.reaper is not None
 
-    def resume(self) -> None:
+    def mark_busy(self) -> None:
         with self._trees.lock:
             self._trees.at_work.add(self)
 

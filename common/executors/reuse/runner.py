@@ -74,7 +74,7 @@ class WorkerRunner:
     def _run(self, call: _Call) -> Result:
         while not call.cancelled.is_set():
             if worker := self._pool.take(call.key):
-                worker.process.enclosure.resume()
+                worker.process.enclosure.mark_busy()
             elif isinstance(started := self._start(call), Result):
                 return started
             else:
@@ -85,7 +85,7 @@ class WorkerRunner:
 
     def _start(self, call: _Call) -> StartedWorker | Result:
         if surplus := self._pool.add():
-            surplus.process.enclosure.resume()
+            surplus.process.enclosure.mark_busy()
             self._retire(surplus, call, "another worker needs its slot")
         started = _not_started(call) if call.cancelled.is_set() else self._starter.start(call.task)
         if isinstance(started, Result):
@@ -155,10 +155,10 @@ class WorkerRunner:
         # Only a failure has an exit code. Its limits must be read before another call gets the worker.
         failed = exit_result(1, enclosure.overrun()) if "code" in outcome or not outcome else None
         why = self._why_not_kept(worker, call, answer, has_progress=self._close_progress(worker))
-        proof = _proof(enclosure.means, certain=enclosure.rest())
+        proof = _proof(enclosure.means, certain=enclosure.mark_idle())
         worker.places.return_files()
         if why or not self._pool.give_back(call.key, worker):
-            enclosure.resume()
+            enclosure.mark_busy()
             self._retire(worker, call, why or "the agent keeps no more idle workers")
         if failed:
             return explained(replace(failed, proof=proof), outcome)
@@ -195,7 +195,7 @@ class WorkerRunner:
         for worker in workers:
             worker.process.dismiss()
         for worker in workers:
-            worker.process.enclosure.resume()
+            worker.process.enclosure.mark_busy()
             self._end(worker, NEVER, _NO_OUTPUT, time.monotonic() - began, timeout=self._context.grace, grace=0.0)
 
     def _end(

@@ -49,7 +49,7 @@ class Orders(Service):
         self._cancel: list[tuple[str, int]] = []
         self.draining = False
         self.wakeup: threading.Event = threading.Event()
-        self._idle_rest = IDLE_REST if forward(stop, self.wakeup) else REST
+        self._idle_interval = IDLE_REST if forward(stop, self.wakeup) else REST
         self.hang_up: Callable[[], None] = lambda: None
         self.on_stop: Callable[[], None] = lambda: None
         """Called at each step after `stop` was set."""
@@ -81,7 +81,7 @@ class Orders(Service):
         if self.draining or self._stop.is_set():
             self.return_waiting()
             return REST
-        return REST if self._cancel else next_tick(self._idle_rest)
+        return REST if self._cancel else next_tick(self._idle_interval)
 
     def return_waiting(self) -> None:
         """Return the attempts that have not started."""
@@ -142,8 +142,8 @@ class OrderPoller(Service):
         self._version = state.version
         if state.version == version:
             return self._unchanged(self._clock.monotonic() - began, wait)
-        rest = BACKLOG_REST if len(self.waiting) > FEW else BUSY_REST
-        return rest if state.assigned else 0
+        interval = BACKLOG_REST if len(self.waiting) > FEW else BUSY_REST
+        return interval if state.assigned else 0
 
     def _shorten_wait(self, error: Unavailable, waited: float) -> None:
         # If dts itself has answered, no proxy has cut the poll.

@@ -206,7 +206,7 @@ class Applying:
         end = context.clock.time() + WAIT_SECONDS
         while not self._service.lock_apply(self._id, fields):
             other = self._refuse_rival()
-            with context.resting() as may_wait:
+            with context.hold_waiting_slot() as may_wait:
                 if other and (not may_wait or context.clock.time() > end or context.stopping.is_set()):
                     detail = f"{other['by']} is still applying {other['source']}; nothing was changed. {_AGAIN} later"
                     raise Problem(APPLY_CONFLICT, detail, done=0)

@@ -64,7 +64,9 @@ class Rules(RunnerRules):
             if project not in ("", token.grants[0].project):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
             of_attempt = AttemptService(context.service, Proof(token.task_id, token.digest))
-            return replace(context, service=of_attempt, longest_rest=RENEW_EVERY, inherited=(When.FILES, When.CHILD))
+            return replace(
+                context, service=of_attempt, max_poll_interval=RENEW_EVERY, inherited=(When.FILES, When.CHILD)
+            )
         name = token.name if token else ""
         service = ConfinedService(context.service, rights, project, name)
         placing = self._placing_for(rights, project)

@@ -11,7 +11,7 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.process.service import Service
-from common.startup.waker import LONGEST_REST, MARGIN, Waker
+from common.startup.waker import MARGIN, MAX_IDLE_SLEEP, Waker
 from common.store.keys import Keys
 from common.transports.redis.client import connect
 from common.transports.redis.key_watch import AFTER_LOSS, KeyWatch
@@ -37,7 +37,7 @@ class Scan(Service):
     def rests_after(self, seconds: float) -> bool:
         self.clock.now += seconds
         self.waker.step()
-        return bool(self.idle_rest and self.idle_rest() == LONGEST_REST)
+        return bool(self.idle_rest and self.idle_rest() == MAX_IDLE_SLEEP)
 
     def was_woken(self) -> bool:
         return bool(self.wakeup and self.wakeup.is_set())

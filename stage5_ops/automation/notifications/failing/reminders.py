@@ -14,7 +14,7 @@ from common.features.stage5.teams.names import Names
 from common.features.upgrades.store import only_checking
 from common.features.upgrades.versions import REMINDERS
 from common.process.service import Service, next_tick
-from common.startup.waker import LONGEST_REST
+from common.startup.waker import MAX_IDLE_SLEEP
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json, json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
@@ -55,7 +55,7 @@ class ReminderTimer(Service):
         if abs(now - self._checked_at) >= CHECK_EVERY and self._all_are_upgraded():
             self._checked_at = now
             self.check()
-        return next_tick(LONGEST_REST)
+        return next_tick(MAX_IDLE_SLEEP)
 
     def _all_are_upgraded(self) -> bool:
         """An older task-manager would send a reminder to a chat as a test."""

@@ -123,7 +123,7 @@ def test_a_request_that_waits_leaves_its_worker_to_its_team(office: Nesting) -> 
     access, shared = office.api.app.access, replace(office.api.app.context, working=BoundedSemaphore(2))
     first, second = (access.context_for(access.proved(office.secrets["shop"]), shared) for _ in range(2))
     with first.working:
-        with first.resting():
+        with first.hold_waiting_slot():
             assert second.working.acquire(blocking=False)
             second.working.release()
         assert not second.working.acquire(blocking=False)

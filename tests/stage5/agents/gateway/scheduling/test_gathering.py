@@ -14,7 +14,7 @@ def leader(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> LeaderHarness:
     # The age of tasks is measured with the store's real clock.
     monkeypatch.setattr("stage5_ops.agents.gateway.scheduling.gathering.RECENT", 60)
     leader = LeaderHarness(redis, Keys())
-    leader.assigner.batches.pause_after = Gathering(leader.store, leader.clock).pause_after
+    leader.assigner.batches.batch_delay = Gathering(leader.store, leader.clock).pause_after
     leader.agent("agent-1", slots=100)
     leader.look()
     return leader
