@@ -1,6 +1,7 @@
 """Keyword arguments that have another name."""
 
 RENAMED_ARGUMENTS = {
+    "common.registries.watching": {"PollingWatch.__init__": {"look_every": "poll_interval"}},
     "common.store.wakeup": {"WakeupSignal.__init__": {"bell": "key"}},
     "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},
     "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup"}},

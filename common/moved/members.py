@@ -21,10 +21,16 @@ RENAMED_MEMBERS = {
     },
     "common.executors.containment.enclosure": {"Enclosure": {"rest": "mark_idle", "resume": "mark_busy"}},
     "common.executors.containment.process_trees": {"ProcessTree": {"rest": "mark_idle", "resume": "mark_busy"}},
+    "common.registries.memory": {"_View": {"look": "read_members"}},
+    "common.registries.polling": {"PollingRegistry": {"look_every": "poll_interval"}},
+    "common.registries.redis_lease": {"_View": {"look": "read_members"}},
+    "common.registries.watching": {"GroupView": {"look": "read_members"}},
+    "common.registries.zookeeper.registry": {"_View": {"look": "read_members"}},
     "common.store.keys": {
         "Keys": {"bell": "pending_wakeup", "needs_bell": "needs_wakeup", "schedules_bell": "schedules_wakeup"}
     },
     "stage2_zk.scheduler.leader": {"Leader": {"resting": "sleep_when_idle", "slowed": "slow_when_idle"}},
+    "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh"}},
     "stage4_api.api.routes": {"Context": {"resting": "hold_waiting_slot"}},
 }
 """The module -> the class -> the old name of a member -> its new name."""

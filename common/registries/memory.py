@@ -122,7 +122,7 @@ class _View:
             with broker.lock:
                 broker.hints.append(hint)
 
-    def look(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, Info]:
         with self._asked() as now:
             members = self._broker.groups.get(self._group, {})
             return {name: decode(member.text) for name, member in members.items() if member.until > now}

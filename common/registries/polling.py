@@ -21,7 +21,7 @@ from common.registries.watching import POLL_INTERVAL, GroupView, PollingWatch
 class PollingRegistry(ABC):
     """A Registry that polls a server. Members that are silent for `session` seconds are considered gone."""
 
-    stand_every, look_every = CAMPAIGN_EVERY, POLL_INTERVAL
+    stand_every, poll_interval = CAMPAIGN_EVERY, POLL_INTERVAL
     """Seconds between two checks while another candidate leads, and between two polls of a watch."""
     slower = 1.0
     """How many times less often a registration is checked if its owner needs no proof."""
@@ -41,12 +41,12 @@ class PollingRegistry(ABC):
     def members(self, group: str) -> Mapping[str, Info]:
         view = self._view(group, None)
         try:
-            return view.look()
+            return view.read_members()
         finally:
             view.close()
 
     def watch(self, group: str, changed: Callable[[Mapping[str, Info]], None]) -> Closing:
-        watching = PollingWatch(group, changed, self._clock, self.look_every)
+        watching = PollingWatch(group, changed, self._clock, self.poll_interval)
         self._track(watching)
         watching.begin(self._view(group, watching.loop.wake))
         return watching

@@ -102,7 +102,7 @@ class _View:
         self._decoded: dict[str, Info] = {}
         """Cached by text, because the info of most members does not change."""
 
-    def look(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, Info]:
         flat = [str(part) for part in self._scripts.call("members", "", self._keys, [])]
         texts = dict(zip(flat[::2], flat[1::2], strict=True))
         self._decoded = {text: self._decoded.get(text) or decode(text) for text in texts.values()}

@@ -14,7 +14,7 @@ POLL_INTERVAL = 1.0
 class GroupView(Protocol):
     """The members of a group on a server. Called by one thread."""
 
-    def look(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, Info]:
         """Return the current members. Raises Unavailable."""
         ...
 
@@ -29,9 +29,9 @@ class PollingWatch:
         group: str,
         changed: Callable[[Mapping[str, Info]], None],
         clock: Clock,
-        look_every: float = POLL_INTERVAL,
+        poll_interval: float = POLL_INTERVAL,
     ) -> None:
-        self._changed, self._look_every = changed, look_every
+        self._changed, self._poll_interval = changed, poll_interval
         self._last: Mapping[str, Info] | None = None
         self.loop = PeriodicThread(f"watch of {group}", self._step, self._finish, clock)
 
@@ -45,11 +45,11 @@ class PollingWatch:
         self.loop.join()
 
     def _step(self) -> float:
-        seen = self._view.look()
+        seen = self._view.read_members()
         if seen != self._last and not self.loop.ending:
             self._last = seen
             self._changed(seen)
-        return self._look_every
+        return self._poll_interval
 
     def _finish(self) -> None:
         self._view.close()

@@ -160,7 +160,7 @@ class ReadyBatches:
 
     def _offer(self, assign: Assign) -> float:
         """Assign ready tasks if that is worth a read of the queue. Returns the seconds to rest afterwards."""
-        self._placement.look()
+        self._placement.refresh()
         now = self._clock.monotonic()
         room = self._placement.room
         self._mark_due(now)

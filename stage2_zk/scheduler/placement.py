@@ -103,9 +103,9 @@ class Placement:
         """
         self._slots_only[agent] = self._clock.monotonic() + SLOTS_ONLY
 
-    def look(self) -> None:
+    def refresh(self) -> None:
         """Update the pool: the live agents, which of them are drained, and how many tasks they have."""
-        self.look_at_agents()
+        self.refresh_agents()
         now = self._clock.monotonic()
         counted = self.slots.to_count(list(self._pool))
         counts = self._store.held([agent.agent for agent in counted])
@@ -113,8 +113,8 @@ class Placement:
             window = self._update_window(agent, held, now)
             self._pool.note(agent.agent, held, window, self._busy(agent))
 
-    def look_at_agents(self) -> bool:
-        """Like `look`, without counting tasks. Returns whether the agents have changed."""
+    def refresh_agents(self) -> bool:
+        """Like `refresh`, without counting tasks. Returns whether the agents have changed."""
         live = self._agents()
         # The list stays the same object until an agent changes.
         if live is not self._live:

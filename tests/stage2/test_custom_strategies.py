@@ -52,7 +52,7 @@ def careless() -> Iterator[Careless]:
 def placement(careless: Careless) -> Placement:
     agents, store = [Candidate("agent-1", "b", 20)], TaskStore(FakeRedisServer().client(), Keys())
     placement = Placement(store, lambda: agents, {"mine": careless}, "mine", SystemClock())
-    placement.look()
+    placement.refresh()
     return placement
 
 
@@ -91,5 +91,5 @@ def test_many_choices_that_hang_delay_the_leader_only_three_times(
 
 def test_a_ranking_that_raises_between_two_choices_does_not_stop_the_leader(placement: Placement) -> None:
     assert placement.choose([task("least")])[0]
-    placement.look()
+    placement.refresh()
     assert placement.choose([task("after")])[0]

@@ -158,12 +158,12 @@ def test_tasks_that_are_taken_back_from_an_agent_do_not_look_as_if_it_had_ended_
     harness.look()
     waiting = harness.submit(20)
     harness.store.assign([Assignment(task_id, "agent-1", "b") for task_id in waiting], "scheduler-1", EPOCH)
-    choices.look()
+    choices.refresh()
     choices.take_back("agent-1")
     harness.store.requeue([harness.task(task_id) for task_id in waiting], "MOVED", "scheduler-1", EPOCH)
     for _ in range(3):
         harness.clock.ahead += 0.6
-        choices.look()
+        choices.refresh()
         assert choices.room == 2, "its slots, and nothing ahead"
 
 

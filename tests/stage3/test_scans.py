@@ -272,7 +272,7 @@ def test_among_equally_filled_agents_a_busy_machine_comes_last(harness: BusLeade
     choices = Placement(
         harness.store, harness.live.agents, {"this": LeastLoad()}, "this", harness.clock, busy=harness.pulse.busy
     )
-    choices.look()
+    choices.refresh()
     tasks = harness.submit(6)
     given, _ = choices.choose([harness.task(task_id) for task_id in tasks])
     assert [one.agent for one in given] == ["agent-1", "agent-3", "agent-2", "agent-1", "agent-3", "agent-2"]

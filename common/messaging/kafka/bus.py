@@ -56,7 +56,7 @@ class KafkaBus:
         self._logs = Topic(f"{self._prefix}{LOGS}", PARTITIONS, DAY, keep_bytes=PARTITION_BYTES)
         self._beats = Topic(f"{self._prefix}{HEARTBEATS}", 1, HOUR)
         self.logs_group = f"{self._prefix}{MANAGERS}-logs"
-        self._letters, self._looking = DeadLetterReader(link, bodies=False), threading.Lock()
+        self._letters, self._dead_letter_lock = DeadLetterReader(link, bodies=False), threading.Lock()
 
     def orders(self) -> Orders:
         return KafkaOrders(self._link, self._inbox)
@@ -112,7 +112,7 @@ class KafkaBus:
         topics = [f"{self._prefix}{name}" for name in (DISPATCH, STATUS, LOGS, HEARTBEATS)]
         group = f"{self._prefix}{MANAGERS}"
         seen = traffic(self._link, topics, {self._status.name: group, self._logs.name: self.logs_group})
-        with self._looking:
+        with self._dead_letter_lock:
             left = self._letters.unsettled(
                 [topic.name for topic in seen if topic.name.endswith(DEAD) and topic.waiting]
             )
@@ -140,7 +140,7 @@ class KafkaBus:
             return read_replicas(admin, ours, self._status.name)
 
     def close(self) -> None:
-        with self._looking:
+        with self._dead_letter_lock:
             self._letters.close()
         for queue in self._given:
             queue.close()

@@ -91,8 +91,8 @@ class RedisListQueue(Generic[T]):
             with self._naming_wrong_type_keys():
                 if self._in_doubt:
                     self._read_held()
-                look = not self._quiet or timeout <= 0 or self._again
-                taken = self._next(limit) if look else []
+                should_read_first = not self._quiet or timeout <= 0 or self._again
+                taken = self._next(limit) if should_read_first else []
                 if not taken and self._wait(timeout):
                     taken = self._next(limit)
                 self._quiet = not taken

@@ -35,7 +35,7 @@ class ZooKeeperRegistry(PollingRegistry):
     """The registry at `hosts`, like "host:port,host:port/chroot". Connects in the background. Raises BadSetting."""
 
     # ZooKeeper reports changes at once, and after a reconnect everything is read again.
-    stand_every, look_every = 1.0, 5.0
+    stand_every, poll_interval = 1.0, 5.0
     # The session keeps a node alive, and a watch reports its changes.
     slower = 16.0
 
@@ -145,7 +145,7 @@ class _View:
         """Paths of nodes that may have changed; None means all. kazoo's thread appends to it."""
         self._read_at = 0.0
 
-    def look(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, Info]:
         # A watch may begin before the first connection.
         self._link.session()
         names = self._link.children(self._path, self._woken)

@@ -40,7 +40,7 @@ for _, id in ipairs(due) do
     if task.status == 'PENDING' and task.waitsFor then
       judge(id)
     elseif task.status == 'PENDING' and task.limitedBy then
-      Limits.look_for_place(task.key, id, task.limitedBy)
+      Limits.park_or_wake(task.key, id, task.limitedBy)
     else
       redis.call('ZREM', delayed, id)
       Queue.ready(pending, wakeup, id, task.priority)

@@ -137,7 +137,7 @@ class KafkaConnections:
         """Load the metadata of these topics at once, so that their first messages are faster. Raises Unavailable."""
         with kafka_errors():
             producer = self._sending()
-            threads = [threading.Thread(target=producer.look_up, args=(topic,), daemon=True) for topic in topics]
+            threads = [threading.Thread(target=producer.load_metadata, args=(topic,), daemon=True) for topic in topics]
             for thread in threads:
                 thread.start()
             for thread in threads:

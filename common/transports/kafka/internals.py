@@ -172,7 +172,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
         self._metadata.request_update()
         return False
 
-    def look_up(self, topic: str) -> None:
+    def load_metadata(self, topic: str) -> None:
         """Load the metadata of a topic. If that fails, the first message tries again."""
         with suppress(KafkaError, RuntimeError):
             self.partitions_for(topic)

@@ -65,7 +65,7 @@ class LostAgentScan(Service):
         self._agents = agents
         self._clock = clock or SystemClock()
         self._holders: Sequence[str] = ()
-        self._look_for_holders_at = 0.0
+        self._next_search_at = 0.0
         self._live: Sequence[Candidate] = ()
         self._read_known_at = 0.0
         self._doubtful: list[str] = []
@@ -135,9 +135,9 @@ class LostAgentScan(Service):
     def _list_known_agents(self) -> list[str]:
         """Return all agents that may have tasks, even if somebody removed them from the list of known agents."""
         now = self._clock.monotonic()
-        if now >= self._look_for_holders_at:
+        if now >= self._next_search_at:
             self._holders = self._store.holders()
-            self._look_for_holders_at = now + HOLDERS_EVERY
+            self._next_search_at = now + HOLDERS_EVERY
         return sorted({*self._store.agents(), *self._holders})
 
     def _gone(self, suspects: Sequence[Task]) -> list[Task]:

@@ -57,7 +57,7 @@ class ParkedTaskScan(Service):
         """How many rounds over all lines to finish without the usual pauses."""
 
     def step(self) -> float:
-        if self._placement.look_at_agents():
+        if self._placement.refresh_agents():
             # A round that has begun has judged its first lines by the earlier agents.
             self._urgent_rounds = 2 if self._cursor else 1
         if self._urgent_rounds or self._clock.monotonic() >= self._check_at:

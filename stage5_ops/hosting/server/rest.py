@@ -21,7 +21,7 @@ def with_long_sessions(settings: Settings, client: Callable[..., Redis], member:
     resources = Resources(settings, client, member)
     if isinstance(registry := resources.registry, PollingRegistry):
         # Polls only find expired members. A channel reports all other changes.
-        registry.look_every = SESSION / 4
+        registry.poll_interval = SESSION / 4
     return resources
 
 

@@ -111,7 +111,7 @@ local function check_lines(count)
 end
 
 -- Parks a task that waits among the delayed tasks for a slot, or makes it ready. Older releases and repairs put it there.
-local function look_for_place(task, id, key)
+local function park_or_wake(task, id, key)
   local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
   local its_turn = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.reserve.turn(id, Time.now)
   if redis.call('SCARD', limit) >= most then
@@ -123,6 +123,6 @@ local function look_for_place(task, id, key)
 end
 
 return {
-  take_places = take_places, next_in_limit = next_in_limit, check_lines = check_lines, look_for_place = look_for_place,
+  take_places = take_places, next_in_limit = next_in_limit, check_lines = check_lines, park_or_wake = park_or_wake,
   wake = wake,
 }

@@ -142,7 +142,7 @@ def test_the_scheduler_chooses_only_agents_that_may_have_the_secret_and_says_why
         placement = Placement(
             store, lambda: agents, strategies, "least-load", SystemClock(), narrow=SecretLabels(store)
         )
-        placement.look()
+        placement.refresh()
         return placement.choose(store.ready())
 
     assert [one.agent for one in choose(web, db)[0]] == ["z"]

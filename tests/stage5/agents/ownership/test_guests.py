@@ -125,7 +125,7 @@ def test_a_rollout_fails_on_a_machine_that_was_given_away_and_lent_back(teams: T
     teams.machines.change("own", "offer", "shop", "test")
     teams.machines.change("own", "accept", "shop", "test")
     task_id = ready(teams)
-    teams._placement.look()
+    teams._placement.refresh()
     teams.store.defer(teams._placement.choose(teams.store.ready(1))[1], "test", 1)
     scan = PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), patience=1e-6)
     for _ in range(2):

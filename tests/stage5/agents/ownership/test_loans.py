@@ -117,7 +117,7 @@ def test_guests_together_get_neither_the_last_of_several_slots_nor_tasks_in_adva
     teams.machine("build1", "billing", "shop", "web", slots=slots)
     for number, project in enumerate(["shop", "web"] * 3):
         teams.submit(f"guest{number}", project)
-    teams._placement.look()
+    teams._placement.refresh()
     chosen, _ = teams._placement.choose(teams.store.ready(100))
     assert [choice.limit for choice in chosen] == [for_guests] * for_guests
     teams.store.assign(chosen, "test", 1)

@@ -35,7 +35,7 @@ def test_a_task_overtakes_its_own_backlog_and_foreign_backlogs_are_not_read(
         return ready_ids(owner)
 
     monkeypatch.setattr(teams.store, "ready_ids", noted)
-    teams._placement.look()
+    teams._placement.refresh()
     found = Overtaking(teams.store, teams._placement, SystemClock()).next_tasks(teams.store.ready(3))
     assert [task.task_id for task in found] == ["last"]
     assert read == [*(f"{project}-{number}" for number in range(5)), "last"]

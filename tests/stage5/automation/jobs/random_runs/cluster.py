@@ -58,7 +58,7 @@ class Cluster(Flows):
         machines = {task.task_id: machine for task in ready if (machine := self._machine_for(task))}
         if unplaceable := [task for task in ready if task.task_id not in machines]:
             placement = Placement(self.store, self._agents, {"first": lambda _, fit: fit[0]}, "first", self.clock)
-            placement.look()
+            placement.refresh()
             self._parked.update(self.store.park(placement.choose(unplaceable)[1], "leader", 1)[1])
         return machines
 
