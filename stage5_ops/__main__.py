@@ -147,7 +147,7 @@ def compose_scheduler(
     export_joined_load(metrics, joined.loads)
     leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
     leader.batch_delay = Gathering(leader.store, resources.clock).pause_after
-    leader.start_room = joined.start_limit.room
+    leader.start_capacity = joined.start_limit.free_capacity
     leader.server_delay = joined.server_delay
     rate_lines = resources.waker.work(resources.keys.rate_lines)
 

@@ -29,8 +29,9 @@ RENAMED_MEMBERS = {
     "common.store.keys": {
         "Keys": {"bell": "pending_wakeup", "needs_bell": "needs_wakeup", "schedules_bell": "schedules_wakeup"}
     },
+    "stage1_mvp.agent.running_tasks": {"RunningTasks": {"wait_for_room": "wait_for_free_slots"}},
     "stage2_zk.scheduler.leader": {"Leader": {"resting": "sleep_when_idle", "slowed": "slow_when_idle"}},
-    "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh"}},
+    "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh", "room": "capacity"}},
     "stage4_api.api.routes": {"Context": {"resting": "hold_waiting_slot"}},
 }
 """The module -> the class -> the old name of a member -> its new name."""

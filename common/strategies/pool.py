@@ -198,7 +198,7 @@ class CandidateView:
 
     def get(self, agent: str) -> Candidate | None:
         one = self._by_id.get(agent)
-        return one if one and room_for(one, self._project) > 0 else None
+        return one if one and free_capacity(one, self._project) > 0 else None
 
     def least(self, by: Callable[[Candidate], Any]) -> Candidate:
         rule = self._rules.get(by)
@@ -212,7 +212,7 @@ class CandidateView:
         """Replace all members. They must be sorted by id."""
         self._fitting = tuple(candidate for candidate in members.values() if fits(candidate, self._requirements))
         self._by_id = {candidate.agent: candidate for candidate in self._fitting}
-        self._open = [candidate for candidate in self._fitting if room_for(candidate, self._project) > 0]
+        self._open = [candidate for candidate in self._fitting if free_capacity(candidate, self._project) > 0]
         self._rules.clear()
         own = {candidate.agent: candidate for candidate in self._fitting if candidate.ownership.owner == self._project}
         self.own: CandidateView | None = CandidateView(self._requirements, own) if own != self._by_id else None
@@ -226,7 +226,7 @@ class CandidateView:
             self.own.changed(candidate)
         index = bisect_left(self._open, candidate.agent, key=_id)
         known = index < len(self._open) and self._open[index] is candidate
-        if room_for(candidate, self._project) > 0:
+        if free_capacity(candidate, self._project) > 0:
             if not known:
                 self._open.insert(index, candidate)
             self._rank(candidate)
@@ -243,7 +243,7 @@ class CandidateView:
             self._rules.clear()
 
 
-def room_for(candidate: Candidate, project: str) -> int:
+def free_capacity(candidate: Candidate, project: str) -> int:
     """Return how many more tasks of a project the agent may get now. Guests get none in advance. Internal."""
     if project == candidate.ownership.owner or candidate.shut:
         return candidate.room

@@ -60,7 +60,7 @@ class TaskRunner(Service):
         runs.wait_begun = self._threads.wait_taken
 
     def step(self) -> float:
-        free_slots = self._runs.wait_for_room(self._settings.slots, TAKE_WITHIN)
+        free_slots = self._runs.wait_for_free_slots(self._settings.slots, TAKE_WITHIN)
         if self._signals.stop.is_set():
             # Idle until `close` is called, which happens after the services that were started later have closed.
             return TAKE_WITHIN

@@ -26,7 +26,7 @@ have to wake them each time.
 GATHER_WITHIN = 0.001
 """How long a busy agent waits for more free slots before it takes tasks, in seconds."""
 TOGETHER_WITHIN = 0.005
-"""The longest extra wait of `wait_for_room` after `expect_short`, in seconds. A request to a server takes about as
+"""The longest extra wait of `wait_for_free_slots` after `expect_short`, in seconds. A request to a server takes about as
 long.
 """
 
@@ -113,7 +113,7 @@ class RunningTasks:
         """Called when an attempt has ended. Returns the result to report."""
         self._lock = threading.Lock()
         # One condition for each event, so that an event wakes only the threads that wait for it.
-        self._room = threading.Condition(self._lock)
+        self._slots_freed = threading.Condition(self._lock)
         self._idle = threading.Condition(self._lock)
         self._some_held = threading.Condition(self._lock)
         self._held: dict[Attempt, RunningTask] = {}
@@ -123,7 +123,7 @@ class RunningTasks:
         self._free_soon = 0
         """How many slots `expect_short` expects to be free again soon."""
         self._wanted_slots = 0
-        """How many free slots the thread in `wait_for_room` waits for; 0 if no thread waits."""
+        """How many free slots the thread in `wait_for_free_slots` waits for; 0 if no thread waits."""
         self._end_reason: Reason | None = None
         self._reporting_stopped = False
         self._added_at = 0.0
@@ -158,7 +158,7 @@ class RunningTasks:
             run.result = result
             self._executing -= 1
             self._ended.append((run, result))
-            self._notify_room()
+            self._notify_if_enough_free_slots()
             if self._executing == 0:
                 self._idle.notify_all()
         run.cancelled.close()
@@ -169,7 +169,7 @@ class RunningTasks:
         with self._lock:
             for run in runs:
                 self._held.pop(Attempt.of(run.task), None)
-            self._notify_room()
+            self._notify_if_enough_free_slots()
 
     def held(self) -> list[RunningTask]:
         """Return all attempts that run, or whose result is not stored yet."""
@@ -227,7 +227,7 @@ class RunningTasks:
         with self._lock:
             self._reporting_stopped = True
 
-    def wait_for_room(self, slots: int, seconds: float) -> int:
+    def wait_for_free_slots(self, slots: int, seconds: float) -> int:
         """Return how many more tasks may start. Waits up to `seconds` for the first free slot.
 
         While results can't be stored, the agent holds at most 2 × `slots` attempts. After `end_all`, this returns 0.
@@ -250,7 +250,7 @@ class RunningTasks:
     def expect_short(self) -> None:
         """Internal. Announce that the attempts that are added next will probably be short.
 
-        The next `wait_for_room` then waits up to TOGETHER_WITHIN seconds for those attempts to end.
+        The next `wait_for_free_slots` then waits up to TOGETHER_WITHIN seconds for those attempts to end.
         """
         with self._lock:
             self._free_soon = self._free_slots()
@@ -282,14 +282,14 @@ class RunningTasks:
             return 0
         unused_slots = self._slots - self._executing
         # Results pile up while the store is unavailable. This limit then stops the agent from taking more tasks.
-        room_for_results = 2 * self._slots - len(self._held)
-        return max(0, min(unused_slots, room_for_results))
+        in_flight_capacity = 2 * self._slots - len(self._held)
+        return max(0, min(unused_slots, in_flight_capacity))
 
     def _wait_until_free(self, wanted: int, seconds: float) -> None:
         self._wanted_slots = wanted
-        self._room.wait_for(lambda: self._free_slots() >= wanted, seconds)
+        self._slots_freed.wait_for(lambda: self._free_slots() >= wanted, seconds)
         self._wanted_slots = 0
 
-    def _notify_room(self) -> None:
+    def _notify_if_enough_free_slots(self) -> None:
         if self._wanted_slots and self._free_slots() >= self._wanted_slots:
-            self._room.notify()
+            self._slots_freed.notify()

@@ -72,7 +72,7 @@ class ReadyBatches:
     """
     batch_delay: Callable[[Sequence[Task]], float] | None = None
     """Returns the seconds to rest after all ready tasks were assigned, so that the next batch is larger."""
-    start_room: Callable[[], int] | None = None
+    start_capacity: Callable[[], int] | None = None
     """Returns how many more tasks can start soon, if the free slots are not the only limit."""
     on_held_back: Callable[[], None] | None = None
     """Called when the store may have parked tasks instead of assigning them."""
@@ -162,28 +162,28 @@ class ReadyBatches:
         """Assign ready tasks if that is worth a read of the queue. Returns the seconds to rest afterwards."""
         self._placement.refresh()
         now = self._clock.monotonic()
-        room = self._placement.room
+        capacity = self._placement.capacity
         self._mark_due(now)
         # If tasks were just parked, more of their kind may follow, and parking them needs no free slot.
-        has_work = room or self._parked
+        has_work = capacity or self._parked
         if not has_work and now < self._next_read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             self._lacks_slots = True
             return LOOK_AGAIN
         self._next_read_at = now + READ_EVERY
-        allowed = self.start_room() if self.start_room else LIMIT
+        allowed = self.start_capacity() if self.start_capacity else LIMIT
         # Too few tasks can start soon. Wait until a larger batch can.
         if allowed < FEW:
             return 2 * LOOK_AGAIN
-        return self._offer_ready(assign, room, allowed, now)
+        return self._offer_ready(assign, capacity, allowed, now)
 
-    def _offer_ready(self, assign: Assign, room: int, allowed: int, now: float) -> float:
+    def _offer_ready(self, assign: Assign, capacity: int, allowed: int, now: float) -> float:
         """Read ready tasks and assign them. Returns the seconds to rest afterwards.
 
-        `room` is how many tasks the agents can take, and `allowed` is the most that this step may assign.
+        `capacity` is how many tasks the agents can take, and `allowed` is the most that this step may assign.
         """
         # Read no more than can be assigned: with short tasks, reading is most of the work.
-        limit = min(allowed, max(room, FEW, 2 * self._parked))
+        limit = min(allowed, max(capacity, FEW, 2 * self._parked))
         self._parked = 0
         self.parking.wake(limit)
         ready = self._store.ready(limit)
@@ -197,7 +197,7 @@ class ReadyBatches:
         answers = assign(self._prepare_front(ready, is_whole_queue=is_whole_queue))
         # The front of the queue blocks later tasks if some of it still waits although an agent has room.
         front_still_waits = len(answers) + self._parked < len(ready)
-        is_blocked = front_still_waits and not is_whole_queue and self._placement.room > 0
+        is_blocked = front_still_waits and not is_whole_queue and self._placement.capacity > 0
         if is_blocked:
             answers = [*answers, *self._assign_later_tasks(assign, ready, allowed - len(answers))]
         # The store also answers STALE_STATE if it parks a task for a limit or a rate.

@@ -128,7 +128,7 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
         refusal = _why_no_guest(one, task)
         if refusal:
             return refusal
-    return _why_unsupported(one, task) or _why_no_room(one, task.project)
+    return _why_unsupported(one, task) or _why_no_capacity(one, task.project)
 
 
 def _why_unsupported(agent: Candidate, task: Task) -> tuple[str, str] | None:
@@ -192,7 +192,7 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
     return phrase("agents.old", "are too old for {}", names), phrase("agent.old", "too old for {}; upgrade it", names)
 
 
-def _why_no_room(agent: Candidate, project: str) -> tuple[str, str]:
+def _why_no_capacity(agent: Candidate, project: str) -> tuple[str, str]:
     """Return the short and the full reason for an agent that fits the task, but takes none of this project now."""
     if agent.shut == UNREADY:
         return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", agent.unready)

@@ -59,7 +59,7 @@ class Leader:
         self._marks_late = marks_late
         self.batch_delay: Callable[[Sequence[Task]], float] | None = None
         """Internal. See ReadyBatches."""
-        self.start_room: Callable[[], int] | None = None
+        self.start_capacity: Callable[[], int] | None = None
         """Internal. See ReadyBatches."""
         self.on_held_back: Callable[[], None] | None = None
         """Internal. See ReadyBatches."""
@@ -159,7 +159,7 @@ class Leader:
         )
         assigner.batches.marks_late = self._marks_late
         assigner.batches.batch_delay = self.batch_delay
-        assigner.batches.start_room = self.start_room
+        assigner.batches.start_capacity = self.start_capacity
         assigner.batches.on_held_back = self.on_held_back
         parked = ParkedTaskScan(
             store, term, assigner.batches.parking, agents=live.agents, clock=resources.clock, narrow=self._narrow

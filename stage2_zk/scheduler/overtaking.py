@@ -42,7 +42,7 @@ class Overtaking:
     def next_tasks(self, front: Sequence[Task]) -> list[Task]:
         """Return ready tasks for which an agent has room. `front` has the tasks that were tried. Raises Unavailable."""
         front_projects = dict.fromkeys(task.project for task in front)
-        projects = [project for project in front_projects if self._placement.has_room_in(project)]
+        projects = [project for project in front_projects if self._placement.has_capacity_for_project(project)]
         found = []
         for project in projects:
             found += self._lines_of(project).next_tasks(len(front))
@@ -58,10 +58,10 @@ class Overtaking:
         projects = {task.project for task in front}
         if len(projects) <= 1:
             return front
-        for project in sorted(projects & self._placement.sharing_room()):
+        for project in sorted(projects & self._placement.projects_sharing_capacity()):
             its_tasks = [task for task in front if task.project == project]
             requirements = self._placement.requirements(its_tasks).values()
-            is_blocked = not any(map(self._placement.has_room, requirements))
+            is_blocked = not any(map(self._placement.has_capacity, requirements))
             if is_blocked:
                 startable = self._lines_of(project).next_tasks(len(its_tasks))
                 later_tasks = (task for task in startable if task not in its_tasks)
@@ -109,7 +109,7 @@ class _Lines:
         # Collect the front of each line that can start. The keys sort by position, so the earliest tasks are chosen.
         line_of = {}
         for requirements, line in self._lines.items():
-            if self._placement.has_room(requirements):
+            if self._placement.has_capacity(requirements):
                 for task_id, position in islice(line.items(), most):
                     line_of[position, task_id] = line
         first = {task_id: line_of[position, task_id] for position, task_id in nsmallest(most, line_of)}
@@ -157,7 +157,7 @@ class _Lines:
             del self._unsorted[task_id]
         disordered = set()
         tasks = {task.task_id: task for task in self._read_ready(list(positions))}
-        has_room = cache(self._placement.has_room)
+        has_capacity = cache(self._placement.has_capacity)
         surplus = defaultdict(list)
         for task_id, requirements in self._placement.requirements(list(tasks.values())).items():
             line = self._lines.setdefault(requirements, {})
@@ -165,7 +165,7 @@ class _Lines:
             if positions[task_id] < last_position:
                 # It has a higher priority than tasks that came earlier.
                 disordered.add(requirements)
-            elif self._parking and len(line) >= LONGEST and not has_room(requirements):
+            elif self._parking and len(line) >= LONGEST and not has_capacity(requirements):
                 surplus[requirements].append(tasks[task_id])
                 continue
             line[task_id] = positions[task_id]

@@ -49,13 +49,13 @@ class Parking:
         """Wake as many tasks of each open line as its agents have room for, up to `most`."""
         wakes = []
         for line, requirements in self._open.copy().items():
-            room = self._placement.room_with(requirements)
+            capacity = self._placement.capacity_for(requirements)
             # No agent fits any more. ParkedTaskScan opens the line again when one does.
-            if room is None:
+            if capacity is None:
                 del self._open[line]
-            elif room:
+            elif capacity:
                 # One more task stays in the queue, so that the assigner keeps looking for a free slot.
-                wakes.append(Wake(line, min(room, most) + 1))
+                wakes.append(Wake(line, min(capacity, most) + 1))
         if not wakes:
             return
         results = self._store.wake(wakes, self._term.leader, self._term.epoch)

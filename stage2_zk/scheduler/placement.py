@@ -27,8 +27,8 @@ from common.strategies.pool import (
     AgentPool,
     CandidateView,
     Requirements,
+    free_capacity,
     requirements_of,
-    room_for,
 )
 from stage2_zk.scheduler.explanations import SHOWN, explain_choice, explain_failure, explain_no_agent
 from stage2_zk.scheduler.live_agents import UNREADY
@@ -158,7 +158,7 @@ class Placement:
                 # No agent fits. The digest makes the leader park the task, with all that have the same requirements.
                 deferrals.append(Deferral(task.task_id, why, ASIDE, digest_of(ready)))
         if not assignments:
-            deferrals += self._explain_no_room(without_slot[:MAX_EXPLAINED])
+            deferrals += self._explain_no_capacity(without_slot[:MAX_EXPLAINED])
         return assignments, deferrals
 
     def note_answers(self, chosen: Sequence[Assignment], answers: Sequence[Answer]) -> None:
@@ -170,7 +170,7 @@ class Placement:
                 self._credits.refused(candidate)
 
     @property
-    def room(self) -> int:
+    def capacity(self) -> int:
         """How many tasks to assign now.
 
         An agent counts only when it has room for over half its window, to save calls.
@@ -183,18 +183,18 @@ class Placement:
         narrowed = [task for task, _ in self._narrow(tasks).values()]
         return {task.task_id: requirements_of(task) for task in (*tasks, *narrowed)}
 
-    def has_room(self, requirements: Requirements) -> bool:
+    def has_capacity(self, requirements: Requirements) -> bool:
         """Return whether an agent that meets these requirements can take a task."""
         *_, project = requirements
-        return any(room_for(agent, project) > 0 for agent in self._fitting(requirements))
+        return any(free_capacity(agent, project) > 0 for agent in self._fitting(requirements))
 
-    def room_with(self, requirements: Requirements) -> int | None:
+    def capacity_for(self, requirements: Requirements) -> int | None:
         """Return how many tasks the agents that meet these requirements can take; None if there is no such agent."""
         agents = self._fitting(requirements)
         if not agents:
             return None
         *_, project = requirements
-        return sum(max(0, room_for(agent, project)) for agent in agents)
+        return sum(max(0, free_capacity(agent, project)) for agent in agents)
 
     def obstacles(self, tasks: Sequence[Task]) -> dict[str, str]:
         """Return why no agent can run a task even with a free slot, by the task's id. Other tasks are left out."""
@@ -206,11 +206,11 @@ class Placement:
                 reasons[task.task_id] = self._why_unplaceable(task, note)
         return reasons
 
-    def has_room_in(self, project: str) -> bool:
+    def has_capacity_for_project(self, project: str) -> bool:
         """Return whether any agent that a project may use can take a task."""
-        return any(agent.ownership.serves(project) and room_for(agent, project) > 0 for agent in self._pool)
+        return any(agent.ownership.serves(project) and free_capacity(agent, project) > 0 for agent in self._pool)
 
-    def sharing_room(self) -> set[str]:
+    def projects_sharing_capacity(self) -> set[str]:
         """Return the owners and guests of the lent agents that can take a task."""
         lent = [agent.ownership for agent in self._pool if agent.ownership.guests and agent.room > 0]
         return {project for ownership in lent for project in (ownership.owner, *ownership.guests)}
@@ -251,7 +251,7 @@ class Placement:
             return 0
         return self._credits.window(agent, held, now)
 
-    def _explain_no_room(self, tasks: Sequence[Task]) -> list[Deferral]:
+    def _explain_no_capacity(self, tasks: Sequence[Task]) -> list[Deferral]:
         """Return why these tasks wait. Tasks with equal requirements share a reason, which saves time."""
         waiting = []
         for task in tasks:
@@ -293,7 +293,7 @@ class Placement:
         self.slots.count_again(candidate)
         self._aside.pop(task.task_id, None)
         # The store checks this limit again, in case the pool's count is out of date.
-        limit = candidate.held + room_for(candidate, task.project)
+        limit = candidate.held + free_capacity(candidate, task.project)
         return Assignment(task.task_id, candidate.agent, candidate.boot, limit, why)
 
     def _extend_aside(self, task: Task) -> float:

@@ -164,7 +164,7 @@ def test_tasks_that_are_taken_back_from_an_agent_do_not_look_as_if_it_had_ended_
     for _ in range(3):
         harness.clock.ahead += 0.6
         choices.refresh()
-        assert choices.room == 2, "its slots, and nothing ahead"
+        assert choices.capacity == 2, "its slots, and nothing ahead"
 
 
 def test_tasks_that_a_limit_refuses_do_not_look_as_if_an_agent_had_ended_them(harness: LeaderHarness) -> None:

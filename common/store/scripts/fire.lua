@@ -162,7 +162,7 @@ end
 -- Creates a run that is a single task. Answers like `NewWorkflow.create`.
 local function create_task(task, id)
   task.id = id
-  local refusal = Hooks.refuse.new_task(task) or Hooks.reserve.room(bounds, task, 1)
+  local refusal = Hooks.refuse.new_task(task) or Hooks.reserve.capacity(bounds, task, 1)
   if refusal then
     return refusal
   end

@@ -169,7 +169,7 @@ function Hooks.reserve.inner_workflow(workflow, bounds)
 end
 
 -- The last check of a task, or of a workflow of `count` tasks. Unless it is refused, the caller must create it.
-function Hooks.reserve.room(bounds, new, count)
+function Hooks.reserve.capacity(bounds, new, count)
   return not bounds.only_total and Used.has_project_indexes() and Quotas.refuse_over_quota(new, count)
     or new.submittedBy and not new.fired_for and Descendants.admit_descendant(new, count, bounds)
 end

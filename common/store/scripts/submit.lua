@@ -56,7 +56,7 @@ local function submit(task)
     or room <= 0 and { 'FULL', task.id }
     or Hooks.refuse.new_task(task)
     or task.needs and unknown_need(task)
-    or Hooks.reserve.room(bounds, task, 1)
+    or Hooks.reserve.capacity(bounds, task, 1)
   if answer then
     return answer
   end

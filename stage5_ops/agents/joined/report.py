@@ -70,10 +70,10 @@ class GatewayReport:
 
     def _with_short_log(self, end: FinishedAttempt) -> End:
         """Convert a result. If its output does not fit into the same request, send that now."""
-        room = self._largest // 2
-        if len(end.log.text) <= room:
+        max_bytes = self._largest // 2
+        if len(end.log.text) <= max_bytes:
             whole = end_to_wire(end)
-            if len(end.log.text) * WIDEST <= room or len(whole.encode()) <= room:
+            if len(end.log.text) * WIDEST <= max_bytes or len(whole.encode()) <= max_bytes:
                 return whole
         self.logs([end.log])
         return end_to_wire(end.without_log())

@@ -31,7 +31,7 @@ local function create(workflow, bounds, room)
       return { 'CONFLICT', id .. '.' .. name }
     end
   end
-  local refusal = Hooks.refuse.new_workflow(workflow) or Hooks.reserve.room(bounds, workflow, #workflow.tasks)
+  local refusal = Hooks.refuse.new_workflow(workflow) or Hooks.reserve.capacity(bounds, workflow, #workflow.tasks)
   if refusal then
     return refusal
   end

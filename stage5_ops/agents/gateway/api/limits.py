@@ -59,7 +59,7 @@ _LANE_OF: dict[Call[Any, Any], Lane] = {
 }
 
 
-def room_for_agents() -> int:
+def raise_agent_capacity() -> int:
     """Raise this process's limit of open files as far as needed and allowed. Returns how many agents fit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= FILES:

@@ -63,7 +63,7 @@ class LongPolls(Service):
             return
         poll = _Poll(request, asked.version, self._clock.monotonic() + asked.wait)
         with self._lock:
-            self._check_room(request.agent)
+            self._check_capacity(request.agent)
             older = self._waiting.get(request.agent)
             self._waiting[request.agent] = poll
             if poll.until < self._next_step:
@@ -98,7 +98,7 @@ class LongPolls(Service):
         self._stopped = True
         self._end_until(float("inf"))
 
-    def _check_room(self, agent: str) -> None:
+    def _check_capacity(self, agent: str) -> None:
         if self._stopped:
             raise Unavailable("this task-api is stopping")
         if agent not in self._waiting and len(self._waiting) >= self._most:

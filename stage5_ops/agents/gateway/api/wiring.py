@@ -9,7 +9,7 @@ from common.process.settings import Settings
 from stage4_api.api.app import Api
 from stage5_ops.agents.gateway.api.backpressure import MOST_HELD, Backpressure
 from stage5_ops.agents.gateway.api.credentials import MOST_WAITING, KnownCredentials
-from stage5_ops.agents.gateway.api.limits import FILES_FOR_AGENT, LANES, AgentLimits, room_for_agents
+from stage5_ops.agents.gateway.api.limits import FILES_FOR_AGENT, LANES, AgentLimits, raise_agent_capacity
 from stage5_ops.agents.gateway.api.load import Load, OverloadReporter, Priority
 from stage5_ops.agents.gateway.api.middleware import AgentApi, AgentApiParts
 from stage5_ops.agents.gateway.api.polls import LongPolls
@@ -33,7 +33,7 @@ def add_agent_api(app: Api, settings: Settings, measured: Callable[[str, int, fl
     """Call it before the server is created. For `measured` see AgentApiParts."""
     service = app.context.service
     clock = app.context.clock
-    agents = room_for_agents()
+    agents = raise_agent_capacity()
     gateway = Gateway.on(service)
     load = Load(clock)
     credentials = KnownCredentials(gateway.check_credentials, clock)

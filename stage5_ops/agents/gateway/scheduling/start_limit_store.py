@@ -28,7 +28,7 @@ class StartLimit:
         self._scripts = Scripts(store.redis, store.keys, SCRIPTS)
         self._keys = [GatewayKeys(store.keys).gateway, store.keys.task_prefix, store.keys.agent("")]
 
-    def room(self) -> int:
+    def free_capacity(self) -> int:
         """Return how many more tasks the leader may assign now. Raises Unavailable."""
         boots = self._roster.view.boots
         if len(boots) <= MOST and sum(boot.info.get("slots", 0) for boot in boots.values()) <= MOST:

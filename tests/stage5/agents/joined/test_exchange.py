@@ -45,7 +45,7 @@ class Busy(Joined):
         self.sent.clear()
 
     def start_next(self) -> list[str]:
-        return [run.task.task_id for run in self.runs.add(self.inbox.take(self.runs.wait_for_room(1, 0), 0))]
+        return [run.task.task_id for run in self.runs.add(self.inbox.take(self.runs.wait_for_free_slots(1, 0), 0))]
 
     def end(self, result: Result | None = None) -> None:
         (run,) = self.runs.running()

@@ -122,7 +122,7 @@ def test_guests_together_get_neither_the_last_of_several_slots_nor_tasks_in_adva
     assert [choice.limit for choice in chosen] == [for_guests] * for_guests
     teams.store.assign(chosen, "test", 1)
     assert ("last free slot for its owner" in teams.placed()["guest5"]) == (slots > 1)
-    assert not teams._placement.has_room_in("shop")
+    assert not teams._placement.has_capacity_for_project("shop")
     teams.submit("own", "billing")
     assert teams.placed() == {"own": "build1"}
 

@@ -74,7 +74,7 @@ def test_tasks_that_do_not_wait_for_the_server_leave_room_for_others(leader: Joi
         leader.presence.renew("other", "b", LEASE, "its disk is full")
     if kind == "gone":
         leader.leave("other")
-    assert start_limit_store.StartLimit(leader.store, leader.roster).room() == MOST
+    assert start_limit_store.StartLimit(leader.store, leader.roster).free_capacity() == MOST
 
 
 def renew_for(leader: JoinedLeader, seconds: float) -> None:
