@@ -44,9 +44,11 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     blocking_store = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
     report = StoreReport(store, name)
     # A function that returns the attempts that this boot runs or has not reported yet.
-    held = agent_process.runs.keys
+    in_flight = agent_process.runs.in_flight_keys
     spooler, reporter = agent_process.reporting(report)
-    inbox = TaskInbox(blocking_store, name, resources.boot, held=held, clock=resources.clock, reporter=reporter)
+    inbox = TaskInbox(
+        blocking_store, name, resources.boot, in_flight=in_flight, clock=resources.clock, reporter=reporter
+    )
     boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, and results are reported.

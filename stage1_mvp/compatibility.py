@@ -61,7 +61,7 @@ class ClaimInbox(TaskInbox):
         held: Callable[[], set[Attempt]],
         clock: Clock,
     ) -> None:
-        super().__init__(store, agent, boot, held=held, clock=clock)
+        super().__init__(store, agent, boot, in_flight=held, clock=clock)
 
 
 class Equipment:

@@ -59,7 +59,7 @@ def compose_agent(
         decode=Dispatch.decode,
     )
     assigned = QueuedAssignments(
-        name, resources.boot, queue, store, held=agent_process.runs.keys, clock=resources.clock
+        name, resources.boot, queue, store, in_flight=agent_process.runs.in_flight_keys, clock=resources.clock
     )
     boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,

@@ -143,7 +143,7 @@ class DispatchInbox(AssignedInbox):
         def attempts() -> set[Attempt]:
             return {Attempt(task_id, attempt, agent, boot) for task_id, attempt, *_ in held()}
 
-        assigned = QueuedAssignments(agent, boot, queue, store, held=attempts, clock=clock)
+        assigned = QueuedAssignments(agent, boot, queue, store, in_flight=attempts, clock=clock)
         super().__init__(assigned, store.grants, StoreReport(store, agent))
 
 

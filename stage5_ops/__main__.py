@@ -163,7 +163,7 @@ def compose_scheduler(
         )
         absence, unstarted, inventory = joined.scans(leader.store, term)
         rates = RateScan(leader.store, term.leader)
-        leader.on_held_back = rates.wakeup.set
+        leader.on_throttled = rates.wakeup.set
         return [
             *joined.sending(leader.store, term, live),
             leader.activity.wakes(absence, 4, alone=4),

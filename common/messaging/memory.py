@@ -21,7 +21,7 @@ class MemoryBroker:
     def __init__(self) -> None:
         self.changed = Condition()
         self.waiting: deque[bytes] = deque()
-        self.held: dict[str, dict[str, bytes]] = {}
+        self.in_flight: dict[str, dict[str, bytes]] = {}
         """Per consumer, message id -> body, in the order in which they were taken."""
         self.dead: list[tuple[bytes, str]] = []
         """Bodies with the reasons, oldest first."""
@@ -41,7 +41,7 @@ class MemoryQueue(Generic[T]):
     ) -> None:
         self._broker, self._ids = broker, ids
         self._encode, self._decode = encode, decode
-        self._held = broker.held.setdefault(consumer, {})
+        self._in_flight = broker.in_flight.setdefault(consumer, {})
         self._taken: set[str] = set()
         """Ids of the messages taken by this handle. Other held ones were taken by the consumer's earlier handles."""
 
@@ -61,7 +61,7 @@ class MemoryQueue(Generic[T]):
     def ack(self) -> None:
         with self._broker.changed:
             for message_id in self._taken:
-                self._held.pop(message_id, None)
+                self._in_flight.pop(message_id, None)
             self._taken.clear()
 
     def reject(self, message: Message[T], reason: str) -> None:
@@ -72,18 +72,18 @@ class MemoryQueue(Generic[T]):
         pass
 
     def _left(self) -> list[str]:
-        return [message_id for message_id in self._held if message_id not in self._taken]
+        return [message_id for message_id in self._in_flight if message_id not in self._taken]
 
     def _move(self, limit: int) -> list[str]:
         waiting = self._broker.waiting
         bodies = [waiting.popleft() for _ in range(min(limit, len(waiting)))]
         new = dict(zip(self._ids.batch(len(bodies)), bodies, strict=True))
-        self._held |= new
+        self._in_flight |= new
         return list(new)
 
     def _decoded(self, message_id: str) -> Message[T] | None:
         try:
-            return Message(message_id, self._decode(self._held[message_id]))
+            return Message(message_id, self._decode(self._in_flight[message_id]))
         except Exception as error:  # noqa: BLE001
             # Catch unexpected errors of `decode` too: the message would be delivered again and block the queue for
             # ever.
@@ -91,5 +91,5 @@ class MemoryQueue(Generic[T]):
             return None
 
     def _dead_letter(self, message_id: str, reason: str) -> None:
-        if message_id in self._held:
-            self._broker.dead.append((self._held.pop(message_id), reason))
+        if message_id in self._in_flight:
+            self._broker.dead.append((self._in_flight.pop(message_id), reason))

@@ -2,13 +2,18 @@
 
 RENAMED_ARGUMENTS = {
     "common.registries.watching": {"PollingWatch.__init__": {"look_every": "poll_interval"}},
+    "common.store.assign": {"Assignment.__init__": {"limit": "max_in_flight"}},
+    "common.store.base": {"BaseReader.in_flight_tasks": {"but": "exclude"}},
     "common.store.wakeup": {"WakeupSignal.__init__": {"bell": "key"}},
+    "stage1_mvp.agent.inbox": {"TaskInbox.__init__": {"held": "in_flight"}},
     "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},
+    "stage2_zk.agent.inbox": {"QueuedAssignments.__init__": {"held": "in_flight"}},
     "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup"}},
     "stage2_zk.scheduler.leader": {
         "Leader.sleep_when_idle": {"rest": "idle_interval"},
         "Leader.slow_when_idle": {"rest": "idle_interval"},
     },
+    "stage2_zk.scheduler.prefetch": {"PrefetchCredits.window": {"held": "in_flight"}},
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
 }
 """The module -> the function or method -> the old keyword -> the new one."""

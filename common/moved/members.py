@@ -21,15 +21,34 @@ RENAMED_MEMBERS = {
     },
     "common.executors.containment.enclosure": {"Enclosure": {"rest": "mark_idle", "resume": "mark_busy"}},
     "common.executors.containment.process_trees": {"ProcessTree": {"rest": "mark_idle", "resume": "mark_busy"}},
+    "common.features.queries.agents": {
+        "AgentReader": {"held": "count_in_flight", "held_ids": "in_flight_ids", "holders": "agents_with_tasks"}
+    },
+    "common.messaging.memory": {"MemoryBroker": {"held": "in_flight"}},
     "common.registries.memory": {"_View": {"look": "read_members"}},
     "common.registries.polling": {"PollingRegistry": {"look_every": "poll_interval"}},
     "common.registries.redis_lease": {"_View": {"look": "read_members"}},
     "common.registries.watching": {"GroupView": {"look": "read_members"}},
     "common.registries.zookeeper.registry": {"_View": {"look": "read_members"}},
+    "common.store.assign": {"Assignment": {"limit": "max_in_flight"}},
+    "common.store.base": {"BaseReader": {"with_agent": "in_flight_tasks"}},
     "common.store.keys": {
-        "Keys": {"bell": "pending_wakeup", "needs_bell": "needs_wakeup", "schedules_bell": "schedules_wakeup"}
+        "Keys": {
+            "bell": "pending_wakeup",
+            "held": "in_flight_messages",
+            "held_tasks": "in_flight_tasks",
+            "needs_bell": "needs_wakeup",
+            "schedules_bell": "schedules_wakeup",
+        }
     },
-    "stage1_mvp.agent.running_tasks": {"RunningTasks": {"wait_for_room": "wait_for_free_slots"}},
+    "stage1_mvp.agent.running_tasks": {
+        "RunningTasks": {
+            "held": "in_flight",
+            "keys": "in_flight_keys",
+            "wait_for_room": "wait_for_free_slots",
+            "wait_held": "wait_for_attempt",
+        }
+    },
     "stage2_zk.scheduler.leader": {"Leader": {"resting": "sleep_when_idle", "slowed": "slow_when_idle"}},
     "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh", "room": "capacity"}},
     "stage4_api.api.routes": {"Context": {"resting": "hold_waiting_slot"}},

@@ -60,10 +60,12 @@ class _Term(Term):
 
     lost: LostEvent
 
-    def __init__(self, leader: str, held: Leadership, clock: Clock, lead: Callable[["_Term"], None]) -> None:
-        super().__init__(leader, held.epoch, LostEvent(held.until, clock))
+    def __init__(self, leader: str, leadership: Leadership, clock: Clock, lead: Callable[["_Term"], None]) -> None:
+        super().__init__(leader, leadership.epoch, LostEvent(leadership.until, clock))
         self.resigned = False
-        self.thread = threading.Thread(target=as_server(lead), args=(self,), name=f"term {held.epoch}", daemon=True)
+        self.thread = threading.Thread(
+            target=as_server(lead), args=(self,), name=f"term {leadership.epoch}", daemon=True
+        )
 
 
 class Campaign:
@@ -109,10 +111,10 @@ class Campaign:
         if self._clock.monotonic() < self._pause_until:
             # The end of `lead` has woken this thread, which must not shorten the pause.
             return AFTER_TERM
-        held = self._candidacy.stand()
-        if held is None or self.loop.ending:
+        leadership = self._candidacy.stand()
+        if leadership is None or self.loop.ending:
             return self._stand_every
-        self._term = term = _Term(self._candidate, held, self._clock, self._run)
+        self._term = term = _Term(self._candidate, leadership, self._clock, self._run)
         log.info("%s leads %s", self._candidate, self._office, extra={"epoch": term.epoch})
         term.thread.start()
         return self._pace()
@@ -128,9 +130,9 @@ class Campaign:
 
     def _go_on(self, term: _Term) -> float:
         if not term.lost.is_set():
-            held = self._candidacy.stand()
-            if held and held.epoch == term.epoch:
-                term.lost.trust(held.until)
+            leadership = self._candidacy.stand()
+            if leadership and leadership.epoch == term.epoch:
+                term.lost.trust(leadership.until)
                 return self._pace()
             term.lost.set()
         return self._give_up(term)

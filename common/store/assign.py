@@ -34,7 +34,7 @@ class Assignment:
     task_id: str
     agent: str
     boot: str
-    limit: int = 1_000_000
+    max_in_flight: int = 1_000_000
     """How many tasks the agent may hold, including this one."""
     why: str = ""
 
@@ -74,7 +74,7 @@ class AssignOperations(BaseWriter):
     """The operations of the leading scheduler, and of operators who drain agents. Internal."""
 
     def ready(self, limit: int = BATCH, *, among: Sequence[str] = ()) -> list[Task]:
-        """Return up to `limit` ready tasks in the order of the queue, without their content.
+        """Return up to `max_in_flight` ready tasks in the order of the queue, without their content.
 
         The queue is only a hint: `assign` checks whether the tasks still wait. A task with invalid data is returned
         with default values, so that an agent gets it and reports the error. Otherwise it would block the queue.
@@ -100,9 +100,9 @@ class AssignOperations(BaseWriter):
         def encode(assignment: Assignment) -> ScriptInput:
             task_id = assignment.task_id
             agent = assignment.agent
-            keys = [*self.keys.own(task_id), self.keys.agent(agent), self.keys.held_tasks(agent)]
+            keys = [*self.keys.own(task_id), self.keys.agent(agent), self.keys.in_flight_tasks(agent)]
             why_id = encode_choice_id(assignment.why)
-            return keys, [task_id, agent, assignment.boot, assignment.limit, assignment.why, why_id]
+            return keys, [task_id, agent, assignment.boot, assignment.max_in_flight, assignment.why, why_id]
 
         answers = self._batch(
             "assign",

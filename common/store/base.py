@@ -111,14 +111,14 @@ class BaseReader:
             entries = self._redis.lrange(self.keys.history(task_id), 0, -1)
         return [decode_entry(entry) for entry in entries]
 
-    def with_agent(self, agent_id: str, limit: int = 10_000, *, but: Container[str] = ()) -> list[Task]:
+    def in_flight_tasks(self, agent_id: str, limit: int = 10_000, *, exclude: Container[str] = ()) -> list[Task]:
         """Return up to `limit` tasks that are assigned to this agent or run there, oldest assignment first.
 
-        Tasks whose id is in `but` are neither read nor returned, but they count towards `limit`.
+        Tasks whose id is in `exclude` are neither read nor returned, but they count towards `limit`.
         """
         with redis_errors():
-            ids = self._redis.zrange(self.keys.held_tasks(agent_id), 0, limit - 1)
-        wanted_ids = [str(task_id) for task_id in ids if task_id not in but]
+            ids = self._redis.zrange(self.keys.in_flight_tasks(agent_id), 0, limit - 1)
+        wanted_ids = [str(task_id) for task_id in ids if task_id not in exclude]
         tasks = decode_valid_tasks(self._hashes(wanted_ids))
         return [task for task in tasks if task.agent == agent_id and task.status in IN_PROGRESS]
 

@@ -86,7 +86,13 @@ class ClaimOperations(StartOperations):
 
     def _encode_claim(self, agent: str, boot: str, limit: int) -> ScriptInput:
         keys = self.keys
-        script_keys = [keys.pending, keys.agent(agent), keys.held_tasks(agent), keys.task_prefix, keys.known_agents]
+        script_keys = [
+            keys.pending,
+            keys.agent(agent),
+            keys.in_flight_tasks(agent),
+            keys.task_prefix,
+            keys.known_agents,
+        ]
         return script_keys, [agent, boot, min(limit, BATCH)]
 
     def _decode_claimed_tasks(self, reply: list[Any], agent: str, boot: str) -> list[Task] | None:

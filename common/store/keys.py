@@ -219,7 +219,7 @@ class Keys:
     def agent(self, agent_id: str) -> str:
         return f"{self.namespace}agent:{agent_id}"
 
-    def held_tasks(self, agent_id: str) -> str:
+    def in_flight_tasks(self, agent_id: str) -> str:
         return f"{self.agent(agent_id)}:tasks"
 
     def agent_queue(self, agent_id: str) -> str:
@@ -245,7 +245,7 @@ class Keys:
     def moving(self, queue: str, consumer: str) -> str:
         return f"{queue}:moving:{consumer}"
 
-    def held(self, queue: str, consumer: str) -> str:
+    def in_flight_messages(self, queue: str, consumer: str) -> str:
         return f"{queue}:held:{consumer}"
 
     def dead_letters(self, queue: str) -> str:

@@ -111,7 +111,7 @@ class ReportOperations(BaseWriter):
         keys = [
             *self.keys.own(task.task_id),
             self.keys.log(task.task_id, task.attempt),
-            self.keys.held_tasks(task.agent),
+            self.keys.in_flight_tasks(task.agent),
         ]
         args = [
             task.task_id, task.attempt, task.agent, task.boot,

@@ -59,7 +59,7 @@ class ScanOperations(ClockOperations):
         """
         if not task_ids:
             return 0
-        keys = [self.keys.held_tasks(agent), *map(self.keys.task, task_ids)]
+        keys = [self.keys.in_flight_tasks(agent), *map(self.keys.task, task_ids)]
         return int(self._scripts.call("prune_agent_tasks", by, keys, [agent, *task_ids]))
 
     def free_places(self, limit: str, task_ids: Sequence[str], by: str) -> int:

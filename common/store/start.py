@@ -139,7 +139,7 @@ class StartOperations(ReportOperations):
 
     def _encode_start_header(self, agent: str, boot: str, max_bytes: int | str) -> ScriptInput:
         """Return the keys and arguments that all attempts in a call of the script `start` share."""
-        return [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot, max_bytes]
+        return [self.keys.agent(agent), self.keys.in_flight_tasks(agent)], [agent, boot, max_bytes]
 
     def _encode_start(self, attempt: Attempt) -> ScriptInput:
         return self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]

@@ -75,7 +75,7 @@ class StoreBaseline:
             )
 
     def _run(self, ends: list[FinishedAttempt]) -> None:
-        lease, held = self.keys.agent(AGENT), self.keys.held_tasks(AGENT)
+        lease, held = self.keys.agent(AGENT), self.keys.in_flight_tasks(AGENT)
         keys = [self.keys.pending, lease, held, self.keys.task_prefix, self.keys.known_agents]
         self._scripts.call("claim", AGENT, keys, [AGENT, BOOT, len(ends)])
         self._store.report(ends, AGENT)

@@ -25,7 +25,7 @@ class AgentListCheck:
     def check(self, agents: Iterable[str]) -> None:
         """Check the lists of these agents, and record what is wrong."""
         for agent in agents:
-            for task_ids in scan_members(self._redis, self._store.keys.held_tasks(agent), BATCH):
+            for task_ids in scan_members(self._redis, self._store.keys.in_flight_tasks(agent), BATCH):
                 # Check twice, because a task may be leaving the list right now.
                 strays = self._strays(agent, self._still_there(agent, self._strays(agent, task_ids)))
                 if strays:
@@ -40,11 +40,11 @@ class AgentListCheck:
         if not task_ids:
             return []
         with redis_errors():
-            scores = self._redis.zmscore(self._store.keys.held_tasks(agent), list(task_ids))
+            scores = self._redis.zmscore(self._store.keys.in_flight_tasks(agent), list(task_ids))
         return [task_id for task_id, score in zip(task_ids, scores, strict=True) if score is not None]
 
     def _note(self, agent: str, strays: Sequence[str]) -> None:
-        key = self._store.keys.held_tasks(agent)
+        key = self._store.keys.in_flight_tasks(agent)
         finding = Finding(
             HOLDINGS, key, f"contains {', '.join(strays[:5])}{', …' if strays[5:] else ''}, which it does not have"
         )

@@ -57,7 +57,7 @@ def _in_queues(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding]
 
 
 def _with_agent(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding]:
-    held = keys.held_tasks(facts.fields.agent)
+    held = keys.in_flight_tasks(facts.fields.agent)
     if (status in IN_PROGRESS) != (held in facts.places):
         where = "but in" if held in facts.places else "but not in"
         yield Finding(HOLDINGS, facts.task_id, f"{status}, {where} {held}")

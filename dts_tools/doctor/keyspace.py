@@ -66,7 +66,7 @@ def _bus(keys: Keys) -> dict[str, str]:
     types: dict[str, str] = {}
     for queue in (keys.status_queue, keys.logs_queue):
         types |= dict.fromkeys([queue, keys.dead_letters(queue), keys.moving(queue, MANAGERS)], "list")
-        types |= {keys.held(queue, MANAGERS): "hash", keys.reader(queue): "string"}
+        types |= {keys.in_flight_messages(queue, MANAGERS): "hash", keys.reader(queue): "string"}
     return types
 
 
@@ -89,7 +89,7 @@ class KeySpace:
             keys.request(""): KeyKind.REQUEST,
             keys.receipt(""): KeyKind.RECEIPT,
             keys.moving(queue, ""): KeyKind.MOVING,
-            keys.held(queue, ""): KeyKind.HELD,
+            keys.in_flight_messages(queue, ""): KeyKind.HELD,
             keys.office(""): KeyKind.OFFICE,
             keys.hints(""): KeyKind.HINTS,
             keys.workflow_prefix: KeyKind.WORKFLOW,

@@ -99,7 +99,7 @@ class StalledWorkCheck:
         queue, keys = self._keys.tasks_queue, self._keys
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for consumer in self._consumers:
-                pipe.hlen(keys.held(queue, consumer))
+                pipe.hlen(keys.in_flight_messages(queue, consumer))
                 pipe.llen(keys.moving(queue, consumer))
                 pipe.exists(keys.agent(consumer))
             answers = pipe.execute(raise_on_error=False)
@@ -108,7 +108,9 @@ class StalledWorkCheck:
             count = sum(number for number in counts if isinstance(number, int))
             if count and not lives:
                 yield Finding(
-                    HELD, keys.held(queue, consumer), f"{count} messages are held by {consumer}, which is not running"
+                    HELD,
+                    keys.in_flight_messages(queue, consumer),
+                    f"{count} messages are held by {consumer}, which is not running",
                 )
 
     def _overdue(self) -> Iterator[Finding]:

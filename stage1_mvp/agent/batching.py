@@ -143,7 +143,7 @@ class Reporter(Service):
             self.wakeup.set()
 
     def step(self) -> float:
-        busy = self._runs.wait_held(IDLE)
+        busy = self._runs.wait_for_attempt(IDLE)
         delivered = self._delivered
         self._delivered = False
         claims_carry_results = delivered and self.claim_follows
@@ -175,7 +175,7 @@ class Reporter(Service):
 
     def close(self) -> None:
         began = self._clock.monotonic()
-        while self._runs.held():
+        while self._runs.in_flight():
             try:
                 self.step()
                 # Nobody sets this event, so the wait is a plain sleep.
@@ -204,7 +204,7 @@ class Reporter(Service):
         return acquired
 
     def _give_up(self, error: Unavailable) -> None:
-        log.error("%d results are not reported; the next boot will report them: %s", len(self._runs.held()), error)
+        log.error("%d results are not reported; the next boot will report them: %s", len(self._runs.in_flight()), error)
 
     def _report_started(self, runs: Sequence[RunningTask]) -> None:
         if runs:

@@ -40,7 +40,7 @@ class TaskInbox:
     grants the new tasks at once.
 
     The client of `store` must be a blocking one, which never repeats a command: a repeated claim would grant tasks that
-    nobody runs. `held` returns the attempts that the agent runs or has not reported yet.
+    nobody runs. `in_flight` returns the attempts that the agent runs or has not reported yet.
 
     While tasks wait in the queue, the agent claims another task whenever one ends. That claim also carries the results
     of `reporter` to Redis, which saves a round trip. Only the thread that calls `take` ever claims.
@@ -52,14 +52,14 @@ class TaskInbox:
         agent: str,
         boot: str,
         *,
-        held: Callable[[], set[Attempt]],
+        in_flight: Callable[[], set[Attempt]],
         clock: Clock,
         reporter: Reporter | None = None,
     ) -> None:
         self._store = store
         self._agent = agent
         self._boot = boot
-        self._held = held
+        self._in_flight = in_flight
         self._clock = clock
         self._reporter = reporter
         self._check_at = 0.0
@@ -111,8 +111,8 @@ class TaskInbox:
         if granted:
             failpoint("start-granted")
         # After a crash, Redis may have lost the last second of writes, and may grant an attempt that still runs here.
-        held = self._held()
-        return [task for task in granted if Attempt.of(task) not in held]
+        in_flight = self._in_flight()
+        return [task for task in granted if Attempt.of(task) not in in_flight]
 
     def _let_results_wait(self, *, waiting: bool) -> None:
         """With `waiting`, let results wait for the next claim. Without it, report the results that have waited."""
@@ -126,8 +126,8 @@ class TaskInbox:
         # Read the agent's attempts first and the store afterwards, so that a task that ends in between still counts as
         # held. No claim is under way, because this is the thread that claims. If the agent still holds an earlier
         # attempt of a task, the lost attempt is found after the earlier one has been reported.
-        held_ids = {attempt.task_id for attempt in self._held()}
-        tasks = self._store.with_agent(self._agent, limit=100_000, but=held_ids)
+        in_flight_ids = {attempt.task_id for attempt in self._in_flight()}
+        tasks = self._store.in_flight_tasks(self._agent, limit=100_000, exclude=in_flight_ids)
         running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot]
         requeue_unknown(self._store, running, self._agent)
 

@@ -115,8 +115,8 @@ class RunningTasks:
         # One condition for each event, so that an event wakes only the threads that wait for it.
         self._slots_freed = threading.Condition(self._lock)
         self._idle = threading.Condition(self._lock)
-        self._some_held = threading.Condition(self._lock)
-        self._held: dict[Attempt, RunningTask] = {}
+        self._attempt_added = threading.Condition(self._lock)
+        self._in_flight: dict[Attempt, RunningTask] = {}
         self._ended: list[tuple[RunningTask, Result]] = []
         self._executing = 0
         self._slots = 0
@@ -137,15 +137,15 @@ class RunningTasks:
         ]
         with self._lock:
             # These are the first attempts of an idle agent, so wake the services that sleep.
-            if runs and not self._held:
+            if runs and not self._in_flight:
                 self._added_at = runs[0].began
-                self._some_held.notify_all()
+                self._attempt_added.notify_all()
                 while self._sleepers:
                     self._sleepers.pop().set()
             for run in runs:
                 if self._end_reason:
                     run.cancelled.set(self._end_reason)
-                self._held[Attempt.of(run.task)] = run
+                self._in_flight[Attempt.of(run.task)] = run
             self._executing += len(runs)
         self.on_added(runs)
         return runs
@@ -168,23 +168,23 @@ class RunningTasks:
         """Forget attempts whose result is stored."""
         with self._lock:
             for run in runs:
-                self._held.pop(Attempt.of(run.task), None)
+                self._in_flight.pop(Attempt.of(run.task), None)
             self._notify_if_enough_free_slots()
 
-    def held(self) -> list[RunningTask]:
+    def in_flight(self) -> list[RunningTask]:
         """Return all attempts that run, or whose result is not stored yet."""
         with self._lock:
-            return list(self._held.values())
+            return list(self._in_flight.values())
 
-    def wait_held(self, seconds: float) -> bool:
+    def wait_for_attempt(self, seconds: float) -> bool:
         """Wait up to `seconds` until the agent holds an attempt. Returns whether it holds any."""
         with self._lock:
-            return bool(self._some_held.wait_for(lambda: self._held, seconds))
+            return bool(self._attempt_added.wait_for(lambda: self._in_flight, seconds))
 
     def quiet(self, wakeup: threading.Event | None = None) -> bool:
         """Return whether the agent has been without attempts for a while. If so, the next new attempt sets `wakeup`."""
         with self._lock:
-            if self._held or time.monotonic() < self._added_at + QUIET_AFTER:
+            if self._in_flight or time.monotonic() < self._added_at + QUIET_AFTER:
                 return False
             if wakeup and wakeup not in self._sleepers:
                 self._sleepers.append(wakeup)
@@ -192,12 +192,12 @@ class RunningTasks:
 
     def running(self) -> list[RunningTask]:
         """Return the attempts that have not ended."""
-        return [run for run in self.held() if run.result is None]
+        return [run for run in self.in_flight() if run.result is None]
 
-    def keys(self) -> set[Attempt]:
-        """Return the same attempts as `held`, each as an Attempt: task id, number, agent and boot."""
+    def in_flight_keys(self) -> set[Attempt]:
+        """Return the same attempts as `in_flight`, each as an Attempt: task id, number, agent and boot."""
         with self._lock:
-            return set(self._held)
+            return set(self._in_flight)
 
     def busy(self) -> int:
         """Return how many slots are busy."""
@@ -255,9 +255,9 @@ class RunningTasks:
         with self._lock:
             self._free_soon = self._free_slots()
 
-    def can_hold(self, more: int) -> bool:
+    def has_capacity_for(self, more: int) -> bool:
         """Internal. Return whether `more` further attempts may start even if no result is stored until then."""
-        return len(self._held) + more <= 2 * self._slots
+        return len(self._in_flight) + more <= 2 * self._slots
 
     def wait_idle(self, seconds: float | None = None) -> bool:
         """Wait until no attempt runs, for up to `seconds` or without a limit. Returns whether no attempt runs."""
@@ -282,7 +282,7 @@ class RunningTasks:
             return 0
         unused_slots = self._slots - self._executing
         # Results pile up while the store is unavailable. This limit then stops the agent from taking more tasks.
-        in_flight_capacity = 2 * self._slots - len(self._held)
+        in_flight_capacity = 2 * self._slots - len(self._in_flight)
         return max(0, min(unused_slots, in_flight_capacity))
 
     def _wait_until_free(self, wanted: int, seconds: float) -> None:

@@ -43,7 +43,7 @@ class RecoveryScan(Service):
         if not self._inherited.is_set():
             return 0.05
         # This boot holds the lease, so the leases of this agent's earlier boots have ended.
-        lost_tasks = [task for task in self._store.with_agent(self._agent) if task.boot != self._boot]
+        lost_tasks = [task for task in self._store.in_flight_tasks(self._agent) if task.boot != self._boot]
         for task in lost_tasks:
             # End the task's processes before its next attempt can start.
             kill_marked(marker_variables(task), spare=os.getpid())

@@ -233,7 +233,7 @@ class QueuedAssignments(AssignedAttempts):
 
     `take` first reads new messages. Every two seconds it also checks the store, in case a message was lost.
 
-    `held` returns the attempts that the agent runs or has not reported yet. `take` is called from one thread, so no
+    `in_flight` returns the attempts that the agent runs or has not reported yet. `take` is called from one thread, so no
     attempt is requested or started while `take` compares the agent's attempts with the store.
     """
 
@@ -244,13 +244,13 @@ class QueuedAssignments(AssignedAttempts):
         queue: Queue[Dispatch],
         store: "TaskStore",
         *,
-        held: Callable[[], set[Attempt]],
+        in_flight: Callable[[], set[Attempt]],
         clock: Clock,
     ) -> None:
         super().__init__(agent, boot)
         self._queue = queue
         self._store = store
-        self._held = held
+        self._in_flight = in_flight
         self._clock = clock
         # Waits stay short, so that the store is checked in time.
         self.interrupt = None
@@ -285,8 +285,8 @@ class QueuedAssignments(AssignedAttempts):
         writes. Such an attempt may have run already.
         """
         # Read what the agent holds before the store, so that a task that ends in between still counts as held.
-        known = self._held() | self.waiting()
-        tasks = [task for task in self._store.with_agent(self.agent) if task.boot == self.boot]
+        known = self._in_flight() | self.waiting()
+        tasks = [task for task in self._store.in_flight_tasks(self.agent) if task.boot == self.boot]
         unknown = [task for task in tasks if Attempt.of(task) not in known]
         started = [task for task in unknown if task.status is Status.RUNNING or self.was_started(Attempt.of(task))]
         self.add((task.task_id, task.attempt) for task in unknown if task not in started)

@@ -115,4 +115,4 @@ class AgentRegistration(Service):
 
 def return_assigned(store: TaskReader, report: Report, agent: str, boot: str) -> None:
     """Give back all tasks that the store lists for this boot. The report ignores tasks that have started."""
-    report.returned([task for task in store.with_agent(agent) if task.boot == boot])
+    report.returned([task for task in store.in_flight_tasks(agent) if task.boot == boot])

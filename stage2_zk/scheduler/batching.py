@@ -74,7 +74,7 @@ class ReadyBatches:
     """Returns the seconds to rest after all ready tasks were assigned, so that the next batch is larger."""
     start_capacity: Callable[[], int] | None = None
     """Returns how many more tasks can start soon, if the free slots are not the only limit."""
-    on_held_back: Callable[[], None] | None = None
+    on_throttled: Callable[[], None] | None = None
     """Called when the store may have parked tasks instead of assigning them."""
 
     def __init__(
@@ -201,8 +201,8 @@ class ReadyBatches:
         if is_blocked:
             answers = [*answers, *self._assign_later_tasks(assign, ready, allowed - len(answers))]
         # The store also answers STALE_STATE if it parks a task for a limit or a rate.
-        if self.on_held_back and Answer.STALE_STATE in answers:
-            self.on_held_back()
+        if self.on_throttled and Answer.STALE_STATE in answers:
+            self.on_throttled()
         if not answers and not self._parked:
             is_still_searching = is_blocked and self._overtaking.is_searching
             self._lacks_slots = not is_still_searching

@@ -61,7 +61,7 @@ class Leader:
         """Internal. See ReadyBatches."""
         self.start_capacity: Callable[[], int] | None = None
         """Internal. See ReadyBatches."""
-        self.on_held_back: Callable[[], None] | None = None
+        self.on_throttled: Callable[[], None] | None = None
         """Internal. See ReadyBatches."""
         self.server_delay: Callable[[], float] = lambda: 0.0
         """Internal. See OverdueTaskScan."""
@@ -160,7 +160,7 @@ class Leader:
         assigner.batches.marks_late = self._marks_late
         assigner.batches.batch_delay = self.batch_delay
         assigner.batches.start_capacity = self.start_capacity
-        assigner.batches.on_held_back = self.on_held_back
+        assigner.batches.on_throttled = self.on_throttled
         parked = ParkedTaskScan(
             store, term, assigner.batches.parking, agents=live.agents, clock=resources.clock, narrow=self._narrow
         )

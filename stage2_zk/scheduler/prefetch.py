@@ -27,7 +27,7 @@ class _Measurement:
     rate: float = 0.0
     """Tasks per second."""
     measured_at: float = -math.inf
-    held: int = 0
+    in_flight: int = 0
     """How many tasks the agent had at that time, plus those that it has got since."""
 
 
@@ -49,36 +49,36 @@ class PrefetchCredits:
         """Note that the agent got one more task, which `candidate.held` includes."""
         measurement = self._rates.get(candidate)
         if measurement is None:
-            self._rates[candidate] = _Measurement(held=1)
+            self._rates[candidate] = _Measurement(in_flight=1)
         else:
-            measurement.held += 1
+            measurement.in_flight += 1
 
     def refused(self, candidate: Candidate) -> None:
         """Undo `gave`, or the task would seem to have ended at once."""
-        self._rates[candidate].held -= 1
+        self._rates[candidate].in_flight -= 1
 
     def forget(self, candidate: Candidate) -> None:
         """Discard the agent's measured rate, so that the measurement starts again."""
         self._rates.pop(candidate, None)
         self._ended.pop(candidate, None)
 
-    def window(self, candidate: Candidate, held: int, now: float) -> int:
+    def window(self, candidate: Candidate, in_flight: int, now: float) -> int:
         """Return how many tasks the agent may have beyond its slots.
 
-        `held` is the number of tasks that the agent has at the monotonic time `now`.
+        `in_flight` is the number of tasks that the agent has at the monotonic time `now`.
         """
-        measurement = self._rates.get(candidate) or _Measurement(held=held)
+        measurement = self._rates.get(candidate) or _Measurement(in_flight=in_flight)
         if now - measurement.measured_at >= SHORTEST:
-            measurement = self._measure(candidate, measurement, held, now)
+            measurement = self._measure(candidate, measurement, in_flight, now)
             self._rates[candidate] = measurement
         # Below this rate, even one task would be more than AHEAD seconds of work.
         if self._is_stalled(candidate, now) or measurement.rate < 1 / AHEAD:
             return 0
         return min(LARGEST, math.ceil(measurement.rate * AHEAD))
 
-    def _measure(self, candidate: Candidate, last: _Measurement, held: int, now: float) -> _Measurement:
+    def _measure(self, candidate: Candidate, last: _Measurement, in_flight: int, now: float) -> _Measurement:
         seconds = now - last.measured_at
-        short_ends = self._count_short_ends(candidate, last.held, held, now)
+        short_ends = self._count_short_ends(candidate, last.in_flight, in_flight, now)
         if short_ends == 1 and self._is_stalled(candidate, now):
             # One short task among long ones shows no rate.
             rate = 0.0
@@ -89,19 +89,19 @@ class PrefetchCredits:
             rate = max(decayed_rate, short_ends / seconds)
         if short_ends:
             self._ended[candidate] = now
-        return _Measurement(rate, now, held)
+        return _Measurement(rate, now, in_flight)
 
     def _is_stalled(self, candidate: Candidate, now: float) -> bool:
         return now - self._ended.get(candidate, -math.inf) > STALLED
 
-    def _count_short_ends(self, candidate: Candidate, held_before: int, held: int, now: float) -> int:
+    def _count_short_ends(self, candidate: Candidate, in_flight_before: int, in_flight: int, now: float) -> int:
         """Return how many short tasks have ended. Long tasks that end together would look like a high rate."""
         changed_at, long_tasks = self._changed.get(candidate, (now, 0))
         if now - changed_at > STALLED:
             # No task has ended for a while, so all that are running count as long.
-            long_tasks = min(held_before, candidate.slots)
-        ended = max(0, held_before - held)
-        if ended or not held:
+            long_tasks = min(in_flight_before, candidate.slots)
+        ended = max(0, in_flight_before - in_flight)
+        if ended or not in_flight:
             changed_at = now
         # The long tasks are assumed to have ended first.
         long_tasks_left = max(0, long_tasks - ended)

@@ -47,13 +47,13 @@ class SlotWatch:
 
     def count_again(self, agent: Candidate) -> None:
         """Note that the agent was chosen for a task. If the store refuses the assignment, no hint follows."""
-        self._counted.pop(self._keys.held_tasks(agent.agent), None)
+        self._counted.pop(self._keys.in_flight_tasks(agent.agent), None)
 
     def wait(self, seconds: float) -> None:
         """Wait until the queue or the tasks of an agent may have changed. Returns at once if Redis gives no hints."""
         if not self._hints:
             return
-        keys = {self._keys.pending, *(self._keys.held_tasks(agent.agent) for agent in self._agents)}
+        keys = {self._keys.pending, *(self._keys.in_flight_tasks(agent.agent) for agent in self._agents)}
         if keys <= self._watched:
             self._read_hints(self._hints, seconds)
         else:
@@ -64,7 +64,7 @@ class SlotWatch:
         """Return the agents whose counts are out of date, and note them as counted. Without hints, return none."""
         self._read_hints(hints, 0)
         counted = set(self._counted.values())
-        changed = {self._keys.held_tasks(agent.agent): agent for agent in self._agents if agent not in counted}
+        changed = {self._keys.in_flight_tasks(agent.agent): agent for agent in self._agents if agent not in counted}
         self._counted |= changed
         self._watch(hints, set(changed))
         if not hints.has_hints:

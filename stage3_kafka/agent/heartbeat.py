@@ -124,9 +124,9 @@ class AgentState:
     def heartbeat(self, number: int) -> Heartbeat:
         """Return the heartbeat with this number."""
         # Read the agent's attempts first, and the number of the last update afterwards. Then an attempt that is missing
-        # from `held` was reported in an update up to that number.
+        # from `in_flight` was reported in an update up to that number.
         waiting = self.assigned.waiting()
-        held = self.runs.keys()
+        in_flight = self.runs.in_flight_keys()
         unstored = self.unstored()
         running = self.runs.busy()
         # Without tasks, there are no processes to search for.
@@ -146,7 +146,7 @@ class AgentState:
             idle=round(self.assigned.idle(), 3),
             draining=self.listener.draining.is_set(),
             waiting=frozenset((attempt.task_id, attempt.attempt) for attempt in waiting),
-            held=frozenset((attempt.task_id, attempt.attempt) for attempt in held) | unstored,
+            held=frozenset((attempt.task_id, attempt.attempt) for attempt in in_flight) | unstored,
         )
 
 

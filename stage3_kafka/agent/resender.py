@@ -88,8 +88,8 @@ class Resender(Service):
         results = self._sent.all()
         if not results:
             return True
-        (held_ids,) = self._store.held_ids([self._agent])
-        self._sent.remove(key for key, result in results.items() if result.end.task.task_id not in held_ids)
+        (in_flight_ids,) = self._store.in_flight_ids([self._agent])
+        self._sent.remove(key for key, result in results.items() if result.end.task.task_id not in in_flight_ids)
         left = self._sent.all()
         late = {key: result for key, result in left.items() if self._is_late(result)}
         if late and self._clock.monotonic() >= self._check_late_at:
@@ -100,7 +100,7 @@ class Resender(Service):
     def _check_late(self, late: dict[Key, SentResult]) -> None:
         # Read the number before the tasks. Otherwise a result that is stored in between would count as lost.
         boot, applied = self._store.last_applied().get(self._agent, ("", 0))
-        awaited = {(task.task_id, task.attempt) for task in self._store.with_agent(self._agent)}
+        awaited = {(task.task_id, task.attempt) for task in self._store.in_flight_tasks(self._agent)}
         self._sent.remove(late.keys() - awaited)
         missing = [key for key in late if key in awaited]
         lost = [key for key in missing if boot == self._boot and late[key].number <= applied]

@@ -58,8 +58,8 @@ GUARDS = (
         (
             "scheduler: a batch counts against the agent's limit",
             f"{STORE}/assign.lua",
-            "agent.holds = agent.holds + Attempts.hold(held, task.id)",
-            "Attempts.hold(held, task.id)",
+            "agent.holds = agent.holds + Attempts.add_in_flight(in_flight, task.id)",
+            "Attempts.add_in_flight(in_flight, task.id)",
         ),
     ),
     *tested_by(
@@ -259,7 +259,7 @@ GUARDS = (
         (
             "join: a name with tasks is not free",
             f"{AGENTS}/enrollment/scripts/join.lua",
-            "lease, held_tasks)",
+            "lease, in_flight)",
             "lease)",
         ),
     ),

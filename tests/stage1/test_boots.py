@@ -163,7 +163,7 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         ending.start()
         until(looked.is_set)
         assert boot.lost.is_set()
-        (run,) = boot.runs.held()
+        (run,) = boot.runs.in_flight()
         assert run.cancelled.is_set()
         assert told == [], "what runs is fenced until it has ended"
         boot.runs.ended(run, failure(Reason.FENCED, "its lease is over"))

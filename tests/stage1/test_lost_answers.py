@@ -99,7 +99,7 @@ def test_a_take_that_arrives_after_the_repeated_one_loses_nothing(
     monkeypatch.setattr("stage1_mvp.agent.intake.LONG_WAIT", 0.05)
     thread_agents()
     queue_client.works()
-    held = queue_client.keys.held(queue_client.keys.tasks_queue, "agent-1")
+    held = queue_client.keys.in_flight_messages(queue_client.keys.tasks_queue, "agent-1")
     # The result of such a delayed take.
     queue_client.redis.hset(held, "01A-LATE-ONE", '{"content":"true","taskId":"late"}')
     until(lambda: queue_client.store.get("late"))

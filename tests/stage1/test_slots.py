@@ -142,7 +142,7 @@ def test_an_agent_with_more_slots_than_one_claim_fills_does_not_wait_for_the_bel
     store.submit([Submission(content="true")] * (BATCH + 1), "test", IdGenerator(clock))
     assert Leases(queue_client.redis, store.keys).take("agent-1", "boot-1", 60, {})
     held: set[Attempt] = set()
-    inbox = TaskInbox(store, "agent-1", "boot-1", held=held.copy, clock=clock)
+    inbox = TaskInbox(store, "agent-1", "boot-1", in_flight=held.copy, clock=clock)
     for count in (BATCH, BATCH + 1):
         held.update(map(Attempt.of, inbox.take(2 * BATCH, 1)))
         assert len(held) == count

@@ -42,7 +42,7 @@ class FakeQueue:
 
 def inbox_of(harness: LeaderHarness, queue: Queue[Dispatch], held: Callable[[], set[Attempt]]) -> AssignedInbox:
     """That of agent-1, whose boot is b."""
-    assigned = QueuedAssignments("agent-1", "b", queue, harness.store, held=held, clock=harness.clock)
+    assigned = QueuedAssignments("agent-1", "b", queue, harness.store, in_flight=held, clock=harness.clock)
     return AssignedInbox(assigned, harness.store.grants, StoreReport(harness.store, "agent-1"))
 
 

@@ -32,7 +32,7 @@ def given_to(harness: LeaderHarness, agent: str) -> list[str]:
 
 def work_off(harness: LeaderHarness, agent: str) -> list[str]:
     """End the agent's tasks until it gets no more, without any scan. Returns them in their order."""
-    while held := harness.store.with_agent(agent):
+    while held := harness.store.in_flight_tasks(agent):
         harness.clock.ahead += 1
         harness.store.cancel([task.task_id for task in held], "tester")
         harness.assigner.step()

@@ -176,7 +176,7 @@ def test_tasks_that_a_limit_refuses_do_not_look_as_if_an_agent_had_ended_them(ha
     for _ in range(12):
         harness.clock.ahead += 0.02
         harness.assigner.step()
-    assert harness.store.held(["agent-1"]) == [4], "with more, an urgent task would wait behind them"
+    assert harness.store.count_in_flight(["agent-1"]) == [4], "with more, an urgent task would wait behind them"
 
 
 def test_a_leader_uses_the_number_of_held_tasks_in_the_store(harness: LeaderHarness) -> None:
@@ -184,7 +184,7 @@ def test_a_leader_uses_the_number_of_held_tasks_in_the_store(harness: LeaderHarn
     harness.look()
     tasks = harness.submit(4)
     harness.assigner.step()
-    assert harness.store.held(["agent-1"]) == [2]
+    assert harness.store.count_in_flight(["agent-1"]) == [2]
     harness.store.cancel(tasks[:1], "tester")
     harness.assigner.step()
     assert harness.task(tasks[2]).status is Status.DISPATCHED

@@ -126,7 +126,12 @@ class QueueClient:
     def settled(self, agent: str = "agent-1") -> None:
         """Wait until nothing is under way and the stored data is consistent."""
         queue = self.keys.tasks_queue
-        on_the_way = (queue, self.keys.moving(queue, agent), self.keys.held(queue, agent), self.keys.held_tasks(agent))
+        on_the_way = (
+            queue,
+            self.keys.moving(queue, agent),
+            self.keys.in_flight_messages(queue, agent),
+            self.keys.in_flight_tasks(agent),
+        )
 
         def at_rest() -> bool:
             assert not self.redis.exists(*on_the_way)

@@ -123,7 +123,7 @@ def _queues(stored: Snapshot, keys: Keys, hashes: dict[str, dict[str, str]]) -> 
 
 
 def _holdings(stored: Snapshot, keys: Keys, hashes: dict[str, dict[str, str]]) -> list[str]:
-    prefix, suffix = keys.held_tasks("*").split("*")
+    prefix, suffix = keys.in_flight_tasks("*").split("*")
     held = {
         (key.removeprefix(prefix).removesuffix(suffix), task_id)
         for key in stored

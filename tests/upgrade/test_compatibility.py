@@ -76,7 +76,7 @@ def test_each_inbox_starts_the_tasks_that_were_assigned_to_it(agent: Equipment) 
         encode=Dispatch.encode,
         decode=Dispatch.decode,
     )
-    held = {(one.task_id, one.attempt) for one in store.with_agent(name)} - {(task, 1)}
+    held = {(one.task_id, one.attempt) for one in store.in_flight_tasks(name)} - {(task, 1)}
     dispatched = DispatchInbox(queue, store, name, boot, held=lambda: held, clock=agent.clock)
     assert [one.task_id for one in dispatched.take(1, 0)] == [task]
 

@@ -57,7 +57,7 @@ class AgentReader(BaseReader):
         """Return the hold that keeps a restored system from starting tasks; None if the system is not on hold."""
         return read_hold(self._redis, self.keys)
 
-    def holders(self) -> list[str]:
+    def agents_with_tasks(self) -> list[str]:
         """Return the ids of all agents that have tasks according to the tasks' hashes, sorted."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for status in IN_PROGRESS:
@@ -94,29 +94,29 @@ class AgentReader(BaseReader):
             found = self._redis.hgetall(self.keys.refused)
         return {str(answer): int(count) for answer, count in found.items()}
 
-    def held(self, agent_ids: Sequence[str]) -> list[int]:
+    def count_in_flight(self, agent_ids: Sequence[str]) -> list[int]:
         """Return how many tasks each of these agents holds, in the given order."""
         if len(agent_ids) == 1:
             # The leader asks this up to 50 times a second, and a pipeline takes more processor time.
             with redis_errors():
-                return [self._redis.zcard(self.keys.held_tasks(agent_ids[0]))]
+                return [self._redis.zcard(self.keys.in_flight_tasks(agent_ids[0]))]
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for agent_id in agent_ids:
-                pipe.zcard(self.keys.held_tasks(agent_id))
+                pipe.zcard(self.keys.in_flight_tasks(agent_id))
             return pipe.execute()
 
-    def held_ids(self, agent_ids: Sequence[str]) -> list[set[str]]:
+    def in_flight_ids(self, agent_ids: Sequence[str]) -> list[set[str]]:
         """Return the ids of the tasks that each of these agents holds, in the given order."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for agent_id in agent_ids:
-                pipe.zrange(self.keys.held_tasks(agent_id), 0, -1)
+                pipe.zrange(self.keys.in_flight_tasks(agent_id), 0, -1)
             return [set(map(str, ids)) for ids in pipe.execute()]
 
     def assigned_at(self, agent_ids: Sequence[str]) -> list[dict[str, float]]:
-        """Like `held_ids`, with the time of each assignment (ms), which differs for each attempt. Internal."""
+        """Like `in_flight_ids`, with the time of each assignment (ms), which differs for each attempt. Internal."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for agent_id in agent_ids:
-                pipe.zrange(self.keys.held_tasks(agent_id), 0, -1, withscores=True)
+                pipe.zrange(self.keys.in_flight_tasks(agent_id), 0, -1, withscores=True)
             return [dict(scored_members(reply)) for reply in pipe.execute()]
 
 

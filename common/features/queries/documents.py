@@ -220,7 +220,7 @@ def agent_documents(store: "TaskReader", projects: frozenset[str] | None = None)
                 guest for guest in machines[name].guests if projects is None or projects & {guest, machines[name].owner}
             ],
         }
-        for name, held in zip(names, store.held(names), strict=True)
+        for name, held in zip(names, store.count_in_flight(names), strict=True)
         if held or leases[name] or not (seen.get(name, {}).get("revoked") and is_long_ago(seen[name].get("at")))
     ]
 

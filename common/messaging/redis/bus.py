@@ -66,7 +66,7 @@ class RedisBus:
                 queue = self._keys.agent_queue(agent)
                 pipe.hdel(self._keys.heartbeats, agent)
                 pipe.hdel(self._keys.applied, agent, MARKER + agent)
-                pipe.delete(queue, self._keys.moving(queue, agent), self._keys.held(queue, agent))
+                pipe.delete(queue, self._keys.moving(queue, agent), self._keys.in_flight_messages(queue, agent))
             pipe.execute()
 
     def traffic(self) -> Sequence[Traffic]:
@@ -75,12 +75,12 @@ class RedisBus:
             for queue in queues:
                 pipe.llen(queue)
                 pipe.llen(self._keys.moving(queue, MANAGERS))
-                pipe.hlen(self._keys.held(queue, MANAGERS))
+                pipe.hlen(self._keys.in_flight_messages(queue, MANAGERS))
                 pipe.llen(self._keys.dead_letters(queue))
             found = pipe.execute()
         seen = []
-        for queue, (waiting, moving, held, dead) in zip(queues, zip(*[iter(found)] * 4, strict=True), strict=True):
-            seen.append(Traffic(queue, waiting + moving + held))
+        for queue, (waiting, moving, in_flight, dead) in zip(queues, zip(*[iter(found)] * 4, strict=True), strict=True):
+            seen.append(Traffic(queue, waiting + moving + in_flight))
             if dead:
                 seen.append(Traffic(self._keys.dead_letters(queue), dead))
         return seen

@@ -60,7 +60,7 @@ class RedisListQueue(Generic[T]):
         """Ends the wait of `take`; None if this client can't."""
         self._scripts = Scripts(redis, keys)
         self._name, self._consumer, self._ids = name, consumer, ids
-        self._moving, self._held = keys.moving(name, consumer), keys.held(name, consumer)
+        self._moving, self._in_flight_key = keys.moving(name, consumer), keys.in_flight_messages(name, consumer)
         self._dead = keys.dead_letters(name)
         self._encode, self._decode = encode, decode
         self._unsettled: dict[str, str] = {}
@@ -90,7 +90,7 @@ class RedisListQueue(Generic[T]):
         try:
             with self._naming_wrong_type_keys():
                 if self._in_doubt:
-                    self._read_held()
+                    self._recover_in_flight()
                 should_read_first = not self._quiet or timeout <= 0 or self._again
                 taken = self._next(limit) if should_read_first else []
                 if not taken and self._wait(timeout):
@@ -107,12 +107,12 @@ class RedisListQueue(Generic[T]):
             return
         with self._naming_wrong_type_keys(), redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             if self._unsettled:
-                pipe.hdel(self._held, *self._unsettled)
-            pipe.hlen(self._held)
-            held = pipe.execute()[-1]
+                pipe.hdel(self._in_flight_key, *self._unsettled)
+            pipe.hlen(self._in_flight_key)
+            in_flight = pipe.execute()[-1]
         self._unsettled = {}
         # The server has more messages than this handle knows: a `take` was carried out after its time limit.
-        self._in_doubt = self._in_doubt or held != len(self._again)
+        self._in_doubt = self._in_doubt or in_flight != len(self._again)
 
     def reject(self, message: Message[T], reason: str) -> None:
         known = dict(self._again) | self._unsettled
@@ -123,11 +123,11 @@ class RedisListQueue(Generic[T]):
     def close(self) -> None:
         self._redis.close()
 
-    def _read_held(self) -> None:
+    def _recover_in_flight(self) -> None:
         with redis_errors():
-            held = self._redis.hgetall(self._held)
+            in_flight = self._redis.hgetall(self._in_flight_key)
         # All of them are delivered again, so there is nothing to acknowledge.
-        self._again = sorted((str(message_id), str(body)) for message_id, body in held.items())
+        self._again = sorted((str(message_id), str(body)) for message_id, body in in_flight.items())
         self._unsettled, self._in_doubt = {}, False
 
     def _next(self, limit: int) -> list[tuple[str, str]]:
@@ -139,7 +139,7 @@ class RedisListQueue(Generic[T]):
         wanted = self._expected
         while len(taken) < limit:
             ids = self._ids.batch(min(wanted, limit - len(taken)))
-            flat = self._scripts.call("take", self._consumer, [self._name, self._moving, self._held], ids)
+            flat = self._scripts.call("take", self._consumer, [self._name, self._moving, self._in_flight_key], ids)
             taken += zip(flat[::2], flat[1::2], strict=True)
             if len(flat) < 2 * len(ids):
                 break
@@ -176,7 +176,7 @@ class RedisListQueue(Generic[T]):
     def _dead_letter(self, letters: list[tuple[str, str, str]]) -> None:
         """Move messages to the dead-letter list. Each is an id, the original body and the reason."""
         args = [part for message_id, body, reason in letters for part in (message_id, _members(reason, body))]
-        self._scripts.call("dead_letter", self._consumer, [self._held, self._dead], [MAX_DEAD_LETTERS, *args])
+        self._scripts.call("dead_letter", self._consumer, [self._in_flight_key, self._dead], [MAX_DEAD_LETTERS, *args])
         self.rejected += len(letters)
         for message_id, _, reason in letters:
             what = (message_id, self._name, self._dead, reason)
@@ -187,7 +187,7 @@ class RedisListQueue(Generic[T]):
         try:
             yield
         except CorruptTask as error:
-            kinds = {self._name: "list", self._moving: "list", self._held: "hash", self._dead: "list"}
+            kinds = {self._name: "list", self._moving: "list", self._in_flight_key: "hash", self._dead: "list"}
             with redis_errors():
                 wrong_type = [key for key, kind in kinds.items() if self._redis.type(key) not in (kind, "none")]
             names = ", ".join(wrong_type) or self._name

@@ -29,9 +29,9 @@ local PACED = Hooks.fields.paced
 local count = (#ARGV - 3) / 6
 local function request(n)
   -- `held` is the agent's list of tasks, and `most` how many it may have. `why` and `why_id` are JSON or ''.
-  local key, history, lease, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
+  local key, history, lease, in_flight = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
   local id, agent, boot, most, why, why_id = unpack(ARGV, 6 * n - 2, 6 * n + 3)
-  return Status.read(id, key, history, FIELDS), agent, lease, held, boot, tonumber(most), why, why_id
+  return Status.read(id, key, history, FIELDS), agent, lease, in_flight, boot, tonumber(most), why, why_id
 end
 
 local stale_term = Leader.fenced(newest_epoch, epoch)
@@ -39,13 +39,13 @@ local stopped = Agents.on_hold()
 
 -- Reads an agent's state once for all its tasks, because only this script changes it meanwhile.
 local agents = {}
-local function look_at(name, lease, held)
+local function look_at(name, lease, in_flight)
   agents[name] = agents[name] or {
     name = name,
     lease = lease,
     boot = redis.call('HGET', lease, 'boot'),
     shut = stopped or redis.call('SISMEMBER', drained, name) == 1 or Agents.quarantined(quarantined, name),
-    holds = redis.call('ZCARD', held),
+    holds = redis.call('ZCARD', in_flight),
   }
   return agents[name]
 end
@@ -89,21 +89,21 @@ local function take(task)
   end
 end
 
-local function assign(task, name, lease, held, boot, most, why, why_id)
+local function assign(task, name, lease, in_flight, boot, most, why, why_id)
   if stale_term then
     return { 'FENCED', 0 }
   elseif not Attempts.last_attempt(task.id, task.taskId, task.attempt) then
     Queue.forget_id(pending, task.id)
     return { 'NOT_FOUND', 0 }
   end
-  local agent = look_at(name, lease, held)
+  local agent = look_at(name, lease, in_flight)
   local refused = refusal(task, agent, boot, most) or take(task)
   if refused then
     return { refused, tonumber(task.attempt) }
   end
   local attempt = Attempts.next_attempt(task.attempt)
   Status.move(task.id, task.key, 'PENDING', 'SCHEDULED', 'attempt', attempt, 'agent', name, 'boot', boot, 'epoch', epoch)
-  agent.holds = agent.holds + Attempts.hold(held, task.id)
+  agent.holds = agent.holds + Attempts.add_in_flight(in_flight, task.id)
   if task.watches then
     Watches.wake(task.id, task.key, task.watches)
   end

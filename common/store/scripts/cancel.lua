@@ -41,7 +41,7 @@ local function end_now(task)
   redis.call('ZREM', pending, task.id)
   redis.call('ZREM', delayed, task.id)
   if task.status ~= 'PENDING' then
-    Attempts.let_go(agents .. (task.agent or '') .. ':tasks', task.id)
+    Attempts.remove_in_flight(agents .. (task.agent or '') .. ':tasks', task.id)
   end
   Attempts.forget_result(task.key)
   Status.move(task.id, task.key, task.status, 'CANCELLED', 'reason', 'CANCELLED', 'finishedAt', Time.stamp)

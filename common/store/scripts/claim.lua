@@ -13,7 +13,7 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
-local pending, lease, held, task_prefix, known_agents = unpack(KEYS, 8, 12)
+local pending, lease, in_flight, task_prefix, known_agents = unpack(KEYS, 8, 12)
 local agent, boot, limit = ARGV[3], ARGV[4], tonumber(ARGV[5])
 local FIELDS = { 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits', 'watches', unpack(Hooks.fields.claim) }
 local PARKED_AT_MOST = 200
@@ -32,7 +32,7 @@ local function start(task, last_attempt)
   end
   Status.move(task.id, task.key, 'PENDING', 'RUNNING', 'attempt', attempt, 'agent', agent, 'boot', boot,
     'startedAt', Time.stamp)
-  Attempts.hold(held, task.id)
+  Attempts.add_in_flight(in_flight, task.id)
   if task.watches then
     Watches.wake(task.id, task.key, task.watches)
   end

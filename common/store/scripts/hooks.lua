@@ -408,12 +408,12 @@ function Hooks.pass_or_hold.start(task, agent)
   local owners = Used.owners_of(agent.name)
   if (owners or task.project) and Machines.is_guest(owners, task.project)
     and not Machines.machine_role(owners, agent.lease, task.project) then
-    Machines.take_back_from_lender(task.id, agent.held)
+    Machines.take_back_from_lender(task.id, agent.in_flight)
     return false
-  elseif task.job and Used.uses_approvals() and ApprovalRules.take_back_for_approval(task.id, agent.held) then
+  elseif task.job and Used.uses_approvals() and ApprovalRules.take_back_for_approval(task.id, agent.in_flight) then
     return false
   elseif task.rates and not Rates.count_start(task) then -- The last check, because it spends the rates.
-    if HandBack.take_back(task.id, agent.held, 'RATE_LIMITED') then
+    if HandBack.take_back(task.id, agent.in_flight, 'RATE_LIMITED') then
       RateLines.keep_turn(task)
     end
     return false

@@ -37,9 +37,9 @@ local function look(task, history, id)
     standing[#standing + 1] = redis.call('ZSCORE', place, id) and place or nil
   end
   standing[#standing + 1] = found.status == 'PENDING' and Parking.place_of(task, id) or nil
-  local held = agent_prefix .. (found.agent or '') .. ':tasks'
-  if redis.call('ZSCORE', held, id) then
-    standing[#standing + 1] = held
+  local in_flight = agent_prefix .. (found.agent or '') .. ':tasks'
+  if redis.call('ZSCORE', in_flight, id) then
+    standing[#standing + 1] = in_flight
   end
   for _, key in ipairs({ task, history }) do
     if redis.call('PTTL', key) >= 0 then

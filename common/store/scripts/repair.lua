@@ -104,12 +104,12 @@ local function mend(task, history, request_key, id, seen)
   enters(Status.index[status], id, seen.status_ms)
   enters(all, id, seen.created_ms)
   mend_further_indexes(task, id)
-  local held = agent_prefix .. (agent or '') .. ':tasks'
+  local in_flight = agent_prefix .. (agent or '') .. ':tasks'
   if status == 'SCHEDULED' or status == 'DISPATCHED' or status == 'RUNNING' then
-    enters(held, id, seen.status_ms)
+    enters(in_flight, id, seen.status_ms)
     redis.call('SADD', known_agents, agent)
   else
-    leaves(held, id)
+    leaves(in_flight, id)
   end
   if status == 'PENDING' then
     stands_in_one_queue(task, id)

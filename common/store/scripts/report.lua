@@ -26,7 +26,7 @@ local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', '
 local count = (#ARGV - 4) / 24
 local function request(n)
   -- `log` is the output of this attempt, and `held` the agent's list of tasks. A missing argument is ''.
-  local key, history, log, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
+  local key, history, log, in_flight = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
   local id, attempt, agent, boot, status, reason, exit_code, error_text, output, output_bytes,
     budget, -- 'retries': it uses up a retry; 'lost': it counts as a lost agent; 'none': handed back; '': final
     -- After a RetryAfter, `budget` is like 'retries {"seconds":30}'.
@@ -38,7 +38,7 @@ local function request(n)
     ran, -- how many ms its command took, or 0
     exception, gaps, progress = unpack(ARGV, 24 * n - 19, 24 * n + 4)
   return Status.read(id, key, history, FIELDS), {
-    log = log, held = held, attempt = attempt, agent = agent, boot = boot, status = status, reason = reason,
+    log = log, in_flight = in_flight, attempt = attempt, agent = agent, boot = boot, status = status, reason = reason,
     exit_code = exit_code, error = error_text, output = output, output_bytes = output_bytes, budget = budget,
     jitter = jitter, log_offset = log_offset, log_text = log_text, proof = proof, began_ago = began_ago,
     background_ended = background_ended, returned = returned, uploads = uploads, warnings = warnings, ran = ran,
@@ -143,7 +143,7 @@ local function report(task, result)
     'exitCode', result.exit_code, 'error', result.error, 'result', result.output, 'outputBytes', result.output_bytes,
     'reported', result.attempt, 'failures', tonumber(task.failures) or '0', 'lost', tonumber(task.lost) or '0',
     'finishedAt', ended or is_final and Time.stamp or '', unpack(rare_fields(task, result)))
-  Attempts.let_go(result.held, task.id)
+  Attempts.remove_in_flight(result.in_flight, task.id)
   if task.liveTail then
     redis.call('UNLINK', task.key .. ':tail')
     redis.call('HDEL', task.key, 'liveTail')

@@ -29,10 +29,10 @@ local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'cancelRequested', 'lost'
 local count = (#ARGV - 4) / 5
 local function request(n)
   -- Returns the task, and its attempt as the caller has seen it. `held` is the agent's list of tasks.
-  local key, history, lease, held = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
+  local key, history, lease, in_flight = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
   local id, attempt, status, boot, reason = unpack(ARGV, 5 * n, 5 * n + 4)
   return Status.read(id, key, history, FIELDS),
-    { lease = lease, held = held, attempt = attempt, status = status, boot = boot, reason = reason }
+    { lease = lease, in_flight = in_flight, attempt = attempt, status = status, boot = boot, reason = reason }
 end
 
 local stale_term = epoch ~= '' and Leader.fenced(epoch_key, epoch)
@@ -107,7 +107,7 @@ local function requeue(task, seen)
     LostOutput.keep_output(task, Status.final[after])
   end
   -- Remove these entries only now. A full Redis checks only a script's first write, so that write must need memory.
-  Attempts.let_go(seen.held, id)
+  Attempts.remove_in_flight(seen.in_flight, id)
   if task.cancelRequested == '1' then
     redis.call('ZREM', cancelling, id)
   end

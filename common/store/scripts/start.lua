@@ -20,7 +20,7 @@ local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
 -- `held` is the agent's list of tasks. `room` limits the bytes of large values; without it, answers have no hashes.
-local agent = { lease = KEYS[8], held = KEYS[9], name = ARGV[3], boot = ARGV[4] }
+local agent = { lease = KEYS[8], in_flight = KEYS[9], name = ARGV[3], boot = ARGV[4] }
 local room = tonumber(ARGV[5])
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'expiresAt', 'watches', unpack(Hooks.fields.start) }
 local count = (#ARGV - 5) / 2
@@ -48,7 +48,7 @@ local function start(task, attempt)
   elseif stopped or not Status.begin[task.status] or not Hooks.may_start.task(task) then
     return 'STALE_STATE'
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
-    Attempts.let_go(agent.held, task.id)
+    Attempts.remove_in_flight(agent.in_flight, task.id)
     Ending.expire(task.id, task.key, task.history, task.status, attempt, task.expiresAt)
     return 'TERMINAL'
   elseif not Hooks.pass_or_hold.start(task, agent) then

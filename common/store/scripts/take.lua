@@ -1,7 +1,7 @@
 -- take: moves messages from a queue to its consumer's taken messages (`held`), and gives each an id.
 -- Returns id, body, ... oldest first. A message that a blocking move left in `moving` is the oldest.
 
-local queue, moving, held = KEYS[8], KEYS[9], KEYS[10]
+local queue, moving, in_flight = KEYS[8], KEYS[9], KEYS[10]
 local wanted = #ARGV - 2
 local function new_id(n) return ARGV[2 + n] end
 
@@ -12,7 +12,7 @@ for n = 1, wanted do
     break
   end
   local id = new_id(n)
-  redis.call('HSET', held, id, body)
+  redis.call('HSET', in_flight, id, body)
   taken[#taken + 1] = id
   taken[#taken + 1] = body
 end

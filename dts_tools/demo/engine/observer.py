@@ -151,7 +151,7 @@ class Observer:
     def _held(self, agents: Sequence[str]) -> list[int]:
         with self._world.redis.pipeline(transaction=False) as pipe:
             for agent in agents:
-                pipe.zcard(self._keys.held_tasks(agent))
+                pipe.zcard(self._keys.in_flight_tasks(agent))
             return pipe.execute()
 
     def _tasks(self, ids: Iterable[str]) -> dict[str, TaskSnapshot]:

@@ -111,7 +111,7 @@ class TaskRecordsReader:
         slots = {agent: _whole(lease.get("slots", "")) for agent, lease in leases.items() if lease}
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for agent in slots:
-                pipe.zcard(self._keys.held_tasks(agent))
+                pipe.zcard(self._keys.in_flight_tasks(agent))
             held = dict(zip(slots, pipe.execute(), strict=True))
         free = {agent: max(0, slots[agent] - held[agent]) for agent in slots if agent not in shut}
         owners = read_ownerships(self._redis, self._keys)

@@ -164,14 +164,14 @@ class LeaseKeeper(Service):
             self._give_up("it could not be renewed in time")
             return 1.0
         try:
-            held = self._renew_or_retake(sent_at)
+            holds_lease = self._renew_or_retake(sent_at)
         except Unavailable:
             # Other services log that Redis is unavailable.
             if too_late:
                 # Only a boot that outlives its lease gets here, and it has no deadline to meet.
                 return self._timing().renew_after
             return self._pause_before_retry(deadline)
-        if not held:
+        if not holds_lease:
             self._give_up("it has expired, or another boot has it")
             self._log_server_change()
             return 1.0

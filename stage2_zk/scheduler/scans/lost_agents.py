@@ -103,12 +103,12 @@ class LostAgentScan(Service):
         """Return tasks whose boot is not live. An agent without such tasks is not doubtful any more."""
         suspects: list[Task] = []
         cleared = set()
-        counts = self._store.held(self._doubtful)
-        for agent, held in zip(self._doubtful, counts, strict=True):
-            if not held:
+        counts = self._store.count_in_flight(self._doubtful)
+        for agent, in_flight in zip(self._doubtful, counts, strict=True):
+            if not in_flight:
                 cleared.add(agent)
                 continue
-            tasks = self._store.with_agent(agent, but=self._waiting)
+            tasks = self._store.in_flight_tasks(agent, exclude=self._waiting)
             of_other_boots = [task for task in tasks if task.boot != live.get(agent)]
             # Only a running attempt with `onAgentLost: wait` has `wait_until`.
             suspects += [task for task in of_other_boots if not task.wait_until]
@@ -136,7 +136,7 @@ class LostAgentScan(Service):
         """Return all agents that may have tasks, even if somebody removed them from the list of known agents."""
         now = self._clock.monotonic()
         if now >= self._next_search_at:
-            self._holders = self._store.holders()
+            self._holders = self._store.agents_with_tasks()
             self._next_search_at = now + HOLDERS_EVERY
         return sorted({*self._store.agents(), *self._holders})
 

@@ -92,7 +92,7 @@ class OverdueTaskScan(Service):
         The overdue tasks of such a boot may have ended in time, without a report so far. Evicting the boot would stop
         its long tasks, which were meant to outlast the outage.
         """
-        tasks = self._store.with_agent(agent)
+        tasks = self._store.in_flight_tasks(agent)
         may_outlast_outage = any(task.wait_until and task.boot == boot for task in tasks)
         if not may_outlast_outage:
             return False

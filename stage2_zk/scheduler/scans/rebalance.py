@@ -83,13 +83,13 @@ class RebalanceScan(Service):
 
     def _full_agents(self, names: set[str]) -> set[str]:
         agents = [agent for agent in self._agents() if agent.agent in names]
-        counts = self._store.held([agent.agent for agent in agents])
+        counts = self._store.count_in_flight([agent.agent for agent in agents])
         # Counting an agent's tasks costs much less than reading them.
-        crowded = [agent for agent, held in zip(agents, counts, strict=True) if held > agent.slots]
+        crowded = [agent for agent, in_flight in zip(agents, counts, strict=True) if in_flight > agent.slots]
         return {agent.agent for agent in crowded if self._is_full(agent)}
 
     def _is_full(self, agent: Candidate) -> bool:
-        running = sum(task.status is Status.RUNNING for task in self._store.with_agent(agent.agent))
+        running = sum(task.status is Status.RUNNING for task in self._store.in_flight_tasks(agent.agent))
         return running >= agent.slots
 
     def _take_back(self, tasks: Sequence[Task]) -> None:

@@ -114,7 +114,7 @@ class StuckTaskScan(Service):
 
         An agent whose slots are all busy is not to blame for stuck tasks.
         """
-        running = sum(task.status is Status.RUNNING for task in self._store.with_agent(agent))
+        running = sum(task.status is Status.RUNNING for task in self._store.in_flight_tasks(agent))
         lease = self._store.leases([agent])[agent]
         slots = int(lease.get("slots") or 0)
         return running < slots

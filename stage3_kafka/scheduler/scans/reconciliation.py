@@ -88,7 +88,7 @@ class ReconciliationScan(Service):
     def step(self) -> float:
         beats = self._heartbeats.fresh()
         now = self._clock.monotonic()
-        ids_by_agent = self._store.held_ids(list(beats))
+        ids_by_agent = self._store.in_flight_ids(list(beats))
         missing: dict[_MissingTask, Heartbeat] = {}
         stray: dict[_StrayAttempt, Heartbeat] = {}
         for (agent, beat), stored_ids in zip(beats.items(), ids_by_agent, strict=True):

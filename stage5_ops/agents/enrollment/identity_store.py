@@ -102,7 +102,7 @@ class Identities:
     def _call(self, script: str, by: str, agent: str, *arguments: str) -> Any:
         keys, own, gateway = self._keys, self._own, GatewayKeys(self._keys)
         shared = [keys.joined_agents, own.credentials, own.tokens, keys.known_agents]
-        of_agent = [keys.agent(agent), keys.held_tasks(agent), keys.seen_agents]
+        of_agent = [keys.agent(agent), keys.in_flight_tasks(agent), keys.seen_agents]
         others = [SecretKeys(keys).secrets, gateway.leases, gateway.boots, own.recent]
         return self._scripts.call(script, by, [*shared, *of_agent, *others], [agent, *arguments])
 

@@ -122,7 +122,7 @@ def _heartbeat(
     process: AgentProcess, assigned: AssignedAttempts, orders: Orders, meter: LoadMeter, number: int
 ) -> Heartbeat:
     slots, runs = process.resources.settings.slots, process.runs
-    waiting, held, running, load = assigned.waiting(), runs.keys(), runs.busy(), meter.measure()
+    waiting, in_flight, running, load = assigned.waiting(), runs.in_flight_keys(), runs.busy(), meter.measure()
     return Heartbeat(
         agent=assigned.agent,
         boot=assigned.boot,
@@ -138,7 +138,7 @@ def _heartbeat(
         idle=round(assigned.idle(), 3),
         draining=orders.draining,
         waiting=frozenset(attempt[:2] for attempt in waiting),
-        held=frozenset(attempt[:2] for attempt in held),
+        held=frozenset(attempt[:2] for attempt in in_flight),
     )
 
 

@@ -48,7 +48,7 @@ class Exchange:
         try:
             answer = self._with_results(attempts, boot)
             grants = read_grants(answer) if answer else self._backend.start(attempts, agent, boot)
-            another_follows = len(self._assigned) > 0 and self._runs.can_hold(len(attempts) + 1)
+            another_follows = len(self._assigned) > 0 and self._runs.has_capacity_for(len(attempts) + 1)
             if another_follows and all(task.get("reuse") for _, task in grants):
                 self._runs.expect_short()
             left = len(self._assigned)

@@ -71,7 +71,7 @@ class MachineOwners(Operations):
             if in_scope(machine.owner) or in_scope(guest)
         ]
         leases = self._store.leases(agent.agent_id for agent, _, _ in loans)
-        held = Counter((name, task.project) for name in leases for task in self._store.with_agent(name))
+        in_flight = Counter((name, task.project) for name in leases for task in self._store.in_flight_tasks(name))
         return [
             {
                 "agent": agent.agent_id,
@@ -80,7 +80,7 @@ class MachineOwners(Operations):
                 "accepted": guest in machine.guests,
                 "labels": dict(agent.labels),
                 "takesGuests": takes_guests(leases[agent.agent_id]) if leases[agent.agent_id] else None,
-                "tasks": held[agent.agent_id, guest],
+                "tasks": in_flight[agent.agent_id, guest],
             }
             for agent, machine, guest in loans
         ]

@@ -27,7 +27,7 @@ class Machines:
         keys = self._store.keys
         used = [keys.agent_projects, keys.projects, keys.joined_agents, keys.agent_credentials, keys.known_agents]
         answer = self._scripts.call(
-            "change_ownership", by, [*used, keys.held_tasks(agent)], [agent, change, project, MAX_LOANS]
+            "change_ownership", by, [*used, keys.in_flight_tasks(agent)], [agent, change, project, MAX_LOANS]
         )
         if refusal := _refusals(agent, project).get(answer):
             raise Rejected(refusal)

@@ -53,7 +53,7 @@ class LostAgents(Operations):
         return StoredLease(self._store.leases([agent])[agent]).boot
 
     def _waiting(self, agent: str) -> list[Task]:
-        return [task for task in self._store.with_agent(agent) if task.wait_until]
+        return [task for task in self._store.in_flight_tasks(agent) if task.wait_until]
 
 
 def _document(agent: str, tasks: list[Task], *, connected: bool, declared: bool) -> LostAgent:

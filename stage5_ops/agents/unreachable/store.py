@@ -33,7 +33,7 @@ class UnreachableStore:
     def declare_lost(self, agent: str, by: str, spare: str) -> tuple[Answer, list[str]]:
         """Release the tasks that wait for an agent. Returns the answer of declare_lost.lua, and their ids."""
         keys = self._keys
-        used = [keys.agent(agent), keys.held_tasks(agent), keys.evicted, keys.task_prefix]
+        used = [keys.agent(agent), keys.in_flight_tasks(agent), keys.evicted, keys.task_prefix]
         answer, *task_ids = self._scripts.call("declare_lost", by, used, [agent, EVICTED_FOR * 1000, spare])
         return Answer(answer), task_ids
 

@@ -134,7 +134,7 @@ def awaited_agents(store: TaskStore) -> list[str]:
     notes = []
     for agent, lease in store.leases(store.agents()).items():
         boot = StoredLease(lease).boot
-        if waiting := [task for task in store.with_agent(agent) if task.wait_until and task.boot != boot]:
+        if waiting := [task for task in store.in_flight_tasks(agent) if task.wait_until and task.boot != boot]:
             notes.append(
                 f"{plural(len(waiting), 'task')} will wait for the agent {agent}, at most until the time limit. "
                 f"If the old system's processes on that machine have ended, log in and run: dts agent lost {agent}"

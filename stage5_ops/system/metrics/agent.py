@@ -119,4 +119,4 @@ def _type(end: FinishedAttempt) -> str:
 
 
 def _ended(runs: RunningTasks) -> int:
-    return len(runs.held()) - len(runs.running())
+    return len(runs.in_flight()) - len(runs.running())

@@ -21,7 +21,7 @@ def test_a_run_is_replaced_only_when_it_has_certainly_ended(harness: ScheduleHar
 
     for clock, status, fired in [("11:00", "RUNNING", ["10:00"]), ("11:21", "CANCELLED", ["10:00", "11:00"])]:
         harness.all_due(clock)
-        ((_, after),) = store.requeue(store.with_agent("db1"), Reason.AGENT_LOST, "leader", harness.epoch)
+        ((_, after),) = store.requeue(store.in_flight_tasks("db1"), Reason.AGENT_LOST, "leader", harness.epoch)
         harness.now += 5
         harness.all_due()
         assert (after, harness.became()) == (status, {"fired": fired})

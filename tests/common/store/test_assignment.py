@@ -19,8 +19,8 @@ def give(driver: TaskDriver, *task_ids: str, limit: int = 10) -> list[Answer]:
 def test_the_store_enforces_the_limit_of_an_agent(driver: TaskDriver, store: TaskStore) -> None:
     tasks = [driver.submit() for _ in range(4)]
     assert give(driver, *tasks, limit=3) == [Answer.OK] * 3 + [Answer.FULL]
-    assert store.held([AGENT]) == [3]
-    assert [task.task_id for task in store.with_agent(AGENT)] == tasks[:3]
+    assert store.count_in_flight([AGENT]) == [3]
+    assert [task.task_id for task in store.in_flight_tasks(AGENT)] == tasks[:3]
     store.cancel(tasks[:1], "tester")
     assert give(driver, tasks[3], limit=3) == [Answer.OK]
 

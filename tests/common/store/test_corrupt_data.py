@@ -131,7 +131,7 @@ def test_an_invalid_task_fails_at_the_start_gate_and_the_others_start(
         "start",
         "report",
     ]
-    assert driver.store.held([AGENT]) == [2]
+    assert driver.store.count_in_flight([AGENT]) == [2]
 
 
 @pytest.mark.parametrize(

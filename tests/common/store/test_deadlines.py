@@ -83,7 +83,7 @@ def test_a_task_assigned_in_time_does_not_start_too_late(status: Status, redis: 
     assert driver.task(task_id).status is status
     assert driver.store.start([Attempt(task_id, 1)], AGENT, BOOT) == [(Answer.TERMINAL, None)]
     assert_expired(driver, task_id)
-    assert driver.store.held([AGENT]) == [0]
+    assert driver.store.count_in_flight([AGENT]) == [0]
 
 
 def test_a_late_task_that_its_agent_never_started_fails_when_it_is_taken_back(redis: Redis, driver: TaskDriver) -> None:

@@ -474,7 +474,7 @@ class Callers(RuleBasedStateMachine):
     def tidy(self, agent: str, names: set[str]) -> None:
         """Check these entries in the agent's list, whether they belong there or not."""
         if names:
-            self.redis.zadd(self.keys.held_tasks(agent), dict.fromkeys(names, 0), nx=True)
+            self.redis.zadd(self.keys.in_flight_tasks(agent), dict.fromkeys(names, 0), nx=True)
         strays = sum(not self.model.is_with(name, agent) for name in names)
         assert self.store.tidy(agent, list(names), "scan") == strays
 

@@ -35,7 +35,7 @@ def one(redis: Redis) -> Store:
 def _lose(one: Store) -> None:
     one.run("t")
     one.redis.delete(one.keys.agent("agent-1"))
-    one.store.requeue(one.store.with_agent("agent-1"), Reason.AGENT_LOST, "leader")
+    one.store.requeue(one.store.in_flight_tasks("agent-1"), Reason.AGENT_LOST, "leader")
 
 
 def _skip(one: Store) -> None:

@@ -143,7 +143,7 @@ def test_a_late_take_after_a_timeout_is_found_at_the_next_ack(redis: Redis, keys
     queue = queue_on(redis)
     queue.put(["1", "2", "3"])
     assert bodies(queue.take(1, 0)) == ["1"]
-    moving, held = keys.moving(keys.tasks_queue, "agent-1"), keys.held(keys.tasks_queue, "agent-1")
+    moving, held = keys.moving(keys.tasks_queue, "agent-1"), keys.in_flight_messages(keys.tasks_queue, "agent-1")
     Scripts(redis, keys).call("take", "agent-1", [keys.tasks_queue, moving, held], [IDS.new()])
     queue.ack()
     assert bodies(queue.take(1, 0)) == ["2"]

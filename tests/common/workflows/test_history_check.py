@@ -110,7 +110,7 @@ class RandomFaults:
         """One of them."""
         flow, chance = self.flow, self.chance
         act = chance.randrange(8)
-        running = flow.store.with_agent(AGENT) if 3 <= act <= 5 else []
+        running = flow.store.in_flight_tasks(AGENT) if 3 <= act <= 5 else []
         if act < 3:
             flow.takes()
         elif act < 5 and running:
@@ -136,7 +136,7 @@ class RandomFaults:
             if lines := flow.redis.zrange("parking:limits", 0, -1):
                 flow.redis.zadd("parking:limits", dict.fromkeys(lines, 1))
             flow.takes()
-            running = flow.store.with_agent(AGENT)
+            running = flow.store.in_flight_tasks(AGENT)
             if not (waiting or lines or running):
                 return
             for task in running:

@@ -163,7 +163,7 @@ def _rest(flow: WorkflowHarness) -> None:
         if waiting := flow.redis.zrange("parking:limits", 0, -1):
             flow.redis.zadd("parking:limits", dict.fromkeys(waiting, 1))
         flow.takes()
-        running = flow.store.with_agent(AGENT)
+        running = flow.store.in_flight_tasks(AGENT)
         if not waiting and not running:
             return
         for task in running:

@@ -21,7 +21,7 @@ def test_a_real_agent_sends_whole_output_in_batches_and_a_lost_lease_is_counted(
         others = [f"other-{number}" for number in range(400)]
         fleet.submit_on_each(Work(ENDLESS, prints=True))
         fleet.wait(lambda: store.redis.zcard(store.keys.printing_agents) == 2, PATIENCE, "both agents print")
-        [task] = store.with_agent("agent-1")
+        [task] = store.in_flight_tasks("agent-1")
         lines = [store.read_log(task.task_id, 1).text.count("\n")]
         assert fleet.lost_leases() == 0
         store.redis.delete(store.keys.agent("simulated-0"))

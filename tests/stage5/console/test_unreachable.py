@@ -16,7 +16,7 @@ def cut_off(backend: ConsoleBackend) -> None:
     backend.run(backend.submit("backup", on_agent_lost="wait"))
     store = backend.store
     store.redis.delete(store.keys.agent("agent-1"))
-    store.requeue(store.with_agent("agent-1"), Reason.AGENT_LOST, "leader")
+    store.requeue(store.in_flight_tasks("agent-1"), Reason.AGENT_LOST, "leader")
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_an_admin_declares_it_lost(backend: ConsoleBackend, browser: Browser) ->
     assert "run twice at once" in browser.get("/agents/agent-1/lost").text
     assert "Released tasks: 1." in browser.followed(browser.post("/agents/agent-1/lost")).text
     store = backend.store
-    assert store.requeue(store.with_agent("agent-1"), Reason.AGENT_LOST, "leader") == [("OK", "PENDING")]
+    assert store.requeue(store.in_flight_tasks("agent-1"), Reason.AGENT_LOST, "leader") == [("OK", "PENDING")]
 
 
 def restart_without_proof(backend: ConsoleBackend) -> None:
@@ -61,7 +61,7 @@ def test_a_button_ends_the_wait_for_an_earlier_boot(backend: ConsoleBackend, bro
     assert "nothing was released" in browser.followed(browser.post("/agents/agent-1/lost")).text
     assert "Released tasks: 1." in browser.followed(browser.post("/agents/agent-1/lost", spare="new")).text
     store = backend.store
-    assert store.requeue(store.with_agent("agent-1"), Reason.AGENT_LOST, "leader") == [("OK", "CANCELLED")]
+    assert store.requeue(store.in_flight_tasks("agent-1"), Reason.AGENT_LOST, "leader") == [("OK", "CANCELLED")]
 
 
 def test_a_cancel_and_the_explanation_name_the_command_that_ends_the_wait(redis_at: SharedDatabase) -> None:

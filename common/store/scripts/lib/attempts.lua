@@ -15,13 +15,13 @@ end
 
 -- Adds a task to its agent's list. Returns 1 if it is new there, else 0. The list limits how many tasks an agent gets,
 -- and says which ones to take back if the agent is lost.
-local function hold(held, id)
-  return redis.call('ZADD', held, string.find(id, '.', 1, true) and Order.by_number(id, Time.now) or Time.now_text, id)
+local function add_in_flight(in_flight, id)
+  return redis.call('ZADD', in_flight, string.find(id, '.', 1, true) and Order.by_number(id, Time.now) or Time.now_text, id)
 end
 
 -- Removes a task from its agent's list.
-local function let_go(held, id)
-  redis.call('ZREM', held, id)
+local function remove_in_flight(in_flight, id)
+  redis.call('ZREM', in_flight, id)
   Hooks.moved.from_agent(id)
 end
 
@@ -55,6 +55,6 @@ local function append(log, offset, text)
 end
 
 return {
-  last_attempt = last_attempt, next_attempt = next_attempt, hold = hold, let_go = let_go, forget_result = forget_result,
+  last_attempt = last_attempt, next_attempt = next_attempt, add_in_flight = add_in_flight, remove_in_flight = remove_in_flight, forget_result = forget_result,
   give_up = give_up, append = append,
 }

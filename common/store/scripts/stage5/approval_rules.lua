@@ -153,11 +153,11 @@ end
 
 -- Takes an assigned task back from its agent if it needs an approval that it did not need at its assignment. Returns
 -- whether it does. `held` is the agent's list of tasks.
-local function take_back_for_approval(id, held)
+local function take_back_for_approval(id, in_flight)
   if not stricter_rule(id) then
     return false
   end
-  if HandBack.take_back(id, held, 'UNAPPROVED') then
+  if HandBack.take_back(id, in_flight, 'UNAPPROVED') then
     follow_present_rule(id)
     Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + 1))
   end

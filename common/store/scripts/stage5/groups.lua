@@ -126,7 +126,7 @@ local function withdraw_member(id, cause, on_ended)
   redis.call('ZREM', space .. 'queue:pending', id)
   redis.call('ZREM', space .. 'queue:delayed', id)
   if Status.begin[status] then
-    Attempts.let_go(space .. 'agent:' .. agent .. ':tasks', id)
+    Attempts.remove_in_flight(space .. 'agent:' .. agent .. ':tasks', id)
   end
   Attempts.forget_result(task)
   Status.move(id, task, status, 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. cause .. ' failed',

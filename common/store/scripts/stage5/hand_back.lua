@@ -7,7 +7,7 @@ local Watches = require 'lib.watches'
 
 -- Makes the task PENDING, which spends no retry. `held` is the agent's list of tasks, and `reason` is for the history.
 -- If it returns true, the caller must put the task into a queue.
-local function take_back(id, held, reason)
+local function take_back(id, in_flight, reason)
   local task = space .. 'task:' .. id
   local status, attempt, agent, boot, watches, cancelled =
     hmget(task, 'status', 'attempt', 'agent', 'boot', 'watches', 'cancelRequested')
@@ -16,7 +16,7 @@ local function take_back(id, held, reason)
     return false
   end
   Status.move(id, task, status, 'PENDING')
-  Attempts.let_go(held, id)
+  Attempts.remove_in_flight(in_flight, id)
   redis.call('RPUSH', task .. ':history',
     History.entry('requeue', status, 'PENDING', attempt, ',"reason":"' .. reason .. '"' .. History.where_of(agent, boot)))
   Ending.settle(task, id, 'PENDING')

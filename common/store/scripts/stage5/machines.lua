@@ -30,8 +30,8 @@ local function machine_role(stored, lease, project)
 end
 
 -- Returns an assigned task to the queue, because the loan of its machine has ended.
-local function take_back_from_lender(id, held)
-  if HandBack.take_back(id, held, 'HANDED_BACK') then
+local function take_back_from_lender(id, in_flight)
+  if HandBack.take_back(id, in_flight, 'HANDED_BACK') then
     Queue.ready(space .. 'queue:pending', space .. 'bell:pending', id, hmget(space .. 'task:' .. id, 'priority'))
   end
 end

@@ -4,7 +4,7 @@ local Machines = require 'stage5.machines'
 local Time = require 'lib.time'
 
 -- `credential` is a hash, and `labels` is JSON. `shares_user` is '1' if the agent's tasks run as the server's user.
-local joined_agents, credentials, lease, held_tasks = KEYS[8], KEYS[9], KEYS[12], KEYS[13]
+local joined_agents, credentials, lease, in_flight = KEYS[8], KEYS[9], KEYS[12], KEYS[13]
 local agent, credential, labels, shares_user = unpack(ARGV, 3, 6)
 
 local before = redis.call('HGET', credentials, credential)
@@ -16,7 +16,7 @@ end
 local held_by = redis.call('HGET', joined_agents, agent)
 if held_by and held_by ~= credential then
   local owner = cjson.decode(redis.call('HGET', credentials, held_by) or '{}')
-  if owner.token ~= '' and (not owner.revokedAt or redis.call('EXISTS', lease, held_tasks) > 0)
+  if owner.token ~= '' and (not owner.revokedAt or redis.call('EXISTS', lease, in_flight) > 0)
     or Machines.owner_in(redis.call('HGET', space .. 'agents:projects', agent)) ~= 'default' then
     return { 'TAKEN' }
   end

@@ -12,7 +12,7 @@ local Machines = require 'stage5.machines'
 local Time = require 'lib.time'
 
 -- `credential` is a hash, like `token_digest`.
-local joined_agents, credentials, tokens, known_agents, lease, held_tasks, _, secrets = unpack(KEYS, 8, 15)
+local joined_agents, credentials, tokens, known_agents, lease, in_flight, _, secrets = unpack(KEYS, 8, 15)
 local connected, recent = KEYS[16], KEYS[18]
 local agent, credential, token_id, token_digest, most_agents = unpack(ARGV, 3, 7)
 -- For so many ms after its join, an agent counts without a lease. Otherwise any number could join at the same moment.
@@ -96,7 +96,7 @@ end
 local owner = redis.call('HGET', joined_agents, agent)
 owner = owner and cjson.decode(redis.call('HGET', credentials, owner) or '{}')
 -- While attempts of the last owner may still run, a new one could report them, or claim that they have ended.
-local busy = redis.call('EXISTS', lease, held_tasks) > 0
+local busy = redis.call('EXISTS', lease, in_flight) > 0
 local known = busy or redis.call('SISMEMBER', known_agents, agent) == 1
 if project ~= its_project and (owner or known or token.reuse) then
   return { 'FOREIGN' }

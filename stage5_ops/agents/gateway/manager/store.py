@@ -82,7 +82,7 @@ class GatewayStore:
     def desired_state(self, agent: str, boot: str) -> Pipelined[DesiredState | None]:
         """Return what a boot should do; None if it does not have the lease."""
         keys = self._keys
-        used = [keys.agent(agent), keys.held_tasks(agent), keys.drained, keys.task_prefix]
+        used = [keys.agent(agent), keys.in_flight_tasks(agent), keys.drained, keys.task_prefix]
         answer, *state = yield ScriptCall(self._scripts, "desired_state", agent, used, [boot])
         if answer == Answer.FENCED:
             return None

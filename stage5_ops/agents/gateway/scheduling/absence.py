@@ -55,8 +55,10 @@ class AbsenceScan(Service):
     def _take_back(self, agents: Sequence[str]) -> None:
         if not self._store.any_in([Status.SCHEDULED, Status.DISPATCHED]):
             return
-        holding = [agent for agent, held in zip(agents, self._store.held(agents), strict=True) if held]
-        tasks = (task for agent in holding for task in self._store.with_agent(agent))
+        holding = [
+            agent for agent, in_flight in zip(agents, self._store.count_in_flight(agents), strict=True) if in_flight
+        ]
+        tasks = (task for agent in holding for task in self._store.in_flight_tasks(agent))
         waiting = list(islice((task for task in tasks if task.status is not Status.RUNNING), BATCH))
         answers = self._store.requeue(waiting, "MOVED", self._term.leader, self._term.epoch) if waiting else []
         self._term.check(answer for answer, _ in answers)

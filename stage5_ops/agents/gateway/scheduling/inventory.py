@@ -79,7 +79,7 @@ class InventoryScan(Service):
         return agent not in self._seen or beat.number > self._seen[agent].number
 
     def _compare(self, one: JoinedBoot, beat: Heartbeat, assigned: Mapping[str, float]) -> None:
-        stored = self._store.with_agent(one.agent) if assigned else []
+        stored = self._store.in_flight_tasks(one.agent) if assigned else []
         tasks = {(task.task_id, task.attempt): task for task in stored if task.boot == one.boot}
         before, now = self._seen.get(one.agent) or Differences(one.boot), self._roster.view.now
         missing = {}

@@ -57,7 +57,7 @@ class UnstartedScan(Service):
     def _pause_if_idle(self, joined: JoinedBoot, now: int) -> bool:
         """Make an agent with free slots unready, because it would get all new tasks. Returns whether it did."""
         agent = joined.agent
-        running = sum(task.status is Status.RUNNING for task in self._store.with_agent(agent))
+        running = sum(task.status is Status.RUNNING for task in self._store.in_flight_tasks(agent))
         lease = read_lease(self._store, agent, StoredLease.unready, StoredLease.stalls, StoredLease.stalled_until_ms)
         if running >= joined.info.get("slots", 0) or lease.unready:
             return False

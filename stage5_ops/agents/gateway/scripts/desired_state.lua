@@ -5,7 +5,7 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 
 -- `held` is the agent's list of tasks.
-local lease, held, drained, task_prefix = unpack(KEYS, 8, 11)
+local lease, in_flight, drained, task_prefix = unpack(KEYS, 8, 11)
 local boot = ARGV[3]
 
 local holder, strays, watched_until = unpack(redis.call('HMGET', lease, 'boot', 'strays', 'watchedUntil'))
@@ -13,7 +13,7 @@ if holder ~= boot then
   return { 'FENCED' }
 end
 local assigned, cancel = {}, {}
-for _, id in ipairs(redis.call('ZRANGE', held, 0, -1)) do
+for _, id in ipairs(redis.call('ZRANGE', in_flight, 0, -1)) do
   local status, its_attempt, agent, its_boot, cancel_requested =
     hmget(task_prefix .. id, 'status', 'attempt', 'agent', 'boot', 'cancelRequested')
   local attempt = agent == by and its_boot == boot and tonumber(its_attempt)

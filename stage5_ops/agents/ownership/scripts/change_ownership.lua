@@ -4,7 +4,7 @@
 local Machines = require 'stage5.machines'
 
 -- `ownerships` is agents:projects, and `held` the agent's list of tasks.
-local ownerships, projects, joined_agents, credentials, known_agents, held = unpack(KEYS, 8, 13)
+local ownerships, projects, joined_agents, credentials, known_agents, in_flight = unpack(KEYS, 8, 13)
 -- `verb` is give, check (whether it can be given), offer, accept or end. `project` is the new owner, or the guest.
 local agent, verb, project, most_loans = unpack(ARGV, 3, 6)
 
@@ -46,7 +46,7 @@ elseif verb == 'offer' then
 else
   -- The new owner's tasks could read the secrets of those that still run.
   local answer = verb == 'give' and project == owner and 'SAME' or identity.token == '' and 'LOCAL'
-    or not identity.revokedAt and redis.call('EXISTS', held) == 1 and 'BUSY' or verb == 'check' and 'OK'
+    or not identity.revokedAt and redis.call('EXISTS', in_flight) == 1 and 'BUSY' or verb == 'check' and 'OK'
   if answer then
     return answer
   end

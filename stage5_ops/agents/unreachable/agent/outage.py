@@ -178,7 +178,7 @@ class OutageGuard(Service):
     def _lose_lease(self) -> bool:
         """Begin or continue an outage. Returns False if the boot has no reason to go on without its lease."""
         if not self._outage:
-            if not any(_waits(run) and run.cancelled.reason != Reason.FENCED for run in self._process.runs.held()):
+            if not any(_waits(run) and run.cancelled.reason != Reason.FENCED for run in self._process.runs.in_flight()):
                 return False
             self._outage = True
             log.error(

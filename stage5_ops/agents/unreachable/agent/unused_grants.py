@@ -27,15 +27,15 @@ NOT_STARTED = failure(Reason.FENCED, "it did not start, because the permission d
 
 
 class UnusedGrants(Service):
-    """Use its `start` for the start gate. `held` returns the attempts that run or are not reported yet. Thread-safe."""
+    """Use its `start` for the start gate. `in_flight` returns the attempts that run or are not reported yet. Thread-safe."""
 
     name = "unused-grants"
     _report: Report
 
     def __init__(
-        self, start: Start, assigned: AssignedAttempts, held: Callable[[], set[Attempt]], clock: Clock
+        self, start: Start, assigned: AssignedAttempts, in_flight: Callable[[], set[Attempt]], clock: Clock
     ) -> None:
-        self._start, self._assigned, self._held, self._clock = start, assigned, held, clock
+        self._start, self._assigned, self._in_flight, self._clock = start, assigned, in_flight, clock
         self._lock = threading.Lock()
         self._in_doubt: dict[Attempt, float] = {}
         """Attempts that were asked for and not granted, and when each is given back."""
@@ -63,14 +63,14 @@ class UnusedGrants(Service):
             due = [attempt for attempt, at in self._in_doubt.items() if at <= now]
         if not due:
             return next_tick(EVERY)
-        held = self._held()
-        if unused := self._assigned.give_up(attempt for attempt in due if attempt not in held):
+        in_flight = self._in_flight()
+        if unused := self._assigned.give_up(attempt for attempt in due if attempt not in in_flight):
             # Those that are not granted go back first, so that no late request gets them. A result ends the others.
             self._report.returned(unused)
             self._report.finished(
                 [FinishedAttempt(attempt, NOT_STARTED, LogChunk(attempt, 0, "")) for attempt in unused]
             )
-        self._note([*unused, *held.intersection(due)], in_doubt=())
+        self._note([*unused, *in_flight.intersection(due)], in_doubt=())
         return next_tick(EVERY)
 
     def _note(self, attempts: Sequence[Attempt], in_doubt: Sequence[Attempt]) -> None:

@@ -50,7 +50,7 @@ def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start
     recorder = _Recorder(process, records, guard)
     process.before_exit = recorder.note_end
     reconnection = Reconnection(guard, confirm, resources.member, resources.boot)
-    grants = UnusedGrants(guard.start, assigned, process.runs.keys, resources.clock)
+    grants = UnusedGrants(guard.start, assigned, process.runs.in_flight_keys, resources.clock)
     return WaitSupport(grants.start, guard.on_deadline, [recorder, guard, reconnection], grants.reporting)
 
 

@@ -6,14 +6,14 @@
 --         STALE_STATE: a boot has the lease and is not spared
 local Time = require 'lib.time'
 
-local lease, held_tasks, evicted, task_prefix = unpack(KEYS, 8, 11)
+local lease, in_flight, evicted, task_prefix = unpack(KEYS, 8, 11)
 local agent, evicted_ms, spared = unpack(ARGV, 3, 5)
 
 if redis.call('EXISTS', lease) == 1 and hmget(lease, 'boot') ~= spared then
   return { 'STALE_STATE' }
 end
 local answer = { 'SAME' }
-for _, id in ipairs(redis.call('ZRANGE', held_tasks, 0, -1)) do
+for _, id in ipairs(redis.call('ZRANGE', in_flight, 0, -1)) do
   local task = task_prefix .. id
   local status, on_lost, its_agent, boot, declared_by =
     hmget(task, 'status', 'onAgentLost', 'agent', 'boot', 'declaredLostBy')

@@ -124,7 +124,7 @@ class SurveyStore:
 
     def loads(self, agents: Sequence[str], borrowed: Container[str] = ()) -> list[AgentLoad]:
         """Return the load of each of these agents. Those in `borrowed` are seen as a guest sees them."""
-        keys = [key for agent in agents for key in (self._keys.agent(agent), self._keys.held_tasks(agent))]
+        keys = [key for agent in agents for key in (self._keys.agent(agent), self._keys.in_flight_tasks(agent))]
         rows = self._scripts.call("loads", "", keys, []) if agents else []
         return [
             AgentLoad(name, held >= (guest_limit(slots) if name in borrowed else slots), at / 1000, slots)
@@ -159,7 +159,7 @@ class SurveyStore:
     def held_ids(self, agent: str) -> list[str]:
         """Return the oldest tasks of an agent."""
         with redis_errors():
-            return list(map(str, self._redis.zrange(self._keys.held_tasks(agent), 0, PART - 1)))
+            return list(map(str, self._redis.zrange(self._keys.in_flight_tasks(agent), 0, PART - 1)))
 
     def waiting_tasks(self, limit: int) -> dict[str, str]:
         """Return up to `limit` tasks of each queue: by its id, a text that changes whenever the task does."""

@@ -35,7 +35,7 @@ def test_a_revoked_agent_leaves_the_lists_after_a_week(
     assert not agent_documents(backend.store)
     until(lambda: 'href="/agents/db1"' not in admin.get("/agents").text)
     assert 'href="/join?reuse=db1"' in admin.get("/agents/db1").text
-    redis.zadd(keys.held_tasks("db1"), {"waits": 1})
+    redis.zadd(keys.in_flight_tasks("db1"), {"waits": 1})
     assert agent_documents(backend.store)
 
 

@@ -71,7 +71,7 @@ def test_only_the_last_result_needs_a_request_of_its_own(agent: Busy) -> None:
     agent.end()
     assert [path for path, _ in agent.sent] == [START.path, START.path, REPORT.path]
     assert {agent.task(name).status for name in "abc"} == {Status.SUCCESS}
-    assert not agent.runs.held()
+    assert not agent.runs.in_flight()
 
 
 def test_the_next_poll_is_due_when_the_last_waiting_task_has_started(agent: Busy) -> None:

@@ -196,7 +196,7 @@ def test_a_result_that_waits_for_its_long_output_delays_no_other(agent: Member) 
     agent.a.output.write(b"x" * 1_000_000)
     for run in (agent.a, agent.b):
         agent.runs.ended(run, success())
-    assert (agent.runs.held(), agent.task("b").status) == ([agent.a], Status.SUCCESS)
+    assert (agent.runs.in_flight(), agent.task("b").status) == ([agent.a], Status.SUCCESS)
     agent.recover()
     agent.reporter.step()
     assert (agent.task("a").status, len(agent.log("a"))) == (Status.SUCCESS, 1_000_000)

@@ -68,7 +68,7 @@ def test_after_a_loan_running_tasks_finish_and_assigned_ones_return(teams: Teams
     assert (grant["answer"], grant.get("task"), teams.placed()) == ("STALE_STATE", None, {"assigned": "own"})
     assert teams.assign("assigned", own) == "OK"
     assert start(build1, "running")["task"]["sandbox"]
-    assert (build1.end(running), teams.store.held(["build1"])) == ("OK", [0])
+    assert (build1.end(running), teams.store.count_in_flight(["build1"])) == ("OK", [0])
 
 
 def test_a_guest_sees_no_other_guest_and_cannot_manage_the_machine(teams: Teams) -> None:
@@ -119,7 +119,7 @@ def test_guests_together_get_neither_the_last_of_several_slots_nor_tasks_in_adva
         teams.submit(f"guest{number}", project)
     teams._placement.refresh()
     chosen, _ = teams._placement.choose(teams.store.ready(100))
-    assert [choice.limit for choice in chosen] == [for_guests] * for_guests
+    assert [choice.max_in_flight for choice in chosen] == [for_guests] * for_guests
     teams.store.assign(chosen, "test", 1)
     assert ("last free slot for its owner" in teams.placed()["guest5"]) == (slots > 1)
     assert not teams._placement.has_capacity_for_project("shop")

@@ -40,7 +40,7 @@ def test_no_reason_takes_it_back_not_even_after_an_eviction(outage: Outage, reas
 def test_the_doctor_puts_it_back_on_its_agents_list_and_not_into_the_queue(outage: Outage) -> None:
     (task,) = outage.run()
     outage.cut_off()
-    outage.redis.delete(outage.keys.held_tasks("db1"))
+    outage.redis.delete(outage.keys.in_flight_tasks("db1"))
     inspector = TaskInspector(outage.redis, outage.keys)
     assert inspector.mend(inspector.look([task.task_id])) == ["put into agent:db1:tasks"]
     outage.scan()

@@ -94,7 +94,7 @@ def test_the_last_lines_of_a_lost_attempt_stay_with_their_links(page: OutputPage
     task.prints(numbered(1, 1000) + "out of memory\n")
     page.open("/tasks/t")
     backend.redis.delete(backend.keys.agent("agent-1"))
-    backend.store.requeue(backend.store.with_agent("agent-1"), Reason.AGENT_LOST, "leader", 1)
+    backend.store.requeue(backend.store.in_flight_tasks("agent-1"), Reason.AGENT_LOST, "leader", 1)
     Printer(backend, "t").prints("again\n")
     page.sees("out of memory\nattempt 2\nagain")
     page.open(page.link_to("out of memory"))

@@ -117,7 +117,7 @@ def test_a_resting_server_takes_back_the_task_of_an_agent_whose_lease_ends(serve
         def is_taken_back() -> bool:
             # Again and again, because a stall of this machine counts as an outage.
             store.redis.hset("joined:gateway", "since", 1)
-            return store.held(["db1"]) == [0]
+            return store.count_in_flight(["db1"]) == [0]
 
         until(is_taken_back, within=20)
         assert client.get(task).status == "PENDING"

@@ -4,19 +4,19 @@
 -- `held` is an agent's list of tasks.
 local count = (#KEYS - 7) / 2
 local function request(n)
-  local lease, held = KEYS[6 + 2 * n], KEYS[7 + 2 * n]
-  return lease, held
+  local lease, in_flight = KEYS[6 + 2 * n], KEYS[7 + 2 * n]
+  return lease, in_flight
 end
 
 local found = {}
 for n = 1, count do
-  local lease, held = request(n)
+  local lease, in_flight = request(n)
   local slots, last_start = hmget(lease, 'slots', 'lastStart')
   -- A lease that was taken again has no `lastStart` yet, and task-managers before 0.9.0 don't write it.
   if not tonumber(last_start) then
-    local _, last_assigned = unpack(redis.call('ZRANGE', held, -1, -1, 'WITHSCORES'))
+    local _, last_assigned = unpack(redis.call('ZRANGE', in_flight, -1, -1, 'WITHSCORES'))
     last_start = last_assigned
   end
-  found[n] = { redis.call('ZCARD', held), tonumber(slots) or 1, tonumber(last_start) or 0 }
+  found[n] = { redis.call('ZCARD', in_flight), tonumber(slots) or 1, tonumber(last_start) or 0 }
 end
 return found
