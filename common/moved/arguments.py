@@ -13,7 +13,7 @@ RENAMED_ARGUMENTS = {
         "Leader.sleep_when_idle": {"rest": "idle_interval"},
         "Leader.slow_when_idle": {"rest": "idle_interval"},
     },
-    "stage2_zk.scheduler.prefetch": {"PrefetchCredits.window": {"held": "in_flight"}},
+    "stage2_zk.scheduler.prefetch": {"PrefetchCredits.update_limit": {"held": "in_flight"}},
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
 }
 """The module -> the function or method -> the old keyword -> the new one."""

@@ -51,6 +51,7 @@ RENAMED_MEMBERS = {
     },
     "stage2_zk.scheduler.leader": {"Leader": {"resting": "sleep_when_idle", "slowed": "slow_when_idle"}},
     "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh", "room": "capacity"}},
+    "stage2_zk.scheduler.prefetch": {"PrefetchCredits": {"window": "update_limit"}},
     "stage4_api.api.routes": {"Context": {"resting": "hold_waiting_slot"}},
 }
 """The module -> the class -> the old name of a member -> its new name."""

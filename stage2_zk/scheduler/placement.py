@@ -110,8 +110,8 @@ class Placement:
         counted = self.slots.to_count(list(self._pool))
         counts = self._store.count_in_flight([agent.agent for agent in counted])
         for agent, in_flight in zip(counted, counts, strict=True):
-            window = self._update_window(agent, in_flight, now)
-            self._pool.note(agent.agent, in_flight, window, self._busy(agent))
+            prefetch_limit = self._update_prefetch_limit(agent, in_flight, now)
+            self._pool.note(agent.agent, in_flight, prefetch_limit, self._busy(agent))
 
     def refresh_agents(self) -> bool:
         """Like `refresh`, without counting tasks. Returns whether the agents have changed."""
@@ -244,12 +244,12 @@ class Placement:
         """Return whether a task without a free agent stays in the queue: a fitting agent is full, or none is live."""
         return len(self._pool) == 0 or any(not agent.shut for agent in candidates.members)
 
-    def _update_window(self, agent: Candidate, in_flight: int, now: float) -> int:
+    def _update_prefetch_limit(self, agent: Candidate, in_flight: int, now: float) -> int:
         """Update and return how many tasks the agent may have beyond its slots."""
         if now < self._slots_only.get(agent.agent, now):
             self._credits.forget(agent)
             return 0
-        return self._credits.window(agent, in_flight, now)
+        return self._credits.update_limit(agent, in_flight, now)
 
     def _explain_no_capacity(self, tasks: Sequence[Task]) -> list[Deferral]:
         """Return why these tasks wait. Tasks with equal requirements share a reason, which saves time."""

@@ -62,7 +62,7 @@ class PrefetchCredits:
         self._rates.pop(candidate, None)
         self._ended.pop(candidate, None)
 
-    def window(self, candidate: Candidate, in_flight: int, now: float) -> int:
+    def update_limit(self, candidate: Candidate, in_flight: int, now: float) -> int:
         """Return how many tasks the agent may have beyond its slots.
 
         `in_flight` is the number of tasks that the agent has at the monotonic time `now`.

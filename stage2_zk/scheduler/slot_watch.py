@@ -42,8 +42,8 @@ class SlotWatch:
             return agents
         changed = self._take_changed_agents(self._hints) if self._hints else []
         # An agent's window, the number of tasks that it may get in advance, shrinks even if none of its tasks ends.
-        with_window = [agent for agent in agents if agent.window]
-        return list(dict.fromkeys([*changed, *with_window, *self._next_turn()]))
+        prefetching = [agent for agent in agents if agent.window]
+        return list(dict.fromkeys([*changed, *prefetching, *self._next_turn()]))
 
     def count_again(self, agent: Candidate) -> None:
         """Note that the agent was chosen for a task. If the store refuses the assignment, no hint follows."""

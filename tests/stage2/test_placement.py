@@ -133,13 +133,13 @@ def test_a_task_of_a_rollout_is_not_compared_with_each_agent(harness: LeaderHarn
 
 def test_only_an_agent_that_finishes_tasks_quickly_gets_some_in_advance() -> None:
     given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
-    assert given.window(agent, 0, now=100.0) == 0
+    assert given.update_limit(agent, 0, now=100.0) == 0
     for tick in range(1, 20):
         for _ in range(20):
             given.gave(agent)
-        fast = given.window(agent, 0, now=100.0 + tick * 0.02)
+        fast = given.update_limit(agent, 0, now=100.0 + tick * 0.02)
     assert 40 <= fast <= 110, "20 in 20 ms are 1,000 a second, and a tenth of a second of them waits"
-    slow = [given.window(agent, 4, now=101.0 + tick) for tick in range(10)]
+    slow = [given.update_limit(agent, 4, now=101.0 + tick) for tick in range(10)]
     assert slow[0] < fast
     assert slow[-1] == 0
 
@@ -147,9 +147,9 @@ def test_only_an_agent_that_finishes_tasks_quickly_gets_some_in_advance() -> Non
 def test_one_short_task_gives_no_window_but_a_second_one_does() -> None:
     given = PrefetchCredits()
     agent = Candidate("agent-1", "b", 4)
-    assert given.window(agent, 4, now=100.0) == 0
-    assert given.window(agent, 3, now=100.02) == 0
-    assert given.window(agent, 2, now=100.04) > 0
+    assert given.update_limit(agent, 4, now=100.0) == 0
+    assert given.update_limit(agent, 3, now=100.02) == 0
+    assert given.update_limit(agent, 2, now=100.04) > 0
 
 
 def test_tasks_that_are_taken_back_from_an_agent_do_not_look_as_if_it_had_ended_them(harness: LeaderHarness) -> None:
@@ -194,16 +194,16 @@ def test_an_agent_that_stops_finishing_tasks_gets_no_more_in_advance_after_a_qua
     given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
     for _ in range(8):
         given.gave(agent)
-    given.window(agent, 8, now=100.0)
-    assert given.window(agent, 4, now=100.02) == 21, "four ends at once look like 200 a second"
-    assert given.window(agent, 4, now=100.2) > 0
-    assert given.window(agent, 4, now=100.3) == 0
+    given.update_limit(agent, 8, now=100.0)
+    assert given.update_limit(agent, 4, now=100.02) == 21, "four ends at once look like 200 a second"
+    assert given.update_limit(agent, 4, now=100.2) > 0
+    assert given.update_limit(agent, 4, now=100.3) == 0
 
 
 def test_long_tasks_that_end_together_earn_no_tasks_in_advance() -> None:
     given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
     seen = [(100.0, 4), (108.0, 4), (108.02, 2), (108.04, 0)]
-    assert [given.window(agent, held, now) for now, held in seen] == [0, 0, 0, 0]
+    assert [given.update_limit(agent, held, now) for now, held in seen] == [0, 0, 0, 0]
     for _ in range(4):
         given.gave(agent)
-    assert given.window(agent, 0, now=108.06) > 0, "these four were short"
+    assert given.update_limit(agent, 0, now=108.06) > 0, "these four were short"
