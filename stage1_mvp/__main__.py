@@ -44,7 +44,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     blocking_store = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
     report = StoreReport(store, name)
     # A function that returns the attempts that this boot runs or has not reported yet.
-    in_flight = agent_process.runs.in_flight_keys
+    in_flight = agent_process.running_attempts.in_flight_keys
     spooler, reporter = agent_process.reporting(report)
     inbox = TaskInbox(
         blocking_store, name, resources.boot, in_flight=in_flight, clock=resources.clock, reporter=reporter
@@ -54,7 +54,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     # cancellations arrive, and results are reported.
     return agent_process.serve(
         agent_process.lease(),
-        CancelListener(resources.redis(), store, name, agent_process.runs, resources.clock),
+        CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
         spooler,
         reporter,
         PurgeScan(store, name),

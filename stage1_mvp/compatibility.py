@@ -18,7 +18,7 @@ from stage1_mvp.agent.command import OPTIONS
 from stage1_mvp.agent.inbox import TaskInbox
 from stage1_mvp.agent.process import AgentProcess, lease_info
 from stage1_mvp.agent.runner import TaskRunner
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.lease import LeaseHolder
 
@@ -36,7 +36,7 @@ class Agent(TaskRunner):
     def __init__(
         self,
         inbox: Inbox,
-        runs: RunningTasks,
+        runs: RunningAttempts,
         executors: Mapping[str, Executor],
         *,
         slots: int,
@@ -82,7 +82,7 @@ class Equipment:
         self.spool = process.spool
         self.enclosures = process.enclosures
         self.executors = process.executors
-        self.runs = process.runs
+        self.runs = process.running_attempts
         self.lost = process.lost
         info = lease_info(resources, list(process.executors), tether)
         self.holder = LeaseHolder(self.agent, self.boot, info, settings.lease)

@@ -59,14 +59,19 @@ def compose_agent(
         decode=Dispatch.decode,
     )
     assigned = QueuedAssignments(
-        name, resources.boot, queue, store, in_flight=agent_process.runs.in_flight_keys, clock=resources.clock
+        name,
+        resources.boot,
+        queue,
+        store,
+        in_flight=agent_process.running_attempts.in_flight_keys,
+        clock=resources.clock,
     )
     boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, results are reported, and newly assigned tasks are returned.
     return agent_process.serve(
         agent_process.lease(registration.proved_until),
-        CancelListener(resources.redis(), store, name, agent_process.runs, resources.clock),
+        CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
         *agent_process.reporting(report),
         boot_recovery,
         RecoveryScan(store, name, resources.boot, boot_recovery.done),

@@ -5,8 +5,18 @@ RENAMED_ARGUMENTS = {
     "common.store.assign": {"Assignment.__init__": {"limit": "max_in_flight"}},
     "common.store.base": {"BaseReader.in_flight_tasks": {"but": "exclude"}},
     "common.store.wakeup": {"WakeupSignal.__init__": {"bell": "key"}},
+    "stage1_mvp.agent.batching": {"Reporter.__init__": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.control": {"CancelListener.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.inbox": {"TaskInbox.__init__": {"held": "in_flight"}},
+    "stage1_mvp.agent.outbox": {"Outbox.finish": {"run": "attempt"}, "Outbox.remove_results": {"runs": "attempts"}},
+    "stage1_mvp.agent.reporter": {"Spooler.__init__": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.runner": {"TaskRunner.__init__": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.running_tasks": {
+        "RunningAttempts.drop": {"runs": "attempts"},
+        "RunningAttempts.ended": {"run": "attempt"},
+    },
     "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},
+    "stage1_mvp.agent.thread_pool": {"ThreadPool.run": {"runs": "attempts"}},
     "stage2_zk.agent.inbox": {"QueuedAssignments.__init__": {"held": "in_flight"}},
     "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup"}},
     "stage2_zk.scheduler.leader": {
@@ -15,5 +25,8 @@ RENAMED_ARGUMENTS = {
     },
     "stage2_zk.scheduler.prefetch": {"PrefetchCredits.update_limit": {"held": "in_flight"}},
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
+    "stage3_kafka.agent.bus": {"OrderListener.__init__": {"runs": "running_attempts"}},
+    "stage3_kafka.agent.heartbeat": {"AgentState.__init__": {"runs": "running_attempts"}},
+    "stage5_ops.system.metrics.agent": {"AgentMetrics.__init__": {"runs": "running_attempts"}},
 }
 """The module -> the function or method -> the old keyword -> the new one."""

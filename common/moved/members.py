@@ -41,8 +41,9 @@ RENAMED_MEMBERS = {
             "schedules_bell": "schedules_wakeup",
         }
     },
+    "stage1_mvp.agent.process": {"AgentProcess": {"runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
-        "RunningTasks": {
+        "RunningAttempts": {
             "held": "in_flight",
             "keys": "in_flight_keys",
             "wait_for_room": "wait_for_free_slots",
@@ -52,6 +53,7 @@ RENAMED_MEMBERS = {
     "stage2_zk.scheduler.leader": {"Leader": {"resting": "sleep_when_idle", "slowed": "slow_when_idle"}},
     "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh", "room": "capacity"}},
     "stage2_zk.scheduler.prefetch": {"PrefetchCredits": {"window": "update_limit"}},
+    "stage3_kafka.agent.heartbeat": {"AgentState": {"runs": "running_attempts"}},
     "stage4_api.api.routes": {"Context": {"resting": "hold_waiting_slot"}},
 }
 """The module -> the class -> the old name of a member -> its new name."""

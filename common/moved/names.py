@@ -820,7 +820,12 @@ RENAMED = {
         "LONGEST_ERROR": "stage1_mvp.agent.safety.result_checks:LONGEST_ERROR",
         "Slots": "ThreadPool",
     },
-    "stage1_mvp.agent.running_tasks": {"Run": "RunningTask", "Runs": "RunningTasks"},
+    "stage1_mvp.agent.running_tasks": {
+        "Run": "RunningAttempt",
+        "RunningTask": "RunningAttempt",
+        "RunningTasks": "RunningAttempts",
+        "Runs": "RunningAttempts",
+    },
     "stage1_mvp.agent.safety.fence": {
         "Ended": "KillResult",
         "HEARD": "HANDLED_SIGNALS",

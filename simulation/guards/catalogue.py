@@ -139,14 +139,14 @@ GUARDS: Mapping[str, Guard] = {
     "outage": Guard(
         stage=5,
         prevents="outlast",
-        edits=[Edit(OUTAGE, "if not any(_waits(run)", "if True or not any(_waits(run)")],
+        edits=[Edit(OUTAGE, "if not any(_waits(running)", "if True or not any(_waits(running)")],
         tasks=[WAITING],
         faults=[DISCONNECTED],
     ),
     "outage-kill": Guard(
         stage=5,
         prevents="overlap",
-        edits=[Edit(OUTAGE, "self._others.add(run)", "pass")],
+        edits=[Edit(OUTAGE, "self._others.add(running)", "pass")],
         tasks=[WAITING, LONG],
         faults=[DISCONNECTED],
     ),

@@ -19,7 +19,7 @@ from common.store import BATCH
 from stage1_mvp.agent.live_tails import LiveTails
 from stage1_mvp.agent.outbox import COMMAND_CHARACTERS, Outbox, batches, characters
 from stage1_mvp.agent.reporter import ResultSender, Spooler
-from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 
 log = logging.getLogger("dts.reporter")
 
@@ -60,7 +60,7 @@ class Reporter(Service):
 
     def __init__(
         self,
-        runs: RunningTasks,
+        running_attempts: RunningAttempts,
         report: Report,
         outbox: Outbox,
         spooler: Spooler,
@@ -68,11 +68,11 @@ class Reporter(Service):
         clock: Clock,
         hurry: threading.Event,
     ) -> None:
-        self._runs = runs
+        self._running_attempts = running_attempts
         self._report = report
         self._outbox = outbox
         self._spooler = spooler
-        self._sender = ResultSender(runs, report, outbox)
+        self._sender = ResultSender(running_attempts, report, outbox)
         self._tails = LiveTails(clock)
         self._clock = clock
         self._hurry = hurry
@@ -106,7 +106,7 @@ class Reporter(Service):
             try:
                 # Attempts that are about to begin may end at once, too. Waiting for them pays off, because sending a
                 # message costs as much as adding fifty results to it.
-                self._runs.wait_begun(SLOW)
+                self._running_attempts.wait_begun(SLOW)
                 self._spooler.write()
                 self._sender.send_all()
             except Exception:  # noqa: BLE001  # the next step gets the same error, and logs it
@@ -143,7 +143,7 @@ class Reporter(Service):
             self.wakeup.set()
 
     def step(self) -> float:
-        busy = self._runs.wait_for_attempt(IDLE)
+        busy = self._running_attempts.wait_for_attempt(IDLE)
         delivered = self._delivered
         self._delivered = False
         claims_carry_results = delivered and self.claim_follows
@@ -157,8 +157,8 @@ class Reporter(Service):
                 self._turn_since = self._clock.monotonic()
                 # Skip tasks that have just started. Most of them end before the next step, and their result then
                 # includes their start and their output.
-                running = [run for run in self._runs.running() if run.seconds >= LIVE_EVERY]
-                self._report_started([run for run in running if not run.start_reported])
+                running = [attempt for attempt in self._running_attempts.running() if attempt.seconds >= LIVE_EVERY]
+                self._report_started([attempt for attempt in running if not attempt.start_reported])
                 self._sender.send_all()
         finally:
             self._own_turn = False
@@ -168,14 +168,14 @@ class Reporter(Service):
         self._send_logs(running)
         if busy:
             return LIVE_EVERY
-        if self._runs.quiet(self.wakeup):
+        if self._running_attempts.quiet(self.wakeup):
             return UNTIL_WOKEN
         # No pause is needed, because the next step begins by waiting for an attempt.
         return 0
 
     def close(self) -> None:
         began = self._clock.monotonic()
-        while self._runs.in_flight():
+        while self._running_attempts.in_flight():
             try:
                 self.step()
                 # Nobody sets this event, so the wait is a plain sleep.
@@ -189,10 +189,10 @@ class Reporter(Service):
 
     def _has_results(self) -> bool:
         """Return whether any result waits to be written to disk or to be reported."""
-        return self._runs.some_ended() or self._outbox.some()
+        return self._running_attempts.some_ended() or self._outbox.some()
 
     def _all_just_started(self) -> bool:
-        return all(run.seconds < LIVE_EVERY for run in self._runs.running())
+        return all(attempt.seconds < LIVE_EVERY for attempt in self._running_attempts.running())
 
     def _try_to_take_turn(self) -> bool:
         """Take the turn if no other thread has it or waits for it. After True, the caller must release `_turn`."""
@@ -204,15 +204,19 @@ class Reporter(Service):
         return acquired
 
     def _give_up(self, error: Unavailable) -> None:
-        log.error("%d results are not reported; the next boot will report them: %s", len(self._runs.in_flight()), error)
+        log.error(
+            "%d results are not reported; the next boot will report them: %s",
+            len(self._running_attempts.in_flight()),
+            error,
+        )
 
-    def _report_started(self, runs: Sequence[RunningTask]) -> None:
-        if runs:
-            self._report.started([(run.task, run.seconds) for run in runs])
-            for run in runs:
-                run.start_reported = True
+    def _report_started(self, attempts: Sequence[RunningAttempt]) -> None:
+        if attempts:
+            self._report.started([(attempt.task, attempt.seconds) for attempt in attempts])
+            for attempt in attempts:
+                attempt.start_reported = True
 
-    def _send_logs(self, running: Sequence[RunningTask]) -> None:
+    def _send_logs(self, running: Sequence[RunningAttempt]) -> None:
         heads = self._outbox.read(running)
         tails = self._tails.read(running, watched=self.may_be_watched())
         chunks = heads + tails
@@ -226,7 +230,7 @@ class Reporter(Service):
             self._tails.remove(batch)
 
 
-def _fit_in_one_command(ends: Sequence[tuple[RunningTask, FinishedAttempt]]) -> bool:
+def _fit_in_one_command(ends: Sequence[tuple[RunningAttempt, FinishedAttempt]]) -> bool:
     if len(ends) > BATCH:
         return False
     output_length = sum(characters(end.log) for _, end in ends)

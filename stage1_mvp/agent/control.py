@@ -6,7 +6,7 @@ from common.clock import Clock
 from common.process.service import Service
 from common.store.core import CoreStore
 from common.transports.redis.subscription import Subscription
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 
 POLL_INTERVAL = 1.0
 """Seconds between two checks of the store for cancelled tasks. The control channel only makes cancellation faster."""
@@ -19,9 +19,11 @@ class CancelListener(Service):
 
     name = "control"
 
-    def __init__(self, redis: Redis, store: CoreStore, agent: str, runs: RunningTasks, clock: Clock) -> None:
+    def __init__(
+        self, redis: Redis, store: CoreStore, agent: str, running_attempts: RunningAttempts, clock: Clock
+    ) -> None:
         self._store = store
-        self._runs = runs
+        self._running_attempts = running_attempts
         self._clock = clock
         self._subscription = Subscription(redis, store.keys.control(agent), clock)
         self._poll_at = 0.0
@@ -30,7 +32,7 @@ class CancelListener(Service):
         hint = self._subscription.receive(LISTEN)
         if self._clock.monotonic() >= self._poll_at:
             # Check the store regularly even while messages arrive, because other messages may have been lost.
-            running_ids = {run.task.task_id for run in self._runs.running()}
+            running_ids = {attempt.task.task_id for attempt in self._running_attempts.running()}
             self._cancel_if_requested(sorted(running_ids))
             self._poll_at = self._clock.monotonic() + POLL_INTERVAL
         elif hint and hint["type"] == "message":
@@ -47,4 +49,4 @@ class CancelListener(Service):
         if not task_ids:
             return
         for task_id in self._store.with_cancel_request(task_ids):
-            self._runs.cancel(task_id)
+            self._running_attempts.cancel(task_id)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from common.clock import Clock
 from common.domain.attempt import LogChunk
 from common.domain.output import TailPart
-from stage1_mvp.agent.running_tasks import RunningTask
+from stage1_mvp.agent.running_tasks import RunningAttempt
 
 TAIL_EVERY = 1.0
 """Seconds between two reads of the tails. All are read at the same time, so that they share a request."""
@@ -31,14 +31,14 @@ class LiveTails:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._tails: dict[RunningTask, _LiveTail] = {}
+        self._tails: dict[RunningAttempt, _LiveTail] = {}
         self._read_at = clock.monotonic()
 
-    def read(self, running: Iterable[RunningTask], *, watched: bool) -> list[LogChunk]:
+    def read(self, running: Iterable[RunningAttempt], *, watched: bool) -> list[LogChunk]:
         """Return the newest output of these attempts that is not reported yet. Report it after their heads."""
-        with_tail = [run for run in running if run.result is None and run.output.full_head()]
+        with_tail = [attempt for attempt in running if attempt.result is None and attempt.output.full_head()]
         # Rebuilding the dict also drops the tails of attempts that have ended.
-        self._tails = {run: self._tails.get(run) or _LiveTail(run) for run in with_tail}
+        self._tails = {attempt: self._tails.get(attempt) or _LiveTail(attempt) for attempt in with_tail}
         seconds = self._clock.monotonic() - self._read_at
         if seconds >= TAIL_EVERY:
             self._read_at += seconds
@@ -64,13 +64,13 @@ class _LiveTail:
     The bucket begins full, so output that stays within the task's `output_limit` never has a gap.
     """
 
-    def __init__(self, run: RunningTask) -> None:
-        self._run = run
-        self._head_length = run.output.full_head()
+    def __init__(self, attempt: RunningAttempt) -> None:
+        self._attempt = attempt
+        self._head_length = attempt.output.full_head()
         self._sent_until = self._head_length
         self._after_gap = self._head_length
         """The server has all output from this position up to `_sent_until`."""
-        self._burst = run.task.spec.output_limit - self._head_length
+        self._burst = attempt.task.spec.output_limit - self._head_length
         self._allowance = self._burst
         self.waiting: list[LogChunk] = []
         self.read(0)
@@ -78,7 +78,7 @@ class _LiveTail:
     def read(self, more_bytes: int) -> None:
         """Add `more_bytes` to the allowance, and replace `waiting` by the output that may be sent now."""
         self._allowance = min(self._burst, self._allowance + more_bytes)
-        newest = self._run.output.newest(self._sent_until, self._allowance, AFTER_GAP)
+        newest = self._attempt.output.newest(self._sent_until, self._allowance, AFTER_GAP)
         self.waiting = []
         if newest.text:
             self.waiting.append(self._as_chunk(newest))
@@ -86,7 +86,7 @@ class _LiveTail:
         if has_caught_up:
             # Use the spare bytes to fill the last gap, where the cause of a hang or a crash may be.
             spare_bytes = more_bytes - (newest.end - newest.position)
-            older = self._run.output.before(self._after_gap, spare_bytes)
+            older = self._attempt.output.before(self._after_gap, spare_bytes)
             pieces = list(self._as_chunk(older).pieces(OLDER_PIECE))
             # Newest piece first, so that the output that the server has stays without a hole.
             self.waiting += reversed(pieces)
@@ -105,4 +105,4 @@ class _LiveTail:
         self._sent_until = max(self._sent_until, part.end)
 
     def _as_chunk(self, part: TailPart) -> LogChunk:
-        return LogChunk(self._run.task, self._head_length, "", tail=part)
+        return LogChunk(self._attempt.task, self._head_length, "", tail=part)

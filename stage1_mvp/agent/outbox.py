@@ -8,7 +8,7 @@ from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.result import Result
 from common.domain.status import Status
 from common.executors.progress.files import ProgressFiles
-from stage1_mvp.agent.running_tasks import RunningTask
+from stage1_mvp.agent.running_tasks import RunningAttempt
 
 BATCH_CHARACTERS = 4_194_304
 """The most characters of output in one batch. Redis can't renew a lease while it stores a batch."""
@@ -30,14 +30,14 @@ class Outbox:
 
     def __init__(self, progress: ProgressFiles | None = None) -> None:
         self._progress_files = progress or ProgressFiles()
-        self._progress: dict[RunningTask, LogChunk] = {}
+        self._progress: dict[RunningAttempt, LogChunk] = {}
         """Only the newest progress of each attempt waits."""
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._chunks: list[LogChunk] = []
-        self._ended: dict[RunningTask, FinishedAttempt] = {}
+        self._ended: dict[RunningAttempt, FinishedAttempt] = {}
 
-    def read(self, running: Iterable[RunningTask]) -> list[LogChunk]:
+    def read(self, running: Iterable[RunningAttempt]) -> list[LogChunk]:
         """Read new output and progress of these attempts. Returns all that is not reported yet.
 
         The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
@@ -46,69 +46,73 @@ class Outbox:
             # Each attempt has its own Task object, so `id` identifies the attempt. Its last chunk overwrites the
             # others.
             last_chunk_index = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
-            for run in running:
-                if run.result is None:
-                    self._read_progress(run)
+            for attempt in running:
+                if attempt.result is None:
+                    self._read_progress(attempt)
                 # Once an attempt has ended, `finish` sends the rest of its output with the result. Check that again,
                 # because the attempt may have ended while its progress was read.
-                if run.result is None:
-                    self._read_output(run, last_chunk_index.get(id(run.task)))
+                if attempt.result is None:
+                    self._read_output(attempt, last_chunk_index.get(id(attempt.task)))
             return [*self._chunks, *self._progress.values()]
 
-    def _read_progress(self, run: RunningTask) -> None:
-        update = self._progress_files.poll(run.task)
+    def _read_progress(self, attempt: RunningAttempt) -> None:
+        update = self._progress_files.poll(attempt.task)
         if update:
-            self._progress[run] = LogChunk(run.task, 0, "", progress=update)
+            self._progress[attempt] = LogChunk(attempt.task, 0, "", progress=update)
 
-    def _read_output(self, run: RunningTask, last_chunk_index: int | None) -> None:
+    def _read_output(self, attempt: RunningAttempt, last_chunk_index: int | None) -> None:
         """Append new output to the attempt's last waiting chunk if that is short, or else add a new chunk."""
-        offset, text = run.output.drain()
+        offset, text = attempt.output.drain()
         if not text:
             return
         if last_chunk_index is not None:
             last_chunk = self._chunks[last_chunk_index]
             if characters(last_chunk) <= SHORT_OUTPUT:
-                self._chunks[last_chunk_index] = LogChunk(run.task, last_chunk.offset, last_chunk.text + text)
+                self._chunks[last_chunk_index] = LogChunk(attempt.task, last_chunk.offset, last_chunk.text + text)
                 return
-        self._chunks.append(LogChunk(run.task, offset, text))
+        self._chunks.append(LogChunk(attempt.task, offset, text))
 
     def remove_output(self, chunks: Sequence[LogChunk]) -> None:
         """Remove these chunks of output after they have been reported."""
         reported_ids = set(map(id, chunks))
         with self._lock:
             self._chunks = [chunk for chunk in self._chunks if id(chunk) not in reported_ids]
-            self._progress = {run: chunk for run, chunk in self._progress.items() if id(chunk) not in reported_ids}
+            self._progress = {
+                attempt: chunk for attempt, chunk in self._progress.items() if id(chunk) not in reported_ids
+            }
 
-    def finish(self, run: RunningTask, result: Result) -> FinishedAttempt:
+    def finish(self, attempt: RunningAttempt, result: Result) -> FinishedAttempt:
         """Return the report of an ended attempt: its result, and all its output that is not reported yet."""
         with self._lock:
-            offset, text = run.output.finish()
-            self._progress.pop(run, None)
+            offset, text = attempt.output.finish()
+            self._progress.pop(attempt, None)
             # Another thread may be sending some of these chunks now. Reporting them twice does no harm.
-            waiting = self._take_chunks_of(run)
+            waiting = self._take_chunks_of(attempt)
             if waiting:
                 offset = waiting[0].offset
                 text = "".join(chunk.text for chunk in waiting) + text
-        if run.output.total:
-            encoding = run.task.spec.output_encoding
+        if attempt.output.total:
+            encoding = attempt.task.spec.output_encoding
             if result.status is Status.FAILED:
-                excerpt = run.output.failure_excerpt(encoding)
+                excerpt = attempt.output.failure_excerpt(encoding)
             else:
-                excerpt = run.output.excerpt(encoding)
-            result = result.with_output(excerpt, run.output.total)
-        progress = self._progress_files.finish(run.task)
-        return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds, progress=progress)
+                excerpt = attempt.output.excerpt(encoding)
+            result = result.with_output(excerpt, attempt.output.total)
+        progress = self._progress_files.finish(attempt.task)
+        return FinishedAttempt(
+            attempt.task, result, LogChunk(attempt.task, offset, text), attempt.seconds, progress=progress
+        )
 
-    def _take_chunks_of(self, run: RunningTask) -> list[LogChunk]:
+    def _take_chunks_of(self, attempt: RunningAttempt) -> list[LogChunk]:
         """Remove the waiting chunks of this attempt, and return them. The caller holds the lock."""
         if not self._chunks:
             return []
-        taken = [chunk for chunk in self._chunks if chunk.task is run.task]
+        taken = [chunk for chunk in self._chunks if chunk.task is attempt.task]
         if taken:
-            self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
+            self._chunks = [chunk for chunk in self._chunks if chunk.task is not attempt.task]
         return taken
 
-    def add(self, ends: Mapping[RunningTask, FinishedAttempt]) -> None:
+    def add(self, ends: Mapping[RunningAttempt, FinishedAttempt]) -> None:
         """Add results that are ready to be reported."""
         with self._lock:
             self._ended |= ends
@@ -117,23 +121,23 @@ class Outbox:
         """Return whether any result waits to be reported."""
         return bool(self._ended)
 
-    def results(self) -> list[tuple[RunningTask, FinishedAttempt]]:
+    def results(self) -> list[tuple[RunningAttempt, FinishedAttempt]]:
         """Return all results that are not reported yet."""
         with self._lock:
             return list(self._ended.items())
 
-    def result_batches(self) -> list[list[tuple[RunningTask, FinishedAttempt]]]:
+    def result_batches(self) -> list[list[tuple[RunningAttempt, FinishedAttempt]]]:
         """Return the same results in batches. Those with much output come last, because they can take long."""
         results = self.results()
-        short = [(run, end) for run, end in results if characters(end.log) <= SHORT_OUTPUT]
-        long = [(run, end) for run, end in results if characters(end.log) > SHORT_OUTPUT]
+        short = [(attempt, end) for attempt, end in results if characters(end.log) <= SHORT_OUTPUT]
+        long = [(attempt, end) for attempt, end in results if characters(end.log) > SHORT_OUTPUT]
         return [*batches(short, _output_length), *batches(long, _output_length)]
 
-    def remove_results(self, runs: Iterable[RunningTask]) -> None:
+    def remove_results(self, attempts: Iterable[RunningAttempt]) -> None:
         """Remove the results of these attempts after they have been reported."""
         with self._lock:
-            for run in runs:
-                del self._ended[run]
+            for attempt in attempts:
+                del self._ended[attempt]
             if not self._ended:
                 self._changed.notify_all()
 
@@ -150,7 +154,7 @@ def characters(chunk: LogChunk) -> int:
     return len(chunk.text)
 
 
-def _output_length(ended: tuple[RunningTask, FinishedAttempt]) -> int:
+def _output_length(ended: tuple[RunningAttempt, FinishedAttempt]) -> int:
     _, finished = ended
     return characters(finished.log)
 

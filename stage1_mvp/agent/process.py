@@ -38,7 +38,7 @@ from stage1_mvp.agent.outbox import Outbox
 from stage1_mvp.agent.readiness import Readiness
 from stage1_mvp.agent.reporter import Spooler
 from stage1_mvp.agent.runner import TaskRunner
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper, Survivor
 from stage1_mvp.agent.safety.spool import Spool
@@ -70,7 +70,7 @@ class AgentProcess:
         self.resources = resources
         self.signals = signals
         self.fence_link = fence_link
-        self.runs = RunningTasks()
+        self.running_attempts = RunningAttempts()
         self.lost: threading.Event = ForwardingEvent()
         if users is None and (settings.users or settings.task_user):
             # Otherwise tasks would get more rights than the operator meant to give them.
@@ -94,7 +94,7 @@ class AgentProcess:
         context = self._create_executor_context()
         self.progress = context.progress
         executors = load_executors(settings.executors, context)
-        self._watchdog = Watchdog(self.runs, custom_types(executors), settings.grace)
+        self._watchdog = Watchdog(self.running_attempts, custom_types(executors), settings.grace)
         if users:
             executors = dict(users.around(executors, context))
         installed = executors.values()
@@ -194,14 +194,18 @@ class AgentProcess:
         """Return the service that runs the tasks from this inbox."""
         settings = self.resources.settings
         able = self.readiness.able
-        return TaskRunner(inbox, self.runs, self.executors, settings, self.signals, able=able, watchdog=self._watchdog)
+        return TaskRunner(
+            inbox, self.running_attempts, self.executors, settings, self.signals, able=able, watchdog=self._watchdog
+        )
 
     def reporting(self, report: Report) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""
         outbox = Outbox(self.progress)
-        spooler = Spooler(self.runs, self.spool, outbox)
-        reporter = Reporter(self.runs, report, outbox, spooler, clock=self.resources.clock, hurry=self.signals.hurry)
-        self.runs.deliver = reporter.deliver
+        spooler = Spooler(self.running_attempts, self.spool, outbox)
+        reporter = Reporter(
+            self.running_attempts, report, outbox, spooler, clock=self.resources.clock, hurry=self.signals.hurry
+        )
+        self.running_attempts.deliver = reporter.deliver
         self.reporter = reporter
         return spooler, reporter
 
@@ -257,19 +261,19 @@ class AgentProcess:
     def end_tasks(self) -> None:
         """End all tasks of this boot, because from now on other agents may start them."""
         # The tasks get no time to clean up.
-        self.runs.end_all(Reason.FENCED)
+        self.running_attempts.end_all(Reason.FENCED)
         self.lost.set()
-        if self.runs.wait_idle(0):
+        if self.running_attempts.wait_idle(0):
             # Notify the fence first, because searching all processes can take long on a busy machine.
             self.fence_link.report_idle()
         kill_marked({"DTS_BOOT": self.resources.boot}, spare=os.getpid())
-        if self.runs.wait_idle(self.resources.settings.lease):
-            # No task can start any more: `runs` cancels every attempt that is added from now on.
+        if self.running_attempts.wait_idle(self.resources.settings.lease):
+            # No task can start any more: `running_attempts` cancels every attempt that is added from now on.
             self.fence_link.report_idle()
 
     def end_tasks_unreported(self) -> None:
         """End all tasks of this boot, which is about to die. The next boot reports what has happened to them."""
-        self.runs.stop_reporting()
+        self.running_attempts.stop_reporting()
         self.end_tasks()
 
     def _close_warm_interpreters(self) -> None:

@@ -23,7 +23,7 @@ from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
 from common.process.service import UNTIL_WOKEN, Service
 from stage1_mvp.agent.outbox import COMMAND_CHARACTERS, Outbox, batches, characters
-from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 from stage1_mvp.agent.safety.spool import Spool
 
 if TYPE_CHECKING:
@@ -48,8 +48,8 @@ class Spooler(Service):
 
     name = "spooler"
 
-    def __init__(self, runs: RunningTasks, spool: Spool, outbox: Outbox) -> None:
-        self._runs = runs
+    def __init__(self, running_attempts: RunningAttempts, spool: Spool, outbox: Outbox) -> None:
+        self._running_attempts = running_attempts
         self._spool = spool
         self._outbox = outbox
         self._lock = threading.Lock()
@@ -58,11 +58,11 @@ class Spooler(Service):
     def write(self) -> None:
         """Write the results of ended attempts to disk, and add them to the outbox. Thread-safe."""
         with self._lock:
-            self._spool_results(self._runs.take_ended())
+            self._spool_results(self._running_attempts.take_ended())
         # Other threads may have left their results to this one while it held the lock.
         self.offer()
 
-    def _spool_results(self, ended: Sequence[tuple[RunningTask, Result]]) -> None:
+    def _spool_results(self, ended: Sequence[tuple[RunningAttempt, Result]]) -> None:
         """Append results to the spool, and empty it when all earlier ones are stored. The caller holds the lock."""
         timeout = EMPTIED_WITHIN if self._spool.large else 0
         # Only the thread that holds the lock adds results. So if the outbox is empty now, all results in the file are
@@ -73,7 +73,7 @@ class Spooler(Service):
             self._spool.tidy()
             return
         failpoint("task-ended")
-        ends = {run: self._outbox.finish(run, result) for run, result in ended}
+        ends = {attempt: self._outbox.finish(attempt, result) for attempt, result in ended}
         self._spool.keep(list(ends.values()))
         # (3) The results are on disk. If the agent dies here, its next boot reports them.
         self._outbox.add(ends)
@@ -83,24 +83,24 @@ class Spooler(Service):
 
         That thread then writes the new results too.
         """
-        while self._runs.some_ended():
+        while self._running_attempts.some_ended():
             acquired = self._lock.acquire(blocking=False)
             if not acquired:
                 return
             try:
-                self._spool_results(self._runs.take_ended())
+                self._spool_results(self._running_attempts.take_ended())
             finally:
                 self._lock.release()
 
     def step(self) -> float:
         # Check this before `write`, so that `write` empties the file before the service sleeps.
-        quiet = self._runs.quiet(self.wakeup)
+        quiet = self._running_attempts.quiet(self.wakeup)
         self.write()
         return UNTIL_WOKEN if quiet else TIDY_EVERY
 
     def close(self) -> None:
         with self._lock:
-            self._spool_results(self._runs.take_ended())
+            self._spool_results(self._running_attempts.take_ended())
             self._spool.close()
 
     def after_crash(self) -> None:
@@ -112,8 +112,8 @@ class Spooler(Service):
 class ResultSender:
     """Internal. Sends results, and only then removes them from the outbox. After an error they are sent again."""
 
-    def __init__(self, runs: RunningTasks, report: Report, outbox: Outbox) -> None:
-        self._runs = runs
+    def __init__(self, running_attempts: RunningAttempts, report: Report, outbox: Outbox) -> None:
+        self._running_attempts = running_attempts
         self._report = report
         self._outbox = outbox
 
@@ -123,15 +123,15 @@ class ResultSender:
             self.send(batch, self._report.finished)
 
     def send(
-        self, ends: Sequence[tuple[RunningTask, FinishedAttempt]], send: Callable[[Sequence[FinishedAttempt]], T]
+        self, ends: Sequence[tuple[RunningAttempt, FinishedAttempt]], send: Callable[[Sequence[FinishedAttempt]], T]
     ) -> T:
         """Report these results by calling `send`, and return its answer."""
         failpoint("end-spooled")
         answer = send([finished for _, finished in ends])
         failpoint("end-reported")
-        runs = [run for run, _ in ends]
-        self._outbox.remove_results(runs)
-        self._runs.drop(runs)
+        attempts = [attempt for attempt, _ in ends]
+        self._outbox.remove_results(attempts)
+        self._running_attempts.drop(attempts)
         return answer
 
 

@@ -1,6 +1,6 @@
 """TaskRunner: takes tasks while the agent has free slots, and runs each of them in a thread, with its executor.
 
-This is the loop of tiny_agent.py: `step` takes tasks, `_run` runs one, and `_end` passes its result to reporter.py.
+This is the loop of tiny_agent.py: `step` takes tasks, `_run_attempt` runs one, and `_end` passes its result to reporter.py.
 """
 
 import logging
@@ -16,7 +16,7 @@ from common.process.failpoints import failpoint
 from common.process.running import Signals
 from common.process.service import LONG_WAIT, Service, interrupt_of
 from common.process.settings import Settings
-from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 from stage1_mvp.agent.safety.result_checks import SHORT, valid_result
 from stage1_mvp.agent.safety.watchdog import Watchdog
 from stage1_mvp.agent.thread_pool import ThreadPool
@@ -39,7 +39,7 @@ class TaskRunner(Service):
     def __init__(
         self,
         inbox: Inbox,
-        runs: RunningTasks,
+        running_attempts: RunningAttempts,
         executors: Mapping[str, Executor],
         settings: Settings,
         signals: Signals,
@@ -49,18 +49,18 @@ class TaskRunner(Service):
     ) -> None:
         """If the event `able` is given, the runner takes tasks only while that event is set."""
         self._inbox = inbox
-        self._runs = runs
+        self._running_attempts = running_attempts
         self._executors = executors
         self._able = able
         self._settings = settings
         self._signals = signals
         self._watchdog = watchdog
-        self._threads = ThreadPool(self._run, self._fail_without_thread)
+        self._threads = ThreadPool(self._run_attempt, self._fail_without_thread)
         self.interrupt = interrupt_of(inbox)
-        runs.wait_begun = self._threads.wait_taken
+        running_attempts.wait_begun = self._threads.wait_taken
 
     def step(self) -> float:
-        free_slots = self._runs.wait_for_free_slots(self._settings.slots, TAKE_WITHIN)
+        free_slots = self._running_attempts.wait_for_free_slots(self._settings.slots, TAKE_WITHIN)
         if self._signals.stop.is_set():
             # Idle until `close` is called, which happens after the services that were started later have closed.
             return TAKE_WITHIN
@@ -75,41 +75,43 @@ class TaskRunner(Service):
         if is_idle and self.interrupt:
             timeout = LONG_WAIT
         tasks = self._inbox.take(free_slots, timeout)
-        runs = self._runs.add(tasks)
-        if runs:
+        attempts = self._running_attempts.add(tasks)
+        if attempts:
             failpoint("task-accepted")
-        self._threads.run(runs)
+        self._threads.run(attempts)
         return 0
 
-    def _run(self, run: RunningTask) -> None:
+    def _run_attempt(self, attempt: RunningAttempt) -> None:
         # (2) The task is RUNNING under this boot's lease. If the agent dies, RecoveryScan makes it PENDING again.
         failpoint("task-started")
         if log.isEnabledFor(logging.INFO):
-            log.info("started", extra={"task_id": run.task.task_id, "attempt": run.task.attempt})
-        work = partial(execute, run.task, self._executors, run.cancelled, run.output)
+            log.info("started", extra={"task_id": attempt.task.task_id, "attempt": attempt.task.attempt})
+        work = partial(execute, attempt.task, self._executors, attempt.cancelled, attempt.output)
         if self._watchdog:
-            result = self._watchdog.watch(run, work)
+            result = self._watchdog.watch(attempt, work)
         else:
             result = work()
-        self._end(run, result)
+        self._end(attempt, result)
 
-    def _end(self, run: RunningTask, result: Result) -> None:
+    def _end(self, attempt: RunningAttempt, result: Result) -> None:
         if log.isEnabledFor(logging.INFO):
             # Don't log the error, because it may contain data of the task.
             reason = f" ({result.reason})" if result.reason else ""
-            log_fields = {"task_id": run.task.task_id, "attempt": run.task.attempt}
+            log_fields = {"task_id": attempt.task.task_id, "attempt": attempt.task.attempt}
             log.info("ended %s%s", result.status, reason, extra=log_fields)
-        self._runs.ended(run, result)
+        self._running_attempts.ended(attempt, result)
 
-    def _fail_without_thread(self, run: RunningTask, error: RuntimeError) -> None:
-        self._end(run, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
+    def _fail_without_thread(self, attempt: RunningAttempt, error: RuntimeError) -> None:
+        self._end(attempt, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
 
     def close(self) -> None:
         all_ended = self._drain()
         if not all_ended:
-            log.warning("ending %d running tasks; they will run again, unless maxLost forbids it", self._runs.busy())
-            self._runs.end_all(Reason.AGENT_STOPPED)
-        self._runs.wait_idle()
+            log.warning(
+                "ending %d running tasks; they will run again, unless maxLost forbids it", self._running_attempts.busy()
+            )
+            self._running_attempts.end_all(Reason.AGENT_STOPPED)
+        self._running_attempts.wait_idle()
         self._threads.close()
 
     def after_crash(self) -> None:
@@ -117,14 +119,14 @@ class TaskRunner(Service):
 
     def _drain(self) -> bool:
         """Wait for the running tasks. Returns whether all have ended."""
-        if self._runs.busy():
-            log.info("stopping: waiting for %d running tasks", self._runs.busy())
+        if self._running_attempts.busy():
+            log.info("stopping: waiting for %d running tasks", self._running_attempts.busy())
         waited = 0.0
         while waited < self._settings.drain and not self._signals.hurry.is_set():
-            if self._runs.wait_idle(0.1):
+            if self._running_attempts.wait_idle(0.1):
                 return True
             waited += 0.1
-        return self._runs.wait_idle(0)
+        return self._running_attempts.wait_idle(0)
 
 
 def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellation, output: Output) -> Result:

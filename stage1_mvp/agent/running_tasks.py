@@ -1,4 +1,4 @@
-"""RunningTasks: the tasks that this agent has, from the permission to start until their result is stored.
+"""RunningAttempts: the tasks that this agent has, from the permission to start until their result is stored.
 
 Each attempt has a CancelToken, with which the agent can end it.
 
@@ -79,7 +79,7 @@ class CancelToken:
 
 
 @dataclass(slots=True, eq=False)
-class RunningTask:
+class RunningAttempt:
     """An attempt in this process. `result` is set once, when the attempt has ended."""
 
     task: Task
@@ -97,7 +97,7 @@ class RunningTask:
         return until - self.began
 
 
-class RunningTasks:
+class RunningAttempts:
     """All attempts of one boot that run, or whose result is not stored yet. Thread-safe."""
 
     def __init__(self) -> None:
@@ -107,17 +107,17 @@ class RunningTasks:
         """
         self.wait_begun: Callable[[float], None] = lambda _: None
         """Waits until all attempts that were added have begun. Its argument is the longest wait, in seconds."""
-        self.on_added: Callable[[list[RunningTask]], None] = lambda _: None
+        self.on_added: Callable[[list[RunningAttempt]], None] = lambda _: None
         """Called with new attempts before they begin. An attempt that this function cancels does not run."""
-        self.on_ended: Callable[[RunningTask, Result], Result] = lambda _, result: result
+        self.on_ended: Callable[[RunningAttempt, Result], Result] = lambda _, result: result
         """Called when an attempt has ended. Returns the result to report."""
         self._lock = threading.Lock()
         # One condition for each event, so that an event wakes only the threads that wait for it.
         self._slots_freed = threading.Condition(self._lock)
         self._idle = threading.Condition(self._lock)
         self._attempt_added = threading.Condition(self._lock)
-        self._in_flight: dict[Attempt, RunningTask] = {}
-        self._ended: list[tuple[RunningTask, Result]] = []
+        self._in_flight: dict[Attempt, RunningAttempt] = {}
+        self._ended: list[tuple[RunningAttempt, Result]] = []
         self._executing = 0
         self._slots = 0
         self._free_soon = 0
@@ -130,48 +130,49 @@ class RunningTasks:
         self._sleepers: list[threading.Event] = []
         """The events of the services that sleep until the next attempt is added."""
 
-    def add(self, tasks: Iterable[Task]) -> list[RunningTask]:
+    def add(self, tasks: Iterable[Task]) -> list[RunningAttempt]:
         """Add attempts that start now. After `end_all` they are cancelled at once."""
-        runs = [
-            RunningTask(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding)) for task in tasks
+        attempts = [
+            RunningAttempt(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding))
+            for task in tasks
         ]
         with self._lock:
             # These are the first attempts of an idle agent, so wake the services that sleep.
-            if runs and not self._in_flight:
-                self._added_at = runs[0].began
+            if attempts and not self._in_flight:
+                self._added_at = attempts[0].began
                 self._attempt_added.notify_all()
                 while self._sleepers:
                     self._sleepers.pop().set()
-            for run in runs:
+            for attempt in attempts:
                 if self._end_reason:
-                    run.cancelled.set(self._end_reason)
-                self._in_flight[Attempt.of(run.task)] = run
-            self._executing += len(runs)
-        self.on_added(runs)
-        return runs
+                    attempt.cancelled.set(self._end_reason)
+                self._in_flight[Attempt.of(attempt.task)] = attempt
+            self._executing += len(attempts)
+        self.on_added(attempts)
+        return attempts
 
-    def ended(self, run: RunningTask, result: Result) -> None:
+    def ended(self, attempt: RunningAttempt, result: Result) -> None:
         """Set the result of an attempt, free its slot, and deliver the result."""
-        result = self.on_ended(run, result)
+        result = self.on_ended(attempt, result)
         with self._lock:
-            run.ended = time.monotonic()
-            run.result = result
+            attempt.ended = time.monotonic()
+            attempt.result = result
             self._executing -= 1
-            self._ended.append((run, result))
+            self._ended.append((attempt, result))
             self._notify_if_enough_free_slots()
             if self._executing == 0:
                 self._idle.notify_all()
-        run.cancelled.close()
+        attempt.cancelled.close()
         self.deliver()
 
-    def drop(self, runs: Iterable[RunningTask]) -> None:
+    def drop(self, attempts: Iterable[RunningAttempt]) -> None:
         """Forget attempts whose result is stored."""
         with self._lock:
-            for run in runs:
-                self._in_flight.pop(Attempt.of(run.task), None)
+            for attempt in attempts:
+                self._in_flight.pop(Attempt.of(attempt.task), None)
             self._notify_if_enough_free_slots()
 
-    def in_flight(self) -> list[RunningTask]:
+    def in_flight(self) -> list[RunningAttempt]:
         """Return all attempts that run, or whose result is not stored yet."""
         with self._lock:
             return list(self._in_flight.values())
@@ -190,9 +191,9 @@ class RunningTasks:
                 self._sleepers.append(wakeup)
             return True
 
-    def running(self) -> list[RunningTask]:
+    def running(self) -> list[RunningAttempt]:
         """Return the attempts that have not ended."""
-        return [run for run in self.in_flight() if run.result is None]
+        return [attempt for attempt in self.in_flight() if attempt.result is None]
 
     def in_flight_keys(self) -> set[Attempt]:
         """Return the same attempts as `in_flight`, each as an Attempt: task id, number, agent and boot."""
@@ -206,18 +207,18 @@ class RunningTasks:
 
     def cancel(self, task_id: str, attempt: int | None = None) -> None:
         """Cancel the running attempts of a task. If the number `attempt` is given, cancel only that attempt."""
-        for run in self.running():
-            if run.task.task_id == task_id and attempt in (None, run.task.attempt):
-                if not run.cancelled.is_set():
-                    log.info("cancelling", extra={"task_id": task_id, "attempt": run.task.attempt})
-                run.cancelled.set(Reason.CANCELLED)
+        for running in self.running():
+            if running.task.task_id == task_id and attempt in (None, running.task.attempt):
+                if not running.cancelled.is_set():
+                    log.info("cancelling", extra={"task_id": task_id, "attempt": running.task.attempt})
+                running.cancelled.set(Reason.CANCELLED)
 
     def end_all(self, reason: Reason) -> None:
         """Cancel all attempts, including those that are added later."""
         with self._lock:
             self._end_reason = reason
-        for run in self.running():
-            run.cancelled.set(reason)
+        for attempt in self.running():
+            attempt.cancelled.set(reason)
 
     def stop_reporting(self) -> None:
         """Make `take_ended` return no more results.
@@ -268,7 +269,7 @@ class RunningTasks:
         """Return whether `take_ended` would return any attempts."""
         return bool(self._ended) and not self._reporting_stopped
 
-    def take_ended(self) -> list[tuple[RunningTask, Result]]:
+    def take_ended(self) -> list[tuple[RunningAttempt, Result]]:
         """Return the attempts that have ended since the last call."""
         with self._lock:
             if self._reporting_stopped:

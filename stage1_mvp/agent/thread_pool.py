@@ -4,7 +4,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, Sequence
 
-from stage1_mvp.agent.running_tasks import RunningTask
+from stage1_mvp.agent.running_tasks import RunningAttempt
 
 
 class ThreadPool:
@@ -15,12 +15,12 @@ class ThreadPool:
     """
 
     def __init__(
-        self, work: Callable[[RunningTask], None], refused: Callable[[RunningTask, RuntimeError], None]
+        self, work: Callable[[RunningAttempt], None], refused: Callable[[RunningAttempt, RuntimeError], None]
     ) -> None:
         self._work = work
         self._refused = refused
         self._lock = threading.Lock()
-        self._ready: deque[RunningTask] = deque()
+        self._ready: deque[RunningAttempt] = deque()
         self._all_taken = threading.Condition(self._lock)
         self._idle = 0
         self._asleep: list[threading.Lock] = []
@@ -29,18 +29,18 @@ class ThreadPool:
         """Whether a thread was notified and has not woken up yet."""
         self._closed = False
 
-    def run(self, runs: Sequence[RunningTask]) -> None:
+    def run(self, attempts: Sequence[RunningAttempt]) -> None:
         """Start these runs, each in its own thread. Does not block."""
         with self._lock:
             # Each run that waits in `_ready` has an idle thread reserved. Runs beyond the spare threads get new ones.
             spare_threads = self._idle - len(self._ready)
-            self._ready.extend(runs[:spare_threads])
+            self._ready.extend(attempts[:spare_threads])
             self._wake_one_thread()
-        for run in runs[spare_threads:]:
+        for attempt in attempts[spare_threads:]:
             try:
-                threading.Thread(target=self._work_until_closed, args=[run], name="slot", daemon=True).start()
+                threading.Thread(target=self._work_until_closed, args=[attempt], name="slot", daemon=True).start()
             except RuntimeError as error:
-                self._refused(run, error)
+                self._refused(attempt, error)
 
     def wait_taken(self, seconds: float) -> None:
         """Wait up to `seconds` until each run has a thread that works on it."""
@@ -55,15 +55,15 @@ class ThreadPool:
             while self._asleep:
                 self._asleep.pop().release()
 
-    def _work_until_closed(self, run: RunningTask | None) -> None:
+    def _work_until_closed(self, attempt: RunningAttempt | None) -> None:
         # The thread sleeps by acquiring this lock a second time. Another thread wakes it by releasing the lock.
         alarm = threading.Lock()
         alarm.acquire()
-        while run:
-            self._work(run)
-            run = self._wait_for_run(alarm)
+        while attempt:
+            self._work(attempt)
+            attempt = self._wait_for_attempt(alarm)
 
-    def _wait_for_run(self, alarm: "threading.Lock") -> RunningTask | None:
+    def _wait_for_attempt(self, alarm: "threading.Lock") -> RunningAttempt | None:
         """Wait for another run. Returns None if the pool is closed."""
         with self._lock:
             self._idle += 1
@@ -74,14 +74,14 @@ class ThreadPool:
                 self._lock.acquire()
                 self._waking = False
             self._idle -= 1
-            run = None
+            attempt = None
             if self._ready:
-                run = self._ready.popleft()
+                attempt = self._ready.popleft()
             if self._ready:
                 self._wake_one_thread()
             else:
                 self._all_taken.notify_all()
-            return run
+            return attempt
 
     def _wake_one_thread(self) -> None:
         """Wake one thread if runs are waiting. That thread wakes the next thread if more runs are waiting.

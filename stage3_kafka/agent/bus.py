@@ -29,7 +29,7 @@ from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
 from common.process.service import LONG_WAIT, Service, interrupt_of
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage3_kafka.agent.batching import BOUND, LISTEN, MESSAGES, PAUSE_AFTER_RECEIVE, PIECE, split_output
 from stage3_kafka.agent.send_check import SendCheck
@@ -46,10 +46,12 @@ class OrderListener(Service):
 
     name = "listener"
 
-    def __init__(self, inbox: Inlet[Order], assigned: AssignedAttempts, runs: RunningTasks, report: Report) -> None:
+    def __init__(
+        self, inbox: Inlet[Order], assigned: AssignedAttempts, running_attempts: RunningAttempts, report: Report
+    ) -> None:
         self._inbox = inbox
         self._assigned = assigned
-        self._runs = runs
+        self._running_attempts = running_attempts
         self._report = report
         self.listening = threading.Event()
         self.draining = threading.Event()
@@ -96,7 +98,7 @@ class OrderListener(Service):
             case Cancel():
                 self._assigned.remove(order.tasks)
                 for task_id, attempt in order.tasks:
-                    self._runs.cancel(task_id, attempt)
+                    self._running_attempts.cancel(task_id, attempt)
             case Drain():
                 self.draining.set()
                 self.return_waiting()

@@ -16,7 +16,7 @@ from common.contracts import Bus
 from common.domain.messages import Heartbeat
 from common.executors.containment.processes import descendants, has_variables
 from common.process.service import Service
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage3_kafka.agent.bus import BusReport, OrderListener
 from stage3_kafka.agent.send_check import SendCheck
@@ -113,7 +113,7 @@ class AgentState:
     """The parts of an agent that a heartbeat describes."""
 
     slots: int
-    runs: RunningTasks
+    running_attempts: RunningAttempts
     assigned: AssignedAttempts
     report: BusReport
     listener: OrderListener
@@ -126,11 +126,11 @@ class AgentState:
         # Read the agent's attempts first, and the number of the last update afterwards. Then an attempt that is missing
         # from `in_flight` was reported in an update up to that number.
         waiting = self.assigned.waiting()
-        in_flight = self.runs.in_flight_keys()
+        in_flight = self.running_attempts.in_flight_keys()
         unstored = self.unstored()
-        running = self.runs.busy()
+        running = self.running_attempts.busy()
         # Without tasks, there are no processes to search for.
-        load = self.load.measure(tasks=not self.runs.quiet())
+        load = self.load.measure(tasks=not self.running_attempts.quiet())
         return Heartbeat(
             agent=self.assigned.agent,
             boot=self.assigned.boot,

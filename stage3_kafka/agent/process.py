@@ -31,7 +31,7 @@ def bus_agent(
     The services in `first` are started before the others. `reporting` returns further services that use the report.
     """
     resources = process.resources
-    runs = process.runs
+    running_attempts = process.running_attempts
     signals = process.signals
     bus = resources.bus
     settings = resources.settings
@@ -43,7 +43,7 @@ def bus_agent(
     bus_report.keep = sent.add
     recovery = BootRecovery(process.workplace, process.spool, report)
     resender = Resender(resources, sent, bus_report, inherited=recovery.unreported, hurry=signals.hurry)
-    listener = OrderListener(bus.inbox(resources.member), assigned, runs, report)
+    listener = OrderListener(bus.inbox(resources.member), assigned, running_attempts, report)
     registration = AgentRegistration(
         resources.registry,
         resources.member,
@@ -57,7 +57,9 @@ def bus_agent(
     # Without a fence, the root process may have children that are not tasks of this boot.
     boot_filter = "" if fence_link.fence else resources.boot
     meter = LoadMeter(fence_link.pid, process.workplace.path, boot=boot_filter)
-    state = AgentState(settings.slots, runs, assigned, bus_report, listener, meter, unstored=resender.unstored)
+    state = AgentState(
+        settings.slots, running_attempts, assigned, bus_report, listener, meter, unstored=resender.unstored
+    )
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed, heartbeats
     # are sent, cancellations arrive, results are reported, and newly assigned tasks are returned.
     return process.serve(

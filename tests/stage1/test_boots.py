@@ -147,7 +147,7 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         # Without its fence, an agent ends its own process, which is that of the test here.
         fence_link.on_disconnect(lambda: None)
         assert fence.recv(NAME) == resources.boot.encode()
-        boot.runs.add([Task("runs", TaskSpec(content="x"), Status.RUNNING, attempt=1)])
+        boot.running_attempts.add([Task("runs", TaskSpec(content="x"), Status.RUNNING, attempt=1)])
         told: list[bytes] = []
         looked = threading.Event()
 
@@ -163,10 +163,10 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         ending.start()
         until(looked.is_set)
         assert boot.lost.is_set()
-        (run,) = boot.runs.in_flight()
+        (run,) = boot.running_attempts.in_flight()
         assert run.cancelled.is_set()
         assert told == [], "what runs is fenced until it has ended"
-        boot.runs.ended(run, failure(Reason.FENCED, "its lease is over"))
+        boot.running_attempts.ended(run, failure(Reason.FENCED, "its lease is over"))
         ending.join(20)
         look()
         assert [DEADLINE.unpack(one) for one in told] == [(math.inf,)]

@@ -10,23 +10,23 @@ from common.domain.output import TaskOutput
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from dts_tools.lab.until import until
-from stage1_mvp.agent.running_tasks import RunningTask
+from stage1_mvp.agent.running_tasks import RunningAttempt
 from stage1_mvp.agent.thread_pool import ThreadPool
 
-Make = Callable[[Callable[[RunningTask], None]], ThreadPool]
+Make = Callable[[Callable[[RunningAttempt], None]], ThreadPool]
 
 
 @pytest.fixture
-def refused() -> list[RunningTask]:
+def refused() -> list[RunningAttempt]:
     return []
 
 
 @pytest.fixture
-def slots(refused: list[RunningTask]) -> Iterator[Make]:
+def slots(refused: list[RunningAttempt]) -> Iterator[Make]:
     made: list[ThreadPool] = []
     before = threading.active_count()
 
-    def make(work: Callable[[RunningTask], None]) -> ThreadPool:
+    def make(work: Callable[[RunningAttempt], None]) -> ThreadPool:
         made.append(ThreadPool(work, lambda run, _: refused.append(run)))
         return made[-1]
 
@@ -36,16 +36,16 @@ def slots(refused: list[RunningTask]) -> Iterator[Make]:
     until(lambda: threading.active_count() <= before)
 
 
-def runs(count: int) -> list[RunningTask]:
+def runs(count: int) -> list[RunningAttempt]:
     spec = TaskSpec(content="x")
     return [
-        RunningTask(Task(f"task-{number}", spec, Status.RUNNING, attempt=1), TaskOutput(1024))
+        RunningAttempt(Task(f"task-{number}", spec, Status.RUNNING, attempt=1), TaskOutput(1024))
         for number in range(count)
     ]
 
 
 def test_each_task_runs_once_whichever_thread_submits_it(slots: Make) -> None:
-    done: list[RunningTask] = []
+    done: list[RunningAttempt] = []
     pool, given = slots(done.append), runs(500)
     for run in given:
         pool.run([run])
@@ -56,7 +56,7 @@ def test_each_task_runs_once_whichever_thread_submits_it(slots: Make) -> None:
 def test_tasks_that_wait_for_each_other_have_separate_threads(slots: Make) -> None:
     together = threading.Barrier(65)
 
-    def work(_: RunningTask) -> None:
+    def work(_: RunningAttempt) -> None:
         together.wait(20)
 
     slots(work).run(runs(64))
@@ -88,7 +88,7 @@ def test_a_long_task_delays_no_others(slots: Make) -> None:
     go_on = threading.Event()
     done: list[str] = []
 
-    def work(run: RunningTask) -> None:
+    def work(run: RunningAttempt) -> None:
         if run.task.task_id == "task-0":
             go_on.wait(20)
         done.append(run.task.task_id)
@@ -101,9 +101,9 @@ def test_a_long_task_delays_no_others(slots: Make) -> None:
 
 
 def test_if_no_thread_can_be_started_the_task_is_refused_and_the_next_one_tried(
-    slots: Make, refused: list[RunningTask], monkeypatch: pytest.MonkeyPatch
+    slots: Make, refused: list[RunningAttempt], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    done: list[RunningTask] = []
+    done: list[RunningAttempt] = []
     pool = slots(done.append)
     with monkeypatch.context() as patch:
         patch.setattr(threading.Thread, "start", _starved)

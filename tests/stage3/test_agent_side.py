@@ -25,7 +25,7 @@ from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage3_kafka.agent.batching import PIECE, WITH_ITS_END
 from stage3_kafka.agent.bus import BusReport, OrderListener
@@ -65,7 +65,7 @@ class AgentHarness:
         self.orders: FakeQueue[Order] = FakeQueue()
         self.status: FakeQueue[StatusUpdate] = FakeQueue()
         self.logs: FakeQueue[LogUpdate] = FakeQueue()
-        self.runs, self.assigned = RunningTasks(), AssignedAttempts("agent-1", "b")
+        self.runs, self.assigned = RunningAttempts(), AssignedAttempts("agent-1", "b")
         self.report = BusReport(self.status, self.logs, "agent-1", "b")
         self.listener = OrderListener(self.orders, self.assigned, self.runs, self.report)
         self.inbox = AssignedInbox(self.assigned, StoreCheck(harness.redis, harness.keys).start, self.report)

@@ -11,7 +11,7 @@ from common.messaging.redis.bus import RedisBus
 from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.automation.webhooks.metrics import HookMetrics
 from stage5_ops.system.metrics.agent import AgentMetrics
@@ -67,7 +67,7 @@ def _registries() -> Mapping[str, CollectorRegistry]:
     store, bus = TaskStore(redis.client(), keys), RedisBus(redis.client, keys, IdGenerator(clock), 10)
     for registry in own.values():
         LogMetrics(registry)
-    AgentMetrics(own["agent"], clock, RunningTasks(), AssignedAttempts("agent-1", "b"), settings)
+    AgentMetrics(own["agent"], clock, RunningAttempts(), AssignedAttempts("agent-1", "b"), settings)
     RequestMetrics(own["api"])
     LeaderMetrics(own["scheduler"])
     StoreMetrics(own["scheduler"])

@@ -10,7 +10,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from stage1_mvp.agent.live_tails import LiveTails
 from stage1_mvp.agent.outbox import Outbox
-from stage1_mvp.agent.running_tasks import RunningTask
+from stage1_mvp.agent.running_tasks import RunningAttempt
 
 MARK = re.compile(rb"\n\.\.\. ([\d,]+) bytes cut by dts \.\.\.\n")
 
@@ -31,7 +31,7 @@ class LoudAttempt:
         self.task = task
         self.printed = b""
         self._store = store
-        self._run = RunningTask(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding))
+        self._run = RunningAttempt(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding))
         self._clock = _Clock()
         self._outbox = Outbox()
         self._tails = LiveTails(self._clock)

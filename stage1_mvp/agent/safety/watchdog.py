@@ -19,7 +19,7 @@ from common.domain.result import Reason, Result, stopped_result
 from common.executors.containment.processes import descendants, proc_file, send_signal
 from common.process.service import UNTIL_WOKEN, Service
 from common.process.threads import raise_in
-from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 
 log = logging.getLogger("dts.agent")
 
@@ -61,44 +61,44 @@ class Watchdog(Service):
 
     name = "watchdog"
 
-    def __init__(self, runs: RunningTasks, types: Collection[str], grace: float) -> None:
-        self._runs = runs
+    def __init__(self, running_attempts: RunningAttempts, types: Collection[str], grace: float) -> None:
+        self._running_attempts = running_attempts
         self.types = types
         self._grace = grace
-        self._calls: dict[RunningTask, _Call] = {}
+        self._calls: dict[RunningAttempt, _Call] = {}
         self.wakeup = threading.Event()
 
-    def watch(self, run: RunningTask, execute: Callable[[], Result]) -> Result:
+    def watch(self, attempt: RunningAttempt, execute: Callable[[], Result]) -> Result:
         """Call `execute` in this thread, and return its result. Never returns if the thread is parked."""
-        if run.task.spec.type not in self.types:
+        if attempt.task.spec.type not in self.types:
             return execute()
         call = _Call(threading.current_thread())
-        self._calls[run] = call
+        self._calls[attempt] = call
         try:
             result = execute()
             # Not in a `finally`: Interrupted can be raised until this call has returned, and must still be caught.
-            self._stop_watching(run, call)
+            self._stop_watching(attempt, call)
         except Interrupted:
-            result = _stop_result(run)
-            self._stop_watching(run, call)
+            result = _stop_result(attempt)
+            self._stop_watching(attempt, call)
         # An attempt that has passed its time limit has timed out, whatever its executor returns afterwards.
-        if run.cancelled.reason == Reason.TIMEOUT and result.reason is not Reason.TIMEOUT:
-            result = replace(_stop_result(run), proof=result.proof, has_artifacts=result.has_artifacts)
+        if attempt.cancelled.reason == Reason.TIMEOUT and result.reason is not Reason.TIMEOUT:
+            result = replace(_stop_result(attempt), proof=result.proof, has_artifacts=result.has_artifacts)
         return result
 
     def step(self) -> float:
-        for run, call in self._calls.copy().items():
-            if run.seconds >= run.task.spec.timeout:
-                run.cancelled.set(Reason.TIMEOUT)
+        for attempt, call in self._calls.copy().items():
+            if attempt.seconds >= attempt.task.spec.timeout:
+                attempt.cancelled.set(Reason.TIMEOUT)
             with call.lock:
                 # Check `_calls` again, because the executor may have returned since the copy was made.
-                if run.cancelled.is_set() and run in self._calls:
-                    self._escalate(run, call, time.monotonic())
-        if self._runs.quiet(self.wakeup):
+                if attempt.cancelled.is_set() and attempt in self._calls:
+                    self._escalate(attempt, call, time.monotonic())
+        if self._running_attempts.quiet(self.wakeup):
             return UNTIL_WOKEN
         return EVERY
 
-    def _escalate(self, run: RunningTask, call: _Call, now: float) -> None:
+    def _escalate(self, attempt: RunningAttempt, call: _Call, now: float) -> None:
         """Take the next step against the executor of a cancelled attempt, if that step is due."""
         if not call.deadline:
             call.deadline = now + self._grace + MARGIN
@@ -107,31 +107,31 @@ class Watchdog(Service):
         if not call.interrupted:
             call.deadline = now + MARGIN
             call.interrupted = True
-            _interrupt(run, call.thread, Interrupted)
+            _interrupt(attempt, call.thread, Interrupted)
             return
-        stopped = _stop_result(run)
+        stopped = _stop_result(attempt)
         if stopped.handed_back:
             # This result would let the task start elsewhere, while its thread may still work in a blocking call.
             return
-        log.error("executor %s hangs", run.task.spec.type, extra={"task_id": run.task.task_id})
-        del self._calls[run]
-        _interrupt(run, call.thread, _Parked)
-        self._runs.ended(run, replace(stopped, error=f"{stopped.error}. {HANGS}", retryable=False))
+        log.error("executor %s hangs", attempt.task.spec.type, extra={"task_id": attempt.task.task_id})
+        del self._calls[attempt]
+        _interrupt(attempt, call.thread, _Parked)
+        self._running_attempts.ended(attempt, replace(stopped, error=f"{stopped.error}. {HANGS}", retryable=False))
 
-    def _stop_watching(self, run: RunningTask, call: _Call) -> None:
+    def _stop_watching(self, attempt: RunningAttempt, call: _Call) -> None:
         with call.lock:
-            self._calls.pop(run, None)
+            self._calls.pop(attempt, None)
 
 
-def _interrupt(run: RunningTask, thread: threading.Thread, error: type[BaseException]) -> None:
+def _interrupt(attempt: RunningAttempt, thread: threading.Thread, error: type[BaseException]) -> None:
     """Raise `error` in the executor's thread, and kill the processes that the thread has started for this attempt."""
-    processes = _processes_of(thread, run.seconds)
+    processes = _processes_of(thread, attempt.seconds)
     raise_in(thread, error)
     send_signal(processes, signal.SIGKILL)
 
 
-def _stop_result(run: RunningTask) -> Result:
-    return stopped_result(Reason(run.cancelled.reason), None, run.task.spec.timeout)
+def _stop_result(attempt: RunningAttempt) -> Result:
+    return stopped_result(Reason(attempt.cancelled.reason), None, attempt.task.spec.timeout)
 
 
 def _processes_of(thread: threading.Thread, seconds: float) -> list[int]:

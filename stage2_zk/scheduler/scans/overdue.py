@@ -56,22 +56,22 @@ class OverdueTaskScan(Service):
     def step(self) -> float:
         # While reports are delayed, a task that has ended still looks RUNNING, so the delay is not counted.
         now = self._store.now() - self._server_delay()
-        long_runs = self._store.running_since(now - self._extra_time)
-        self._read_at = {run: self._read_at.get(run, 0.0) for run in long_runs}
-        due = [run for run, read_at in self._read_at.items() if read_at < now]
+        long_attempts = self._store.running_since(now - self._extra_time)
+        self._read_at = {attempt: self._read_at.get(attempt, 0.0) for attempt in long_attempts}
+        due = [attempt for attempt, read_at in self._read_at.items() if read_at < now]
         for first in range(0, len(due), BATCH):
             overdue = self._find_overdue(due[first : first + BATCH], now)
             self._evict(self._may_blame(overdue))
         return EVERY + len(self._read_at) / 500
 
-    def _find_overdue(self, runs: list[tuple[str, float]], now: float) -> list[Task]:
+    def _find_overdue(self, attempts: list[tuple[str, float]], now: float) -> list[Task]:
         """Read these tasks, note when their time limits end, and return the overdue ones."""
         overdue = []
-        tasks = self._store.each([task_id for task_id, _ in runs])
-        for run, task in zip(runs, tasks, strict=True):
+        tasks = self._store.each([task_id for task_id, _ in attempts])
+        for attempt, task in zip(attempts, tasks, strict=True):
             if isinstance(task, Task) and task.status is Status.RUNNING:
-                self._read_at[run] = overdue_at(task, self._extra_time)
-                if self._read_at[run] < now:
+                self._read_at[attempt] = overdue_at(task, self._extra_time)
+                if self._read_at[attempt] < now:
                     overdue.append(task)
         return overdue
 

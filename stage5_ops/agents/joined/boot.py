@@ -63,7 +63,7 @@ def compose(
 
     def revoked() -> None:
         on_revoked()
-        process.runs.end_all(Reason.FENCED)
+        process.running_attempts.end_all(Reason.FENCED)
         signals.stop.set()
         signals.hurry.set()
 
@@ -84,7 +84,7 @@ def compose(
     support_capacity(process, users)
     support_sandbox(process, users)
     assigned = AssignedAttempts(agent, boot)
-    orders = Orders(assigned, process.runs, report, signals.stop)
+    orders = Orders(assigned, process.running_attempts, report, signals.stop)
     poller = OrderPoller(polling, boot, orders.follow, clock)
     orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
     leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
@@ -98,7 +98,7 @@ def compose(
     pacer = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock)
     reporter.output_is_due = pacer.is_due
     reporter.may_be_watched = pacer.may_be_watched
-    exchange = Exchange(asking, backend, assigned, process.runs, reporter)
+    exchange = Exchange(asking, backend, assigned, process.running_attempts, reporter)
     exchange.on_few_left, poller.waiting = poller.wakeup.set, assigned
     wait = support_wait(process, assigned, exchange.start, backend.confirm)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
@@ -121,8 +121,13 @@ def compose(
 def _heartbeat(
     process: AgentProcess, assigned: AssignedAttempts, orders: Orders, meter: LoadMeter, number: int
 ) -> Heartbeat:
-    slots, runs = process.resources.settings.slots, process.runs
-    waiting, in_flight, running, load = assigned.waiting(), runs.in_flight_keys(), runs.busy(), meter.measure()
+    slots, running_attempts = process.resources.settings.slots, process.running_attempts
+    waiting, in_flight, running, load = (
+        assigned.waiting(),
+        running_attempts.in_flight_keys(),
+        running_attempts.busy(),
+        meter.measure(),
+    )
     return Heartbeat(
         agent=assigned.agent,
         boot=assigned.boot,

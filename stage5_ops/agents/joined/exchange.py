@@ -11,7 +11,7 @@ from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.status import Answer
 from common.process.failpoints import failpoint
 from stage1_mvp.agent.batching import Reporter
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.backend import GatewayBackend, read_grants
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
@@ -34,11 +34,11 @@ class Exchange:
         client: GatewayClient,
         backend: GatewayBackend,
         assigned: AssignedAttempts,
-        runs: RunningTasks,
+        running_attempts: RunningAttempts,
         reporter: Reporter,
     ) -> None:
         self._client, self._backend = client, backend
-        self._assigned, self._runs, self._reporter = assigned, runs, reporter
+        self._assigned, self._running_attempts, self._reporter = assigned, running_attempts, reporter
         self.on_few_left: Callable[[], None] = lambda: None
         """Called when the gate has answered and the number of waiting attempts has fallen to FEW, or to 0."""
 
@@ -48,9 +48,9 @@ class Exchange:
         try:
             answer = self._with_results(attempts, boot)
             grants = read_grants(answer) if answer else self._backend.start(attempts, agent, boot)
-            another_follows = len(self._assigned) > 0 and self._runs.has_capacity_for(len(attempts) + 1)
+            another_follows = len(self._assigned) > 0 and self._running_attempts.has_capacity_for(len(attempts) + 1)
             if another_follows and all(task.get("reuse") for _, task in grants):
-                self._runs.expect_short()
+                self._running_attempts.expect_short()
             left = len(self._assigned)
             if not left or left <= FEW < left + len(attempts):
                 self.on_few_left()

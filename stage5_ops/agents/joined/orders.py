@@ -11,7 +11,7 @@ from common.process.events import forward
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
 from common.process.service import Service, next_tick
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
 from stage5_ops.base.agent_api import protocol
@@ -37,15 +37,17 @@ FEW, BACKLOG_REST = 8, 0.1
 
 
 class Orders(Service):
-    """Keeps `assigned` and `runs` in sync with the server's last answer. Thread-safe.
+    """Keeps `assigned` and `running_attempts` in sync with the server's last answer. Thread-safe.
 
     `close` calls `hang_up`, which ends the poll that waits. So start this service after the OrderPoller.
     """
 
     name = "orders"
 
-    def __init__(self, assigned: AssignedAttempts, runs: RunningTasks, report: Report, stop: threading.Event) -> None:
-        self._assigned, self._runs, self._report, self._stop = assigned, runs, report, stop
+    def __init__(
+        self, assigned: AssignedAttempts, running_attempts: RunningAttempts, report: Report, stop: threading.Event
+    ) -> None:
+        self._assigned, self._running_attempts, self._report, self._stop = assigned, running_attempts, report, stop
         self._cancel: list[tuple[str, int]] = []
         self.draining = False
         self.wakeup: threading.Event = threading.Event()
@@ -75,7 +77,7 @@ class Orders(Service):
         # Repeated, because an attempt may have been between its permission and its start when the answer came.
         self._assigned.remove(self._cancel)
         for task_id, attempt in self._cancel:
-            self._runs.cancel(task_id, attempt)
+            self._running_attempts.cancel(task_id, attempt)
         if self._stop.is_set():
             self.on_stop()
         if self.draining or self._stop.is_set():

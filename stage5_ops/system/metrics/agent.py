@@ -11,7 +11,7 @@ from common.domain.result import Reason
 from common.domain.status import FINAL, Status
 from common.domain.task import Task
 from common.process.settings import Settings
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.system.metrics.base import SECONDS
 
@@ -60,14 +60,22 @@ class AgentMetrics(EndMetrics):
     """The metrics of one boot. Gauges are computed when Prometheus reads them."""
 
     def __init__(
-        self, own: CollectorRegistry, clock: Clock, runs: RunningTasks, assigned: AssignedAttempts, settings: Settings
+        self,
+        own: CollectorRegistry,
+        clock: Clock,
+        running_attempts: RunningAttempts,
+        assigned: AssignedAttempts,
+        settings: Settings,
     ) -> None:
         super().__init__(own)
         self._clock, self._until = clock, 0.0
         _gauge(own, "dts_agent_slots", GAUGES["dts_agent_slots"], lambda: settings.slots)
-        _gauge(own, "dts_agent_running", GAUGES["dts_agent_running"], runs.busy)
+        _gauge(own, "dts_agent_running", GAUGES["dts_agent_running"], running_attempts.busy)
         _gauge(
-            own, "dts_agent_unreported", "Ended attempts whose result has not been reported yet.", lambda: _ended(runs)
+            own,
+            "dts_agent_unreported",
+            "Ended attempts whose result has not been reported yet.",
+            lambda: _ended(running_attempts),
         )
         _gauge(own, "dts_agent_waiting", GAUGES["dts_agent_waiting"], lambda: len(assigned))
         _gauge(own, "dts_agent_lease_margin_seconds", "Time left until the agent's lease expires.", self._margin)
@@ -118,5 +126,5 @@ def _type(end: FinishedAttempt) -> str:
     return end.task.spec.type
 
 
-def _ended(runs: RunningTasks) -> int:
-    return len(runs.in_flight()) - len(runs.running())
+def _ended(running_attempts: RunningAttempts) -> int:
+    return len(running_attempts.in_flight()) - len(running_attempts.running())

@@ -24,7 +24,7 @@ from common.executors.containment.orphans import kill_marked
 from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.process.service import Service, next_tick
 from stage1_mvp.agent.process import AgentProcess
-from stage1_mvp.agent.running_tasks import RunningTask
+from stage1_mvp.agent.running_tasks import RunningAttempt
 from stage2_zk.agent.inbox import Start
 
 log = logging.getLogger("dts.outage")
@@ -50,10 +50,10 @@ class OutageGuard(Service):
         self._process, self._start, self._suspended = process, start, suspended
         self._now, self._grace = process.resources.clock.monotonic, process.resources.settings.grace
         self._lock = threading.Lock()
-        self._limits: dict[RunningTask, float] = {}
+        self._limits: dict[RunningAttempt, float] = {}
         """Running `wait` attempts, and when each must be dead."""
-        self._others: set[RunningTask] = set()
-        self._lost: set[RunningTask] = set()
+        self._others: set[RunningAttempt] = set()
+        self._lost: set[RunningAttempt] = set()
         """Other attempts that were stopped for an outage."""
         self._deadline = self._lead = 0.0
         """The deadline of the lease does not move during an outage: a new lease does not prove old attempts."""
@@ -78,36 +78,36 @@ class OutageGuard(Service):
             self._require_lease()
         return answers
 
-    def added(self, runs: list[RunningTask]) -> None:
+    def added(self, attempts: list[RunningAttempt]) -> None:
         """Let attempts begin that `start` has granted, or cancel them if the lease has ended since."""
-        if not runs:
+        if not attempts:
             return
         with self._lock:
-            waiting = bool(self._limits) or any(map(_waits, runs))
+            waiting = bool(self._limits) or any(map(_waits, attempts))
             if waiting:
                 self._check()
-            for run in runs:
+            for running in attempts:
                 if not self._grant_counts():
-                    run.cancelled.set(Reason.FENCED)
-                elif _waits(run):
-                    self._limits[run] = self._asked[0] + run_limit(run.task.spec, self._grace)
+                    running.cancelled.set(Reason.FENCED)
+                elif _waits(running):
+                    self._limits[running] = self._asked[0] + run_limit(running.task.spec, self._grace)
                 else:
-                    self._others.add(run)
+                    self._others.add(running)
             if waiting:
                 self._notify_fence()
 
-    def ended(self, run: RunningTask, result: Result) -> Result:
+    def ended(self, running: RunningAttempt, result: Result) -> Result:
         """Forget an attempt whose processes are gone. Returns the result to report."""
         with self._lock:
-            waiting, lost = bool(self._limits) or self._outage, run in self._lost
+            waiting, lost = bool(self._limits) or self._outage, running in self._lost
             if waiting:
                 # After a freeze, this thread may be the first to run.
                 self._check()
             if result.reason is Reason.FENCED and result.proof and not result.proof.certain:
                 self.all_certain = False
-            self._limits.pop(run, None)
-            self._others.discard(run)
-            self._lost.discard(run)
+            self._limits.pop(running, None)
+            self._others.discard(running)
+            self._lost.discard(running)
             if waiting:
                 self._notify_fence()
         if lost and result.reason is Reason.FENCED:
@@ -143,15 +143,15 @@ class OutageGuard(Service):
         _kill(overdue)
         return next_tick(BUSY)
 
-    def to_confirm(self) -> tuple[int, list[RunningTask]] | None:
+    def to_confirm(self) -> tuple[int, list[RunningAttempt]] | None:
         """If an outage can end, return a number for `confirm`, and the attempts to ask the store about."""
         with self._lock:
             return (self._losses, list(self._limits)) if self._outage and self._renewed else None
 
-    def confirm(self, losses: int, given_up: Sequence[RunningTask]) -> None:
+    def confirm(self, losses: int, given_up: Sequence[RunningAttempt]) -> None:
         """Kill the attempts that the store has given up, or else end the outage. Blocks while it kills."""
-        for run in given_up:
-            run.cancelled.set(Reason.FENCED)
+        for running in given_up:
+            running.cancelled.set(Reason.FENCED)
         _kill(given_up)
         with self._lock:
             self._check()
@@ -166,7 +166,7 @@ class OutageGuard(Service):
         if slept > SHORTEST_SUSPENSION:
             # The monotonic clock stood still, and the store's clock did not.
             self._slept += slept
-            self._limits = {run: limit - slept for run, limit in self._limits.items()}
+            self._limits = {running: limit - slept for running, limit in self._limits.items()}
             self._losses += 1
             if self._lose_lease():
                 self._deadline = min(self._deadline, self._now() + self._lead)
@@ -178,7 +178,10 @@ class OutageGuard(Service):
     def _lose_lease(self) -> bool:
         """Begin or continue an outage. Returns False if the boot has no reason to go on without its lease."""
         if not self._outage:
-            if not any(_waits(run) and run.cancelled.reason != Reason.FENCED for run in self._process.runs.in_flight()):
+            if not any(
+                _waits(running) and running.cancelled.reason != Reason.FENCED
+                for running in self._process.running_attempts.in_flight()
+            ):
                 return False
             self._outage = True
             log.error(
@@ -187,8 +190,8 @@ class OutageGuard(Service):
                 len(self._others),
             )
             self._lost |= self._others
-            for run in sorted(self._others, key=lambda run: run.task.task_id):
-                run.cancelled.set(Reason.FENCED)
+            for running in sorted(self._others, key=lambda running: running.task.task_id):
+                running.cancelled.set(Reason.FENCED)
             self._notify_fence()
         self._losses += 1
         self._renewed = False
@@ -201,13 +204,13 @@ class OutageGuard(Service):
         if not self._grant_counts():
             raise Unavailable("no task starts until the agent has its lease again")
 
-    def _stop_overdue(self) -> list[RunningTask]:
+    def _stop_overdue(self) -> list[RunningAttempt]:
         """Stop `wait` attempts whose executor would do it too late for the fence. Returns those to kill now."""
         now = self._now() + LONGEST_LEAD
-        for run, limit in self._limits.items():
+        for running, limit in self._limits.items():
             if now + self._grace >= limit:
-                run.cancelled.set(Reason.TIMEOUT)
-        return [run for run, limit in self._limits.items() if now >= limit]
+                running.cancelled.set(Reason.TIMEOUT)
+        return [running for running, limit in self._limits.items() if now >= limit]
 
     def _notify_fence(self) -> None:
         if self._process.lost.is_set():
@@ -219,14 +222,18 @@ class OutageGuard(Service):
         self._process.fence_link.send_deadline(deadline)
 
 
-def _waits(run: RunningTask) -> bool:
-    return run.task.spec.on_agent_lost == "wait"
+def _waits(running: RunningAttempt) -> bool:
+    return running.task.spec.on_agent_lost == "wait"
 
 
-def _kill(runs: Iterable[RunningTask]) -> None:
+def _kill(attempts: Iterable[RunningAttempt]) -> None:
     # Sorted, so that a simulation repeats itself.
-    for run in sorted(runs, key=lambda run: run.task.task_id):
-        mark = {"DTS_BOOT": run.task.boot, "TASK_ID": run.task.task_id, "TASK_ATTEMPT": str(run.task.attempt)}
+    for running in sorted(attempts, key=lambda running: running.task.task_id):
+        mark = {
+            "DTS_BOOT": running.task.boot,
+            "TASK_ID": running.task.task_id,
+            "TASK_ATTEMPT": str(running.task.attempt),
+        }
         kill_marked(mark, spare=os.getpid())
 
 

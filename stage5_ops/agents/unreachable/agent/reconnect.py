@@ -31,17 +31,17 @@ class Reconnection(Service):
     def step(self) -> float:
         if (found := self._guard.to_confirm()) is None:
             return next_tick(EVERY)
-        losses, runs = found
-        asked = [Attempt.of(run.task) for run in runs]
-        answers = self._confirm(asked, self._agent, self._boot) if runs else []
+        losses, attempts = found
+        asked = [Attempt.of(running.task) for running in attempts]
+        answers = self._confirm(asked, self._agent, self._boot) if attempts else []
         fenced_before, self._fenced = self._fenced, Answer.FENCED in answers
         if self._fenced and not fenced_before:
             # The gate also says this if the lease has ended once more. Ask again after the next renewal.
             self._guard.survives()
             return next_tick(EVERY)
-        given_up = [run for run, answer in zip(runs, answers, strict=True) if not answer.done]
-        for run in given_up:
-            about = {"task_id": run.task.task_id, "attempt": run.task.attempt}
+        given_up = [running for running, answer in zip(attempts, answers, strict=True) if not answer.done]
+        for running in given_up:
+            about = {"task_id": running.task.task_id, "attempt": running.task.attempt}
             log.warning("ended, because it was given up while this agent was unreachable", extra=about)
         self._guard.confirm(losses, given_up)
         return next_tick(EVERY)

@@ -40,7 +40,11 @@ def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start
     """
     resources, settings = process.resources, process.resources.settings
     guard = OutageGuard(process, start, seconds_suspended)
-    process.survivor, process.runs.on_added, process.runs.on_ended = guard, guard.added, guard.ended
+    process.survivor, process.running_attempts.on_added, process.running_attempts.on_ended = (
+        guard,
+        guard.added,
+        guard.ended,
+    )
     records = BootRecords(settings.home / "boots" / resources.member, resources.boot, machine_identity())
     process.fields.append(WAIT)
     process.lease_fields["grace"] = str(settings.grace)
@@ -50,7 +54,7 @@ def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start
     recorder = _Recorder(process, records, guard)
     process.before_exit = recorder.note_end
     reconnection = Reconnection(guard, confirm, resources.member, resources.boot)
-    grants = UnusedGrants(guard.start, assigned, process.runs.in_flight_keys, resources.clock)
+    grants = UnusedGrants(guard.start, assigned, process.running_attempts.in_flight_keys, resources.clock)
     return WaitSupport(grants.start, guard.on_deadline, [recorder, guard, reconnection], grants.reporting)
 
 
@@ -83,7 +87,7 @@ class _Recorder(Service):
 
     def note_end(self) -> None:
         """Record that all tasks have ended, if that is certain. Call it when no task can start any more."""
-        if not self._process.runs.busy() and self._guard.all_certain:
+        if not self._process.running_attempts.busy() and self._guard.all_certain:
             self._records.ended()
 
     def close(self) -> None:

@@ -21,7 +21,7 @@ GUARDS = (
         ("a grant from before an outage is void", OUTAGE, " and self._asked[1] == self._losses", ""),
         ("the limit counts from the request", OUTAGE, "self._asked[0] + run_limit", "self._now() + run_limit"),
         ("a suspension counts", OUTAGE, "if slept > SHORTEST_SUSPENSION:", "if False:"),
-        ("an attempt that was given up is stopped", OUTAGE, "for run in given_up:", "for run in ():"),
+        ("an attempt that was given up is stopped", OUTAGE, "for running in given_up:", "for running in ():"),
     ),
     *tested_by(
         "stage5/agents/unreachable/agent/test_boot_records.py",

@@ -16,7 +16,7 @@ from common.domain.status import Status
 from stage1_mvp.agent.batching import Reporter
 from stage1_mvp.agent.outbox import Outbox
 from stage1_mvp.agent.reporter import Spooler
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage1_mvp.agent.safety.spool import Spool
 from stage2_zk.agent.inbox import AssignedInbox
 from stage5_ops.agents.joined.exchange import Exchange
@@ -32,7 +32,7 @@ class Busy(Joined):
     def __init__(self, redis: Redis, spool: Spool) -> None:
         super().__init__(redis)
         assert self.leases.take(AGENT, BOOT, 0, INFO)
-        self.runs, outbox = RunningTasks(), Outbox()
+        self.runs, outbox = RunningAttempts(), Outbox()
         spooler = Spooler(self.runs, spool, outbox)
         self.reporter = Reporter(self.runs, self.report, outbox, spooler, clock=self.clock, hurry=threading.Event())
         self.runs.deliver = self.reporter.deliver

@@ -20,7 +20,7 @@ from dts_tools.lab.until import until
 from stage1_mvp.agent.batching import Reporter
 from stage1_mvp.agent.outbox import Outbox
 from stage1_mvp.agent.reporter import Spooler
-from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage1_mvp.agent.safety.spool import Spool
 from stage4_api.api.output import WITH_HINTS
@@ -45,7 +45,7 @@ class Member(Joined):
         super().__init__(redis)
         redis.zadd("joined:leases", {f"other-{number}": 0 for number in range(999)})
         assert self.leases.take(AGENT, BOOT, 0, INFO)
-        self.runs = RunningTasks()
+        self.runs = RunningAttempts()
         self.outbox = Outbox()
         spooler = Spooler(self.runs, spool, self.outbox)
         self.reporter = Reporter(
@@ -59,7 +59,7 @@ class Member(Joined):
         self.a.began = self.b.began = self.a.began - 1
         self.sent.clear()
 
-    def prints(self, run: RunningTask, text: bytes) -> None:
+    def prints(self, run: RunningAttempt, text: bytes) -> None:
         run.output.write(text)
         with suppress(Overloaded):
             self.reporter.step()

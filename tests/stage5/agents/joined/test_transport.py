@@ -11,7 +11,7 @@ from common.domain.attempt import LogChunk
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.result import success
 from common.domain.status import Status
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage5_ops.agents.joined.client import LONGEST_PAUSE, Backoff
 from stage5_ops.agents.joined.http import Response
@@ -31,8 +31,8 @@ def agent(redis: Redis) -> Joined:
     return made
 
 
-def polling(agent: Joined, runs: RunningTasks | None = None) -> tuple[OrderPoller, Orders]:
-    orders = Orders(agent.assigned, runs or RunningTasks(), agent.report, threading.Event())
+def polling(agent: Joined, runs: RunningAttempts | None = None) -> tuple[OrderPoller, Orders]:
+    orders = Orders(agent.assigned, runs or RunningAttempts(), agent.report, threading.Event())
     return OrderPoller(agent.client, BOOT, orders.follow, agent.clock), orders
 
 
@@ -185,7 +185,7 @@ def test_an_attempt_that_was_taken_back_does_not_wait_any_more(agent: Joined) ->
 
 
 def test_a_cancellation_that_overtakes_the_start_is_not_lost(agent: Joined) -> None:
-    task, runs = agent.running("a"), RunningTasks()
+    task, runs = agent.running("a"), RunningAttempts()
     poller, orders = polling(agent, runs)
     agent.store.cancel(["a"], "test")
     poller.step()

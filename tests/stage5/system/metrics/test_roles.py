@@ -26,7 +26,7 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.metrics.agent import AgentMetrics, MeteredReport
@@ -183,7 +183,7 @@ class _RecordingReport:
 def test_an_end_is_counted_only_after_it_was_reported(own: CollectorRegistry) -> None:
     sent, seen = (
         _RecordingReport(),
-        AgentMetrics(own, SystemClock(), RunningTasks(), AssignedAttempts("agent-1", "b"), SETTINGS),
+        AgentMetrics(own, SystemClock(), RunningAttempts(), AssignedAttempts("agent-1", "b"), SETTINGS),
     )
     report = MeteredReport(sent, seen)  # type: ignore[arg-type]
     held = Attempt("t", 1, AGENT, BOOT)
@@ -202,7 +202,8 @@ def test_an_end_is_counted_only_after_it_was_reported(own: CollectorRegistry) ->
 
 def test_an_end_has_the_type_of_its_task_if_the_agent_knows_it(own: CollectorRegistry, witnessed: TaskDriver) -> None:
     report = MeteredReport(
-        _RecordingReport(), AgentMetrics(own, SystemClock(), RunningTasks(), AssignedAttempts("agent-1", "b"), SETTINGS)
+        _RecordingReport(),
+        AgentMetrics(own, SystemClock(), RunningAttempts(), AssignedAttempts("agent-1", "b"), SETTINGS),
     )  # type: ignore[arg-type]
     for kind, reason in (("SHELL", Reason.EXIT_CODE), ("MADE_UP", Reason.UNKNOWN_TYPE)):
         task = witnessed.store.get(witnessed.submit(type=kind))
@@ -215,7 +216,7 @@ def test_an_end_has_the_type_of_its_task_if_the_agent_knows_it(own: CollectorReg
 def test_the_lease_margin_is_the_time_left_until_the_deadline(own: CollectorRegistry) -> None:
     promised: list[float] = []
     clock = SystemClock()
-    seen = AgentMetrics(own, clock, RunningTasks(), AssignedAttempts("agent-1", "b"), SETTINGS)
+    seen = AgentMetrics(own, clock, RunningAttempts(), AssignedAttempts("agent-1", "b"), SETTINGS)
     seen.recording(promised.append)(clock.monotonic() + 100)
     assert len(promised) == 1, "who ends the tasks is told as before"
     assert 70 < (own.get_sample_value("dts_agent_lease_margin_seconds") or 0) <= 100
@@ -223,7 +224,7 @@ def test_the_lease_margin_is_the_time_left_until_the_deadline(own: CollectorRegi
 
 def test_an_agent_exports_its_waiting_tasks(own: CollectorRegistry) -> None:
     assigned = AssignedAttempts("agent-1", "b")
-    AgentMetrics(own, SystemClock(), RunningTasks(), assigned, SETTINGS)
+    AgentMetrics(own, SystemClock(), RunningAttempts(), assigned, SETTINGS)
     assigned.add([("a", 1), ("b", 1)])
     assert own.get_sample_value("dts_agent_waiting") == 2
     assert own.get_sample_value("dts_agent_slots") == 7

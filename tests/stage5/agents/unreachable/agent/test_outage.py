@@ -13,7 +13,7 @@ from common.domain.errors import Unavailable
 from common.domain.result import Reason, stopped_result, success
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
+from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 from stage5_ops.agents.unreachable.agent.outage import OutageGuard, run_limit
 from stage5_ops.agents.unreachable.agent.reconnect import Reconnection
 
@@ -26,7 +26,7 @@ class Boot:
     def __init__(self) -> None:
         self.now = self.slept = self.deadline = self.fence = 0.0
         self.answer, self.before_answer = Answer.OK, lambda: None
-        self.runs, self.lost = RunningTasks(), threading.Event()
+        self.runs, self.lost = RunningAttempts(), threading.Event()
         clock = SimpleNamespace(monotonic=lambda: self.now)
         self.resources = SimpleNamespace(clock=clock, settings=SimpleNamespace(grace=GRACE))
         self.fence_link = SimpleNamespace(send_deadline=lambda deadline: setattr(self, "fence", deadline))
@@ -52,7 +52,7 @@ class Boot:
         self.renew()
         self.reconnection.step()
 
-    def start(self, name: str, policy: str, meanwhile: Callable[[], None] = lambda: None) -> RunningTask:
+    def start(self, name: str, policy: str, meanwhile: Callable[[], None] = lambda: None) -> RunningAttempt:
         """`meanwhile` is called between the gate's answer and the start."""
         task = _task(name, policy)
         self.guard.start([Attempt.of(task)], task.agent, task.boot)
