@@ -78,7 +78,7 @@ from stage5_ops.history.archive.services import announce_features
 from stage5_ops.system.metrics.agent import AgentMetrics, MeteredReport
 from stage5_ops.system.metrics.archive import ArchiveMonitor
 from stage5_ops.system.metrics.endpoint import process_metrics
-from stage5_ops.system.metrics.joined import JoinedEndMetrics, export_joined_load
+from stage5_ops.system.metrics.joined import JoinedResultMetrics, export_joined_load
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
 from stage5_ops.system.submissions.grouping import GroupingService
@@ -210,7 +210,7 @@ def compose_manager(
 
     resources, name = create_resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
-    measured = JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics)))
+    measured = JoinedResultMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics)))
     store = manager_store(resources, HookMetrics(metrics, measured))
     letters = partial(open_dead_letters, resources.redis(), resources.keys, settings.kafka, kafka_access(settings))
     joined = Roster(store.redis, resources.keys).heartbeats

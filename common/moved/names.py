@@ -929,6 +929,7 @@ RENAMED = {
     },
     "stage4_api.api.app": {"keep_manners": "add_middleware"},
     "stage4_api.api.denial_log": {"Refusals": "DenialLog"},
+    "stage4_api.api.history": {"ENDS": "ATTEMPT_ENDING_VERBS"},
     "stage4_api.api.output": {"Place": "Position", "SIGN_OF_LIFE": "KEEPALIVE_EVERY"},
     "stage4_api.api.problems": {
         "Kind": "ProblemType",
@@ -1122,7 +1123,7 @@ RENAMED = {
         "program": "find_program",
         "watching": "run_monitoring",
     },
-    "stage5_ops.system.metrics.agent": {"AgentFigures": "AgentMetrics"},
+    "stage5_ops.system.metrics.agent": {"AgentFigures": "AgentMetrics", "EndMetrics": "ResultMetrics"},
     "stage5_ops.system.metrics.api": {"RequestFigures": "RequestMetrics"},
     "stage5_ops.system.metrics.base": {"LogFigures": "LogMetrics", "figures": "create_registry"},
     "stage5_ops.system.metrics.endpoint": {"Endpoint": "MetricsEndpoint"},

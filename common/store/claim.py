@@ -38,32 +38,32 @@ class ClaimOperations(StartOperations):
         return self._decode_claimed_tasks(reply, agent, boot)
 
     def exchange(
-        self, ends: Sequence[FinishedAttempt], agent: str, boot: str, limit: int
+        self, results: Sequence[FinishedAttempt], agent: str, boot: str, limit: int
     ) -> tuple[list[tuple[Answer, Status | None]], list[Task] | None]:
         """Do `report` and then `claim` in one script (stage 1). Returns the answers of both. Use a blocking client."""
-        keys, args = join_inputs([*self._encode_report(ends), self._encode_claim(agent, boot, limit)])
+        keys, args = join_inputs([*self._encode_report(results), self._encode_claim(agent, boot, limit)])
         reported, claimed = self._scripts.call("exchange", agent, keys, args)
         if self._observer:
             self._observer("report", reported)
         return decode_reports(reported), self._decode_claimed_tasks(claimed, agent, boot)
 
     def report_and_start(
-        self, ends: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot: str
+        self, results: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot: str
     ) -> Pipelined[tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]]:
         """Internal. Do `report` and then `start` in one script. Returns the answers of both.
 
         Pass at most BATCH results and at most BATCH attempts. Either list may be empty. The tasks come without
         `needed`, which joined agents don't use.
         """
-        report = self._encode_report(ends)
+        report = self._encode_report(results)
         start = [self._encode_start_header(agent, boot, VALUES_AT_ONCE), *map(self._encode_start, attempts)]
         reported: list[Any] = []
         started: list[Any] = []
-        if ends and attempts:
+        if results and attempts:
             # From this last argument, the script finds where the inputs of `report` end and those of `start` begin.
             attempt_count: ScriptInput = ([], [len(attempts)])
             reported, started = yield self._build_call("report_and_start", agent, [*report, *start, attempt_count])
-        elif ends:
+        elif results:
             reported = yield self._build_call("report", agent, report)
         elif attempts:
             started = yield self._build_call("start", agent, start)
@@ -81,8 +81,8 @@ class ClaimOperations(StartOperations):
         keys, args = join_inputs(inputs)
         return ScriptCall(self._scripts, script, by, keys, args)
 
-    def _encode_report(self, ends: Sequence[FinishedAttempt]) -> list[ScriptInput]:
-        return [self._encode_report_header(), *map(self._encode_result, ends)]
+    def _encode_report(self, results: Sequence[FinishedAttempt]) -> list[ScriptInput]:
+        return [self._encode_report_header(), *map(self._encode_result, results)]
 
     def _encode_claim(self, agent: str, boot: str, limit: int) -> ScriptInput:
         keys = self.keys

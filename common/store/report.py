@@ -27,7 +27,7 @@ class ReportOperations(BaseWriter):
     """Only the current attempt of a task can report; the scripts refuse all others."""
 
     def report(
-        self, ends: Sequence[FinishedAttempt], by: str, *, ungated: bool = False
+        self, results: Sequence[FinishedAttempt], by: str, *, ungated: bool = False
     ) -> list[tuple[Answer, Status | None]]:
         """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
 
@@ -35,7 +35,7 @@ class ReportOperations(BaseWriter):
         so that a result also means that the attempt has started.
         """
         keys, args = self._encode_report_header()
-        items = (self._encode_result(end, ungated=ungated) for end in ends)
+        items = (self._encode_result(finished, ungated=ungated) for finished in results)
         return decode_reports(self._batch("report", by, keys, args, items))
 
     def log(self, chunks: Sequence[LogChunk], by: str) -> list[Answer]:
@@ -88,17 +88,17 @@ class ReportOperations(BaseWriter):
         keys = [self.keys.pending, self.keys.delayed, self.keys.pending_wakeup, self.keys.dead, self.keys.cancelling]
         return keys, [self._limits.lost, int(self._limits.longest_backoff * 1000)]
 
-    def _encode_result(self, end: FinishedAttempt, *, ungated: bool = False) -> ScriptInput:
+    def _encode_result(self, finished: FinishedAttempt, *, ungated: bool = False) -> ScriptInput:
         """Return the keys and arguments of one result for the script `report`. A value that is not set becomes ''."""
-        task = end.task
-        result = end.result
+        task = finished.task
+        result = finished.result
         exit_code = "" if result.exit_code is None else result.exit_code
         budget = _encode_budget(result)
         # The jitter varies the wait before the next attempt, so a final result needs none.
         jitter = self._jitter() if budget else ""
         proof = to_json(result.proof.record()).decode() if result.proof else ""
         # Without the start gate, the store may not know yet when the attempt started.
-        ms_since_start = milliseconds(end.seconds) if ungated else ""
+        ms_since_start = milliseconds(finished.seconds) if ungated else ""
         has_artifacts = "1" if result.has_artifacts else ""
         exception = to_json(result.exception).decode() if result.exception else ""
         warnings = ""
@@ -106,8 +106,8 @@ class ReportOperations(BaseWriter):
             warnings = store_hooks.encode_warnings(warning_documents(result.warnings))
         duration_ms = 0
         # No attempt can run for that long, so a larger value counts as unknown.
-        if 0 < end.seconds < 2 * MAX_TIMEOUT:
-            duration_ms = milliseconds(end.seconds)
+        if 0 < finished.seconds < 2 * MAX_TIMEOUT:
+            duration_ms = milliseconds(finished.seconds)
         keys = [
             *self.keys.own(task.task_id),
             self.keys.log(task.task_id, task.attempt),
@@ -116,9 +116,9 @@ class ReportOperations(BaseWriter):
         args = [
             task.task_id, task.attempt, task.agent, task.boot,
             result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
-            budget, jitter, end.log.offset, as_bytes(end.log.text),
+            budget, jitter, finished.log.offset, as_bytes(finished.log.text),
             proof, ms_since_start, result.background_ended or "", result.returned_json, has_artifacts, warnings,
-            duration_ms, exception, result.gaps_json, progress_argument(end.progress),
+            duration_ms, exception, result.gaps_json, progress_argument(finished.progress),
         ]  # fmt: skip
         return keys, args
 

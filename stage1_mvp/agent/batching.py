@@ -124,11 +124,11 @@ class Reporter(Service):
             return None
         try:
             self._spooler.write()
-            ends = self._outbox.results()
-            if not ends or not _fit_in_one_command(ends):
+            results = self._outbox.results()
+            if not results or not _fit_in_one_command(results):
                 self._delivered = False
                 return None
-            answer = self._sender.send(ends, send)
+            answer = self._sender.send(results, send)
             self._delivered = True
             return answer
         finally:
@@ -230,8 +230,8 @@ class Reporter(Service):
             self._tails.remove(batch)
 
 
-def _fit_in_one_command(ends: Sequence[tuple[RunningAttempt, FinishedAttempt]]) -> bool:
-    if len(ends) > BATCH:
+def _fit_in_one_command(results: Sequence[tuple[RunningAttempt, FinishedAttempt]]) -> bool:
+    if len(results) > BATCH:
         return False
-    output_length = sum(characters(end.log) for _, end in ends)
+    output_length = sum(characters(finished.log) for _, finished in results)
     return output_length <= COMMAND_CHARACTERS

@@ -88,7 +88,7 @@ class TaskInbox:
     def _claim(self, limit: int, timeout: float) -> list[Task]:
         """Claim up to `limit` tasks. If possible, the same request reports the waiting results."""
         if self._reporter and self._reporter.claim_follows:
-            tasks = self._reporter.deliver_by(lambda ends: self._report_and_claim(ends, limit))
+            tasks = self._reporter.deliver_by(lambda results: self._report_and_claim(results, limit))
             if tasks is not None:
                 return tasks
         # This claim carries no results and may block, so report them separately first.
@@ -97,9 +97,9 @@ class TaskInbox:
         granted = self._store.claim(self._agent, self._boot, limit, wait=wait)
         return self._accept_grant(granted, limit)
 
-    def _report_and_claim(self, ends: Sequence[FinishedAttempt], limit: int) -> list[Task]:
-        answers, granted = self._store.exchange(ends, self._agent, self._boot, limit)
-        log_answers(ends, answers)
+    def _report_and_claim(self, results: Sequence[FinishedAttempt], limit: int) -> list[Task]:
+        answers, granted = self._store.exchange(results, self._agent, self._boot, limit)
+        log_answers(results, answers)
         return self._accept_grant(granted, limit)
 
     def _accept_grant(self, granted: list[Task] | None, limit: int) -> list[Task]:

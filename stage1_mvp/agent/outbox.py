@@ -35,7 +35,7 @@ class Outbox:
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._chunks: list[LogChunk] = []
-        self._ended: dict[RunningAttempt, FinishedAttempt] = {}
+        self._results: dict[RunningAttempt, FinishedAttempt] = {}
 
     def read(self, running: Iterable[RunningAttempt]) -> list[LogChunk]:
         """Read new output and progress of these attempts. Returns all that is not reported yet.
@@ -112,39 +112,39 @@ class Outbox:
             self._chunks = [chunk for chunk in self._chunks if chunk.task is not attempt.task]
         return taken
 
-    def add(self, ends: Mapping[RunningAttempt, FinishedAttempt]) -> None:
+    def add(self, results: Mapping[RunningAttempt, FinishedAttempt]) -> None:
         """Add results that are ready to be reported."""
         with self._lock:
-            self._ended |= ends
+            self._results |= results
 
     def some(self) -> bool:
         """Return whether any result waits to be reported."""
-        return bool(self._ended)
+        return bool(self._results)
 
     def results(self) -> list[tuple[RunningAttempt, FinishedAttempt]]:
         """Return all results that are not reported yet."""
         with self._lock:
-            return list(self._ended.items())
+            return list(self._results.items())
 
     def result_batches(self) -> list[list[tuple[RunningAttempt, FinishedAttempt]]]:
         """Return the same results in batches. Those with much output come last, because they can take long."""
         results = self.results()
-        short = [(attempt, end) for attempt, end in results if characters(end.log) <= SHORT_OUTPUT]
-        long = [(attempt, end) for attempt, end in results if characters(end.log) > SHORT_OUTPUT]
+        short = [(attempt, finished) for attempt, finished in results if characters(finished.log) <= SHORT_OUTPUT]
+        long = [(attempt, finished) for attempt, finished in results if characters(finished.log) > SHORT_OUTPUT]
         return [*batches(short, _output_length), *batches(long, _output_length)]
 
     def remove_results(self, attempts: Iterable[RunningAttempt]) -> None:
         """Remove the results of these attempts after they have been reported."""
         with self._lock:
             for attempt in attempts:
-                del self._ended[attempt]
-            if not self._ended:
+                del self._results[attempt]
+            if not self._results:
                 self._changed.notify_all()
 
     def empty(self, seconds: float = 0.0) -> bool:
         """Wait up to `seconds` until all results are reported. Returns whether they are."""
         with self._lock:
-            return not self._ended or self._changed.wait_for(lambda: not self._ended, seconds)
+            return not self._results or self._changed.wait_for(lambda: not self._results, seconds)
 
 
 def characters(chunk: LogChunk) -> int:

@@ -73,10 +73,10 @@ class Spooler(Service):
             self._spool.tidy()
             return
         failpoint("task-ended")
-        ends = {attempt: self._outbox.finish(attempt, result) for attempt, result in ended}
-        self._spool.keep(list(ends.values()))
+        results = {attempt: self._outbox.finish(attempt, result) for attempt, result in ended}
+        self._spool.keep(list(results.values()))
         # (3) The results are on disk. If the agent dies here, its next boot reports them.
-        self._outbox.add(ends)
+        self._outbox.add(results)
 
     def offer(self) -> None:
         """Like `write`, but return at once if another thread is writing.
@@ -123,13 +123,13 @@ class ResultSender:
             self.send(batch, self._report.finished)
 
     def send(
-        self, ends: Sequence[tuple[RunningAttempt, FinishedAttempt]], send: Callable[[Sequence[FinishedAttempt]], T]
+        self, results: Sequence[tuple[RunningAttempt, FinishedAttempt]], send: Callable[[Sequence[FinishedAttempt]], T]
     ) -> T:
         """Report these results by calling `send`, and return its answer."""
         failpoint("end-spooled")
-        answer = send([finished for _, finished in ends])
+        answer = send([finished for _, finished in results])
         failpoint("end-reported")
-        attempts = [attempt for attempt, _ in ends]
+        attempts = [attempt for attempt, _ in results]
         self._outbox.remove_results(attempts)
         self._running_attempts.drop(attempts)
         return answer
@@ -158,41 +158,41 @@ class StoreReport:
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         """Store results. Long output is stored before its result, so that an ended task has all its output."""
         long_logs = []
-        short_ends = []
-        for end in ends:
-            if characters(end.log) > COMMAND_CHARACTERS:
-                long_logs.append(end.log)
-                short_ends.append(end.without_log())
+        short_results = []
+        for finished in ends:
+            if characters(finished.log) > COMMAND_CHARACTERS:
+                long_logs.append(finished.log)
+                short_results.append(finished.without_log())
             else:
-                short_ends.append(end)
+                short_results.append(finished)
         if long_logs:
             self.logs(long_logs)
-        answers = self._store.report(short_ends, self._agent)
-        log_answers(short_ends, answers)
+        answers = self._store.report(short_results, self._agent)
+        log_answers(short_results, answers)
 
 
-def log_answers(ends: Sequence[FinishedAttempt], answers: Sequence[tuple[Answer, Status | None]]) -> None:
+def log_answers(results: Sequence[FinishedAttempt], answers: Sequence[tuple[Answer, Status | None]]) -> None:
     """Log the store's answer to each of these results."""
     if log.isEnabledFor(logging.INFO):
-        log_by_outcome(log, "reported", stored(ends, answers))
-    for end, (answer, status) in zip(ends, answers, strict=True):
+        log_by_outcome(log, "reported", stored(results, answers))
+    for finished, (answer, status) in zip(results, answers, strict=True):
         if answer not in (Answer.OK, Answer.SAME):
             # Another attempt has begun, or the task was cancelled. This result does not count.
-            log_fields = task_fields([(end.task.task_id, end.task.attempt)])
+            log_fields = task_fields([(finished.task.task_id, finished.task.attempt)])
             log.warning("report refused: %s, the task is %s", answer, status, extra=log_fields)
 
 
 def stored(
-    ends: Iterable[FinishedAttempt], answers: Iterable[tuple[Answer, Status | None]]
+    results: Iterable[FinishedAttempt], answers: Iterable[tuple[Answer, Status | None]]
 ) -> list[tuple[str, str, int]]:
     """Return (outcome, task id, attempt) of each stored result, for log_by_outcome."""
     outcomes = []
-    for end, (answer, status) in zip(ends, answers, strict=True):
+    for finished, (answer, status) in zip(results, answers, strict=True):
         if answer is not Answer.OK:
             continue
-        outcome: str = end.result.status
+        outcome: str = finished.result.status
         # The task's status can differ from its attempt's: a failed attempt with retries left makes it PENDING.
-        if status != end.result.status:
-            outcome = f"{end.result.status}, now {status}"
-        outcomes.append((outcome, end.task.task_id, end.task.attempt))
+        if status != finished.result.status:
+            outcome = f"{finished.result.status}, now {status}"
+        outcomes.append((outcome, finished.task.task_id, finished.task.attempt))
     return outcomes

@@ -1,6 +1,6 @@
 """TaskRunner: takes tasks while the agent has free slots, and runs each of them in a thread, with its executor.
 
-This is the loop of tiny_agent.py: `step` takes tasks, `_run_attempt` runs one, and `_end` passes its result to reporter.py.
+This is the loop of tiny_agent.py: `step` takes tasks, `_run_attempt` runs one, and `_finish_attempt` passes its result to reporter.py.
 """
 
 import logging
@@ -91,9 +91,9 @@ class TaskRunner(Service):
             result = self._watchdog.watch(attempt, work)
         else:
             result = work()
-        self._end(attempt, result)
+        self._finish_attempt(attempt, result)
 
-    def _end(self, attempt: RunningAttempt, result: Result) -> None:
+    def _finish_attempt(self, attempt: RunningAttempt, result: Result) -> None:
         if log.isEnabledFor(logging.INFO):
             # Don't log the error, because it may contain data of the task.
             reason = f" ({result.reason})" if result.reason else ""
@@ -102,7 +102,7 @@ class TaskRunner(Service):
         self._running_attempts.ended(attempt, result)
 
     def _fail_without_thread(self, attempt: RunningAttempt, error: RuntimeError) -> None:
-        self._end(attempt, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
+        self._finish_attempt(attempt, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
 
     def close(self) -> None:
         all_ended = self._drain()

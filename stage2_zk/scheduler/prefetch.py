@@ -78,23 +78,25 @@ class PrefetchCredits:
 
     def _measure(self, candidate: Candidate, last: _Measurement, in_flight: int, now: float) -> _Measurement:
         seconds = now - last.measured_at
-        short_ends = self._count_short_ends(candidate, last.in_flight, in_flight, now)
-        if short_ends == 1 and self._is_stalled(candidate, now):
+        finished_short_tasks = self._count_finished_short_tasks(candidate, last.in_flight, in_flight, now)
+        if finished_short_tasks == 1 and self._is_stalled(candidate, now):
             # One short task among long ones shows no rate.
             rate = 0.0
         else:
             # An agent that had few tasks seems slower than it is. So a higher rate replaces the old one at once, and a
             # lower rate only slowly.
             decayed_rate = 0.5 ** (seconds / FORGET) * last.rate
-            rate = max(decayed_rate, short_ends / seconds)
-        if short_ends:
+            rate = max(decayed_rate, finished_short_tasks / seconds)
+        if finished_short_tasks:
             self._ended[candidate] = now
         return _Measurement(rate, now, in_flight)
 
     def _is_stalled(self, candidate: Candidate, now: float) -> bool:
         return now - self._ended.get(candidate, -math.inf) > STALLED
 
-    def _count_short_ends(self, candidate: Candidate, in_flight_before: int, in_flight: int, now: float) -> int:
+    def _count_finished_short_tasks(
+        self, candidate: Candidate, in_flight_before: int, in_flight: int, now: float
+    ) -> int:
         """Return how many short tasks have ended. Long tasks that end together would look like a high rate."""
         changed_at, long_tasks = self._changed.get(candidate, (now, 0))
         if now - changed_at > STALLED:

@@ -26,28 +26,28 @@ LONGEST = 100_000
 """The size to which the error and the output are each shortened if a result is too large for one message, in bytes."""
 
 
-def split_output(ends: Sequence[FinishedAttempt]) -> tuple[list[LogChunk], list[FinishedAttempt]]:
+def split_output(results: Sequence[FinishedAttempt]) -> tuple[list[LogChunk], list[FinishedAttempt]]:
     """Return the output that needs messages of its own, and the results without that output.
 
     Each returned result fits in one message.
     """
     output = []
-    results = []
-    for end in ends:
+    sendable_results = []
+    for finished in results:
         # If a part of the output was sent already, the rest must go through the same queue, or it could arrive first.
-        is_partly_sent = end.log.offset > 0
-        if is_partly_sent or len(end.log.text) > WITH_ITS_END:
-            output.append(end.log)
-            results.append(_shorten_to_fit(end.without_log()))
+        is_partly_sent = finished.log.offset > 0
+        if is_partly_sent or len(finished.log.text) > WITH_ITS_END:
+            output.append(finished.log)
+            sendable_results.append(_shorten_to_fit(finished.without_log()))
         else:
-            results.append(_shorten_to_fit(end))
-    return output, results
+            sendable_results.append(_shorten_to_fit(finished))
+    return output, sendable_results
 
 
-def _shorten_to_fit(end: FinishedAttempt) -> FinishedAttempt:
+def _shorten_to_fit(finished: FinishedAttempt) -> FinishedAttempt:
     """Shorten a result that is too large for one message. Executors of other packages can return any size."""
-    if update_size(end) <= LARGEST:
-        return end
-    result = end.result
+    if update_size(finished) <= LARGEST:
+        return finished
+    result = finished.result
     shorter = replace(result, output=truncate(result.output, LONGEST), error=truncate(result.error, LONGEST))
-    return replace(end, result=shorter)
+    return replace(finished, result=shorter)

@@ -153,21 +153,21 @@ class BusReport:
         # A start that could not be sent goes with its result.
         with self._check.sending("results"), self._check.sending("starts"):
             self.logs(long_output)
-            self._send([self._with_start(end) for end in results])
+            self._send([self._with_start(finished) for finished in results])
         if results:
             self.keep(results, self._number)
-        self._running.difference_update([(end.task.task_id, end.task.attempt) for end in results])
+        self._running.difference_update([(finished.task.task_id, finished.task.attempt) for finished in results])
 
     def send_empty(self) -> None:
         """Send an update that has only a number. Once that is stored, no earlier update is on its way."""
         self._send([[]])
 
-    def _with_start(self, end: FinishedAttempt) -> list[Update]:
+    def _with_start(self, finished: FinishedAttempt) -> list[Update]:
         """Return the updates for a result. If a short attempt ended before its start was sent, add that (F-AGT-05)."""
-        start_was_sent = (end.task.task_id, end.task.attempt) in self._running
-        if start_was_sent or not end.seconds:
-            return [end]
-        return [StartedAttempt(end.task, end.seconds), end]
+        start_was_sent = (finished.task.task_id, finished.task.attempt) in self._running
+        if start_was_sent or not finished.seconds:
+            return [finished]
+        return [StartedAttempt(finished.task, finished.seconds), finished]
 
     def _send(self, groups: Sequence[Sequence[Update]]) -> None:
         """Send updates in few messages. Those of one group stay together, so no manager stores only a part of them."""

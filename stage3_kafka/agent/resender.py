@@ -67,10 +67,10 @@ class Resender(Service):
 
     def unstored(self) -> set[Key]:
         """Return the attempts that heartbeats must list, so that the leader waits for their results. Thread-safe."""
-        keys = {(end.task.task_id, end.task.attempt) for end in self._inherited()}
+        keys = {(finished.task.task_id, finished.task.attempt) for finished in self._inherited()}
         # No scan misses a recent result of a live boot yet, and a busy agent has thousands of them.
         for key, result in self._sent.all().items():
-            if self._is_late(result) or result.end.task.boot != self._boot:
+            if self._is_late(result) or result.finished.task.boot != self._boot:
                 keys.add(key)
         return keys
 
@@ -89,7 +89,7 @@ class Resender(Service):
         if not results:
             return True
         (in_flight_ids,) = self._store.in_flight_ids([self._agent])
-        self._sent.remove(key for key, result in results.items() if result.end.task.task_id not in in_flight_ids)
+        self._sent.remove(key for key, result in results.items() if result.finished.task.task_id not in in_flight_ids)
         left = self._sent.all()
         late = {key: result for key, result in left.items() if self._is_late(result)}
         if late and self._clock.monotonic() >= self._check_late_at:
@@ -110,7 +110,7 @@ class Resender(Service):
             self._sent.remove(refused)
         elif lost:
             log.warning("the bus has lost %d results; sending them again", len(lost), extra=task_fields(lost))
-            self._report.finished([late[key].end for key in lost])
+            self._report.finished([late[key].finished for key in lost])
         elif missing:
             # An idle agent sends no later update by itself.
             self._report.send_empty()

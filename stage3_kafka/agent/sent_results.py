@@ -17,7 +17,7 @@ Key = tuple[str, int]
 class SentResult:
     """A result on the bus, and how often it was lost there."""
 
-    end: FinishedAttempt
+    finished: FinishedAttempt
     number: int
     """It was last sent in the status update with this number, or in an earlier one."""
     first_sent_at: float
@@ -48,24 +48,24 @@ class SentResults:
         self._closed = False
         self.first_added = threading.Event()
 
-    def add(self, ends: Sequence[FinishedAttempt], number: int) -> None:
+    def add(self, results: Sequence[FinishedAttempt], number: int) -> None:
         """Keep results that were sent in status updates up to this number."""
         now = self._clock.monotonic()
         with self._lock:
             if not self._results:
                 self.first_added.set()
             newer = self._files[-1]
-            newer.spool.keep(ends)
+            newer.spool.keep(results)
             if self._closed:
                 # A thread of an abandoned boot is late. The next boot can't read the file while it is locked.
                 newer.spool.close()
-            for end in ends:
-                key = (end.task.task_id, end.task.attempt)
+            for finished in results:
+                key = (finished.task.task_id, finished.task.attempt)
                 newer.unstored.add(key)
                 if earlier := self._results.get(key):
-                    self._results[key] = SentResult(end, number, earlier.first_sent_at, earlier.losses + 1)
+                    self._results[key] = SentResult(finished, number, earlier.first_sent_at, earlier.losses + 1)
                 else:
-                    self._results[key] = SentResult(end, number, now, 0)
+                    self._results[key] = SentResult(finished, number, now, 0)
 
     def all(self) -> dict[Key, SentResult]:
         with self._lock:

@@ -85,11 +85,11 @@ class Manager(Service):
 
     def _apply(self, updates: Sequence[StatusUpdate]) -> None:
         reports = [report for update in updates for report in update.updates]
-        ends = [report for report in reports if isinstance(report, FinishedAttempt)]
+        results = [report for report in reports if isinstance(report, FinishedAttempt)]
         starts = [report for report in reports if isinstance(report, StartedAttempt)]
         returned = [report.task for report in reports if isinstance(report, ReturnedAttempt)]
         # A result also reports the start.
-        ended = {_id_and_attempt(end.task) for end in ends}
+        ended = {_id_and_attempt(finished.task) for finished in results}
         starts = [start for start in starts if _id_and_attempt(start.task) not in ended]
         refused: Counter[Answer] = Counter()
         if starts:
@@ -98,8 +98,8 @@ class Manager(Service):
         # in this order.
         if returned:
             self._store_returns(returned)
-        if ends:
-            self._store_results(ends, refused)
+        if results:
+            self._store_results(results, refused)
         # Store the numbers of the updates last, because a running task counts as lost if its agent no longer has it and
         # all updates of that agent are stored.
         self._store.applied({update.agent: (update.boot, update.number) for update in updates}, refused)
@@ -116,10 +116,10 @@ class Manager(Service):
         outcomes = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in results if answer.done]
         log_by_outcome(log, "handed back", outcomes)
 
-    def _store_results(self, ends: Sequence[FinishedAttempt], refused: Counter[Answer]) -> None:
-        results = self._store.report(ends, self._by, ungated=not self._gated)
-        self._count_refusals(refused, [end.task for end in ends], [answer for answer, _ in results])
-        log_by_outcome(log, "applied", stored(ends, results))
+    def _store_results(self, results: Sequence[FinishedAttempt], refused: Counter[Answer]) -> None:
+        replies = self._store.report(results, self._by, ungated=not self._gated)
+        self._count_refusals(refused, [finished.task for finished in results], [answer for answer, _ in replies])
+        log_by_outcome(log, "applied", stored(results, replies))
 
     def _count_refusals(
         self, refused: Counter[Answer], tasks: Sequence[Task | Attempt], answers: Sequence[Answer]

@@ -11,7 +11,7 @@ from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import CORRUPT_TASK, NOT_FOUND, task_not_found
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route
 
-ENDS = ("report", "requeue", "cancel")
+ATTEMPT_ENDING_VERBS = ("report", "requeue", "cancel")
 """The operations that end an attempt, if they change the status."""
 _ATTEMPT_FIELDS = ("agent", "boot", "assignedAt", "startedAt", "endedAt", "ended")
 
@@ -50,7 +50,7 @@ def attempts_of(history: Sequence[HistoryEntry]) -> list[Document]:
             attempt |= {"agent": entry.get("agent"), "boot": entry.get("boot"), "assignedAt": at}
         elif verb == "start":
             attempt["startedAt"] = at
-        elif verb in ENDS and changes_status and not attempt["endedAt"]:
+        elif verb in ATTEMPT_ENDING_VERBS and changes_status and not attempt["endedAt"]:
             attempt |= {"endedAt": at, "ended": dict(entry)}
     return [attempts[number] for number in sorted(attempts)]
 

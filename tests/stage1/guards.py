@@ -54,7 +54,7 @@ GUARDS = (
     Guard(
         "a result is on disk before it is sent",
         "stage1_mvp/agent/reporter.py",
-        (("self._spool.keep(list(ends.values()))", "pass"),),
+        (("self._spool.keep(list(results.values()))", "pass"),),
         _crashing("kill-end-spooled"),
     ),
     Guard(

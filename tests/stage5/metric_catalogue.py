@@ -18,7 +18,7 @@ from stage5_ops.system.metrics.agent import AgentMetrics
 from stage5_ops.system.metrics.api import RequestMetrics
 from stage5_ops.system.metrics.archive import ArchiveMonitor
 from stage5_ops.system.metrics.base import LogMetrics, create_registry
-from stage5_ops.system.metrics.joined import JoinedEndMetrics, export_joined_load
+from stage5_ops.system.metrics.joined import JoinedResultMetrics, export_joined_load
 from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
@@ -72,7 +72,7 @@ def _registries() -> Mapping[str, CollectorRegistry]:
     LeaderMetrics(own["scheduler"])
     StoreMetrics(own["scheduler"])
     export_joined_load(own["scheduler"], list)
-    JoinedEndMetrics(own["manager"], TaskLatencyMetrics(own["manager"], StoreMetrics(own["manager"])))
+    JoinedResultMetrics(own["manager"], TaskLatencyMetrics(own["manager"], StoreMetrics(own["manager"])))
     HookMetrics(own["manager"], lambda *_: None)
     RpcMetrics(own["manager"]).measured({"counts": lambda _: None})
     SystemCollector(own["manager"], store, bus, clock)

@@ -252,8 +252,11 @@ class KafkaQueue(Generic[T]):
     def _left(self, consumer: Consumer) -> bool:
         """Return whether the topic has messages that were not taken yet."""
         ours: Collection[TopicPartition] = consumer.assignment()
-        ends = end_offsets(consumer, ours) if ours else {}
-        return any((consumer.position(partition, timeout_ms=1000) or 0) < end for partition, end in ends.items())
+        end_offset_by_partition = end_offsets(consumer, ours) if ours else {}
+        return any(
+            (consumer.position(partition, timeout_ms=1000) or 0) < end
+            for partition, end in end_offset_by_partition.items()
+        )
 
     def _dead_letter(self, letters: Sequence[_Unreadable]) -> None:
         """Store dead letters, each with position, original body and reason, before their messages are settled."""

@@ -48,12 +48,12 @@ class Spool:
         self._all_stored = True
         self._failing = False
 
-    def keep(self, ends: Sequence[FinishedAttempt]) -> None:
+    def keep(self, results: Sequence[FinishedAttempt]) -> None:
         """Append results to the file.
 
         They survive a crash of this process, but not of the machine (there is no fsync).
         """
-        lines = b"".join(to_json(encode_finished(end)) + b"\n" for end in ends)
+        lines = b"".join(to_json(encode_finished(finished)) + b"\n" for finished in results)
         if self._all_stored and self._size:
             # Write the mark that `settle` has put off, so that a later boot skips the older results.
             lines = STORED + lines
@@ -121,21 +121,21 @@ class Spool:
                     fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 except BlockingIOError:
                     continue
-                ends = _read_unstored(file, path)
-                report.finished(ends)
+                results = _read_unstored(file, path)
+                report.finished(results)
                 path.unlink(missing_ok=True)
-            if ends:
-                log_fields = task_fields((end.task.task_id, end.task.attempt) for end in ends)
-                log.warning("%d results of an earlier boot are reported now", len(ends), extra=log_fields)
+            if results:
+                log_fields = task_fields((finished.task.task_id, finished.task.attempt) for finished in results)
+                log.warning("%d results of an earlier boot are reported now", len(results), extra=log_fields)
 
     def unreported(self) -> list[FinishedAttempt]:
         """Return the results that earlier boots have left for `replay`. Raises OSError."""
-        ends: list[FinishedAttempt] = []
+        results: list[FinishedAttempt] = []
         for path in self._files_of_other_boots():
             # `replay` may have deleted it meanwhile.
             with suppress(FileNotFoundError), path.open("rb") as file:
-                ends += _read_unstored(file, path)
-        return ends
+                results += _read_unstored(file, path)
+        return results
 
     def _files_of_other_boots(self) -> list[Path]:
         try:

@@ -62,16 +62,16 @@ class Exchange:
         """Returns None if the start gate has to be asked without results."""
         if self._backend.takes_results and len(attempts) <= MAX_BATCH:
             with suppress(_NotStored, Refused, Revoked):
-                return self._reporter.deliver_by(lambda ends: self._send(attempts, boot, ends))
+                return self._reporter.deliver_by(lambda results: self._send(attempts, boot, results))
             self._reporter.hold_results(hold=False)
         return None
 
-    def _send(self, attempts: Sequence[Attempt], boot: str, ends: Sequence[FinishedAttempt]) -> StartAnswer:
+    def _send(self, attempts: Sequence[Attempt], boot: str, results: Sequence[FinishedAttempt]) -> StartAnswer:
         # Until this or a later answer shows otherwise.
         self._backend.takes_results = False
-        if sum(len(end.log.text) + len(end.result.returned_json) for end in ends) > START.largest:
+        if sum(len(finished.log.text) + len(finished.result.returned_json) for finished in results) > START.largest:
             raise _NotStored
-        request = StartRequest(boot=boot, attempts=attempt_ids(attempts), ends=list(map(end_to_wire, ends)))
+        request = StartRequest(boot=boot, attempts=attempt_ids(attempts), ends=list(map(end_to_wire, results)))
         if len(request.encode()) > START.largest:
             raise _NotStored
         answer = self._client.call(START, request)

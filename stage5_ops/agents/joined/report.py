@@ -66,17 +66,17 @@ class GatewayReport:
         self._client.backoff.check()
         with contextlib.suppress(Revoked):
             for batch in _batches(map(self._with_short_log, ends), self._largest):
-                self._send_ends(batch)
+                self._send_results(batch)
 
-    def _with_short_log(self, end: FinishedAttempt) -> End:
+    def _with_short_log(self, finished: FinishedAttempt) -> End:
         """Convert a result. If its output does not fit into the same request, send that now."""
         max_bytes = self._largest // 2
-        if len(end.log.text) <= max_bytes:
-            whole = end_to_wire(end)
-            if len(end.log.text) * WIDEST <= max_bytes or len(whole.encode()) <= max_bytes:
+        if len(finished.log.text) <= max_bytes:
+            whole = end_to_wire(finished)
+            if len(finished.log.text) * WIDEST <= max_bytes or len(whole.encode()) <= max_bytes:
                 return whole
-        self.logs([end.log])
-        return end_to_wire(end.without_log())
+        self.logs([finished.log])
+        return end_to_wire(finished.without_log())
 
     def _send_logs(self, chunks: Sequence[LogChunk]) -> None:
         done: dict[tuple[str, int], float] = {}
@@ -125,31 +125,31 @@ class GatewayReport:
             (stored,) = self._store([chunk])
         return stored.length if stored.answer == "OK" else float("inf")
 
-    def _send_ends(self, ends: list[End], *, bare: bool = False) -> None:
+    def _send_results(self, results: list[End], *, bare: bool = False) -> None:
         try:
-            answers = self._client.call(protocol.REPORT, protocol.ReportRequest(boot=self._boot, ends=ends)).ends
+            answers = self._client.call(protocol.REPORT, protocol.ReportRequest(boot=self._boot, ends=results)).ends
         except Refused as error:
-            if len(ends) > 1:
-                self._send_ends(ends[: len(ends) // 2])
-                self._send_ends(ends[len(ends) // 2 :])
+            if len(results) > 1:
+                self._send_results(results[: len(results) // 2])
+                self._send_results(results[len(results) // 2 :])
             else:
-                self._refused(ends[0], error, bare=bare)
+                self._refused(results[0], error, bare=bare)
             return
-        log_answers(ends, answers)
+        log_answers(results, answers)
 
-    def _refused(self, end: End, error: Refused, *, bare: bool) -> None:
+    def _refused(self, finished: End, error: Refused, *, bare: bool) -> None:
         """Report as much of a result as the server takes: with its status stored, the task doesn't run again."""
         if bare:
-            log.error("a result is lost, because it was refused: %s", error, extra=_about(end))
-        elif text := chunk_from_wire(end, "").text:
-            rest = LogChunk(Attempt(end.task_id, end.attempt, boot=end.boot), end.offset, text)
+            log.error("a result is lost, because it was refused: %s", error, extra=_about(finished))
+        elif text := chunk_from_wire(finished, "").text:
+            rest = LogChunk(Attempt(finished.task_id, finished.attempt, boot=finished.boot), finished.offset, text)
             self._send_logs([rest])
-            self._send_ends([end.model_copy(update={"offset": rest.end, "log": "", "log_base64": None})])
+            self._send_results([finished.model_copy(update={"offset": rest.end, "log": "", "log_base64": None})])
         else:
-            log.error("a result was refused, and is reported without its details: %s", error, extra=_about(end))
+            log.error("a result was refused, and is reported without its details: %s", error, extra=_about(finished))
             warning = f"warning: the details of this result were refused: {error}"
             details = {"error": warning, "result": "", "returned_json": "", "exception": None, "proof": None}
-            self._send_ends([end.model_copy(update=details)], bare=True)
+            self._send_results([finished.model_copy(update=details)], bare=True)
 
     def _shrink(self, error: Refused) -> bool:
         """Return whether smaller requests may pass, and use those from now on."""
@@ -160,18 +160,20 @@ class GatewayReport:
         return True
 
 
-def log_answers(ends: Sequence[End], answers: Sequence[str]) -> None:
+def log_answers(results: Sequence[End], answers: Sequence[str]) -> None:
     """Log how the server has answered these results."""
-    outcomes = [(end, answer in (Answer.OK, Answer.SAME)) for end, answer in zip(ends, answers, strict=True)]
+    outcomes = [
+        (finished, answer in (Answer.OK, Answer.SAME)) for finished, answer in zip(results, answers, strict=True)
+    ]
     if log.isEnabledFor(logging.INFO):
         log_by_outcome(log, "reported", [(e.status, e.task_id, e.attempt) for e, stored in outcomes if stored])
-    for end, stored in outcomes:
+    for finished, stored in outcomes:
         if not stored:
-            log.warning("report refused: this is no longer the task's current attempt", extra=_about(end))
+            log.warning("report refused: this is no longer the task's current attempt", extra=_about(finished))
 
 
-def _about(end: End) -> dict[str, object]:
-    return dict(task_fields([(end.task_id, end.attempt)]))
+def _about(finished: End) -> dict[str, object]:
+    return dict(task_fields([(finished.task_id, finished.attempt)]))
 
 
 def _merged(chunks: Iterable[LogChunk]) -> list[LogChunk]:

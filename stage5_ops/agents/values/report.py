@@ -36,19 +36,21 @@ class ValuesReport:
         self._report.returned(attempts)
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
-        self._report.finished([self._small(end) if end.result.returned_json else end for end in ends])
+        self._report.finished(
+            [self._small(finished) if finished.result.returned_json else finished for finished in ends]
+        )
 
-    def _small(self, end: FinishedAttempt) -> FinishedAttempt:
-        data = end.result.returned_json.encode(errors="replace")
+    def _small(self, finished: FinishedAttempt) -> FinishedAttempt:
+        data = finished.result.returned_json.encode(errors="replace")
         if len(data) <= LARGEST_VALUE:
-            return end
+            return finished
         try:
-            self._upload(end.task, data)
+            self._upload(finished.task, data)
         except Rejected as error:
             # The result is still reported. If its attempt counts, the store then fails it for the missing value.
-            about = {"task_id": end.task.task_id, "attempt": end.task.attempt}
+            about = {"task_id": finished.task.task_id, "attempt": finished.task.attempt}
             log.warning("a returned value was refused: %s", error, extra=about)
-        return replace(end, result=replace(end.result, returned_json=UPLOADED))
+        return replace(finished, result=replace(finished.result, returned_json=UPLOADED))
 
     def _upload(self, task: Task | Attempt, data: bytes) -> None:
         offset, digest = 0, sha256(data).hexdigest()

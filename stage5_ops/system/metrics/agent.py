@@ -23,7 +23,7 @@ GAUGES = {
 """The gauges that schedulers export for joined agents, too."""
 
 
-class EndMetrics:
+class ResultMetrics:
     """Counts ended attempts, their run times and their output."""
 
     def __init__(self, own: CollectorRegistry) -> None:
@@ -48,15 +48,15 @@ class EndMetrics:
             for reason in Reason:
                 self.attempts.labels(type_, Status.CANCELLED if reason is Reason.CANCELLED else Status.FAILED, reason)
 
-    def count(self, ends: Sequence[FinishedAttempt]) -> None:
-        for end in ends:
-            result = end.result
-            self.attempts.labels(_type(end), result.status, result.reason or "").inc()
-            self.run.labels(result.status).observe(end.seconds)
+    def count(self, results: Sequence[FinishedAttempt]) -> None:
+        for finished in results:
+            result = finished.result
+            self.attempts.labels(_type(finished), result.status, result.reason or "").inc()
+            self.run.labels(result.status).observe(finished.seconds)
             self.output.inc(result.output_bytes)
 
 
-class AgentMetrics(EndMetrics):
+class AgentMetrics(ResultMetrics):
     """The metrics of one boot. Gauges are computed when Prometheus reads them."""
 
     def __init__(
@@ -119,11 +119,11 @@ def _gauge(own: CollectorRegistry, name: str, about: str, look: Callable[[], flo
     Gauge(name, about, registry=own).set_function(look)
 
 
-def _type(end: FinishedAttempt) -> str:
+def _type(finished: FinishedAttempt) -> str:
     # Clients can submit any type, and each would create new time series. So count only types that the agent knows.
-    if end.result.reason is Reason.UNKNOWN_TYPE or not isinstance(end.task, Task):
+    if finished.result.reason is Reason.UNKNOWN_TYPE or not isinstance(finished.task, Task):
         return ""
-    return end.task.spec.type
+    return finished.task.spec.type
 
 
 def _ended(running_attempts: RunningAttempts) -> int:

@@ -10,8 +10,8 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from common.domain.messages import Heartbeat
 from common.store.base import ScriptObserver
-from stage5_ops.agents.gateway.manager.attempts import ENDS
-from stage5_ops.system.metrics.agent import GAUGES, EndMetrics
+from stage5_ops.agents.gateway.manager.attempts import JOINED_RESULTS
+from stage5_ops.system.metrics.agent import GAUGES, ResultMetrics
 
 
 def export_joined_load(own: CollectorRegistry, heartbeats: Callable[[], Iterable[Heartbeat]]) -> None:
@@ -25,14 +25,14 @@ def export_joined_load(own: CollectorRegistry, heartbeats: Callable[[], Iterable
     export("dts_agent_waiting", lambda beat: len(beat.waiting))
 
 
-class JoinedEndMetrics:
-    """A Witness that counts ENDS, and passes all else to `then`. For task-managers."""
+class JoinedResultMetrics:
+    """A Witness that counts JOINED_RESULTS, and passes all else to `then`. For task-managers."""
 
     def __init__(self, own: CollectorRegistry, then: ScriptObserver) -> None:
-        self._ends, self._then = EndMetrics(own), then
+        self._results, self._then = ResultMetrics(own), then
 
     def __call__(self, verb: str, answers: Sequence[Any]) -> None:
-        if verb == ENDS:
-            self._ends.count(answers)
+        if verb == JOINED_RESULTS:
+            self._results.count(answers)
         else:
             self._then(verb, answers)

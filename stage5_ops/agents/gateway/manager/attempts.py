@@ -37,7 +37,7 @@ from stage5_ops.base.agent_api.errors import Refused
 
 log = logging.getLogger("dts.manager")
 
-ENDS = "joined-ends"
+JOINED_RESULTS = "joined-ends"
 """Under this name the store's witness gets each FinishedAttempt that was stored, for metrics."""
 ALWAYS_FITS = 1024
 """The smallest `outputLimit`."""
@@ -56,7 +56,7 @@ class JoinedAttempts:
         if request.confirm:
             confirmed = self._store.confirm(attempts, who.agent, request.boot)
             return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
-        ends = yield from self._read_ends(request.ends, who.agent)
+        ends = yield from self._read_results(request.ends, who.agent)
         results, answers = yield from self._store.report_and_start(ends, attempts, who.agent, request.boot)
         reported = self._record(ends, results, who.agent) if ends else []
         outcomes = [
@@ -92,7 +92,7 @@ class JoinedAttempts:
 
     def report(self, who: Identity, request: protocol.ReportRequest) -> Pipelined[protocol.ReportAnswer]:
         """Store results, and take back attempts that have not started."""
-        ends = yield from self._read_ends(request.ends, who.agent)
+        ends = yield from self._read_results(request.ends, who.agent)
         results, _ = yield from self._store.report_and_start(ends, [], who.agent, request.boot)
         returned = [Attempt(attempt.task_id, attempt.attempt, who.agent, request.boot) for attempt in request.returned]
         return protocol.ReportAnswer(
@@ -100,7 +100,7 @@ class JoinedAttempts:
             returned=self._hand_back(returned, who.agent) if returned else [],
         )
 
-    def _read_ends(self, ends: Sequence[protocol.End], agent: str) -> Pipelined[list[FinishedAttempt]]:
+    def _read_results(self, ends: Sequence[protocol.End], agent: str) -> Pipelined[list[FinishedAttempt]]:
         return self._with_fitting_logs([_checked(end, number, agent) for number, end in enumerate(ends)])
 
     def _record(
@@ -109,7 +109,9 @@ class JoinedAttempts:
         """Log and count how the store has answered results. Returns the answers for the agent."""
         log_by_outcome(log, "applied", stored(ends, results))
         answers = [answer for answer, _ in results]
-        self._store.observe(ENDS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK])
+        self._store.observe(
+            JOINED_RESULTS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK]
+        )
         if refused := Counter[Answer](answer for answer in answers if answer is not Answer.OK):
             self._store.applied({}, refused)
             late = [(answer, end.task.task_id, end.task.attempt) for end, answer in zip(ends, answers, strict=True)]

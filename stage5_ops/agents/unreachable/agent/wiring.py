@@ -63,7 +63,7 @@ def _earlier_boots(process: AgentProcess, records: BootRecords) -> dict[str, str
     ended = records.proofs(process.fence_link.ended)
     try:
         # Without this list, the proof could release a finished task before its result arrives, and it would run again.
-        spooled = sorted({end.task.task_id for end in process.spool.unreported()})
+        spooled = sorted({finished.task.task_id for finished in process.spool.unreported()})
     except OSError as error:
         log.warning("the results of earlier boots can't be read: %s", error)
         return {}
