@@ -48,16 +48,16 @@ def compose_agent(
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
     """Create one boot of a scheduler. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.scheduler)
-    orders = resources.bus.orders()
-    leader = Leader(resources, orders)
+    sender = resources.bus.orders()
+    leader = Leader(resources, sender)
 
     def duties(term: Term) -> Sequence[Service]:
         live = leader.live()
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         work_stealing = WorkStealing(
-            orders, heartbeats, agents=live.agents, clock=resources.clock, taking_back=leader.take_back
+            sender, heartbeats, agents=live.agents, clock=resources.clock, taking_back=leader.take_back
         )
-        return [*bus_services(leader, orders, term, live, heartbeats), work_stealing]
+        return [*bus_services(leader, sender, term, live, heartbeats), work_stealing]
 
     return scheduler_process(resources, duties)
 

@@ -55,14 +55,14 @@ def compose_agent(
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
     """Create one boot of a scheduler. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.scheduler)
-    orders = resources.bus.orders()
-    leader = Leader(resources, orders)
+    control_messages = resources.bus.orders()
+    leader = Leader(resources, control_messages)
 
     def duties(term: Term) -> Sequence[Service]:
         live = leader.live()
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         return [
-            *bus_services(leader, orders, term, live, heartbeats),
+            *bus_services(leader, control_messages, term, live, heartbeats),
             leader.sleep_when_idle(RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back)),
         ]
 

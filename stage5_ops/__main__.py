@@ -145,7 +145,7 @@ def compose_scheduler(
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
-    leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
+    leader = Leader(resources, joined.control_sender, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
     leader.batch_delay = Gathering(leader.store, resources.clock).pause_after
     leader.start_capacity = joined.start_limit.free_capacity
     leader.server_delay = joined.server_delay
@@ -169,7 +169,7 @@ def compose_scheduler(
             leader.activity.wakes(absence, 4, alone=4),
             leader.slow_when_idle(unstarted),
             leader.activity.wakes(inventory, 4, alone=8),
-            *bus_services(leader, joined.orders, term, live, pulse),
+            *bus_services(leader, joined.control_sender, term, live, pulse),
             leader.sleep_when_idle(rebalance),
             rate_lines.wakes(rates),
             leader.activity.wakes(seen.of_term(term, live.agents), 2, alone=8),

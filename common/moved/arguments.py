@@ -36,8 +36,10 @@ RENAMED_ARGUMENTS = {
     },
     "stage2_zk.scheduler.prefetch": {"PrefetchCredits.update_limit": {"held": "in_flight"}},
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
-    "stage3_kafka.agent.bus": {"OrderListener.__init__": {"runs": "running_attempts"}},
+    "stage3_kafka.agent.bus": {"ControlMessageListener.__init__": {"runs": "running_attempts"}},
     "stage3_kafka.agent.heartbeat": {"AgentState.__init__": {"runs": "running_attempts"}},
+    "stage3_kafka.scheduler.scans.agent_queues": {"QueueWarmer.__init__": {"orders": "sender"}},
+    "stage3_kafka.scheduler.services": {"bus_services": {"orders": "sender"}},
     "stage5_ops.system.metrics.agent": {
         "AgentMetrics.__init__": {"runs": "running_attempts"},
         "ResultMetrics.count": {"ends": "results"},

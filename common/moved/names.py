@@ -257,7 +257,11 @@ RENAMED = {
     "common.features.workflows.workflow": {"MOST_TASKS": "MAX_TASKS", "Member": "WorkflowTaskSpec"},
     "common.messaging.dead_letters": {"dead_letters_of": "open_dead_letters"},
     "common.messaging.factory": {"bus_of": "create_bus"},
-    "common.messaging.kafka.bus": {"AT_ONCE": "BATCH_SIZE", "KafkaBeats": "KafkaHeartbeats"},
+    "common.messaging.kafka.bus": {
+        "AT_ONCE": "BATCH_SIZE",
+        "KafkaBeats": "KafkaHeartbeats",
+        "KafkaOrders": "KafkaControlSender",
+    },
     "common.messaging.kafka.dead_letters": {
         "AT_ONCE": "BATCH_SIZE",
         "LetterReader": "DeadLetterReader",
@@ -269,7 +273,11 @@ RENAMED = {
         "GLANCE": "MIN_POLL",
         "KEPT_DEAD_LETTERS": "DEAD_LETTER_RETENTION",
     },
-    "common.messaging.redis.bus": {"RedisBeats": "RedisHeartbeats", "SoleReader": "ExclusiveReader"},
+    "common.messaging.redis.bus": {
+        "RedisBeats": "RedisHeartbeats",
+        "RedisOrders": "RedisControlSender",
+        "SoleReader": "ExclusiveReader",
+    },
     "common.messaging.redis.list": {"KEPT_DEAD_LETTERS": "MAX_DEAD_LETTERS", "LOOK_ANYHOW": "CHECK_AFTER_EMPTY_ACKS"},
     "common.process.environment": {
         "BESIDE": "NON_SETTINGS",
@@ -898,7 +906,8 @@ RENAMED = {
     },
     "stage3_kafka.agent.bus": {
         "LONGEST": "stage3_kafka.agent.batching:LONGEST",
-        "Listener": "OrderListener",
+        "Listener": "ControlMessageListener",
+        "OrderListener": "ControlMessageListener",
         "REST": "PAUSE_AFTER_RECEIVE",
         "WITH_ITS_END": "stage3_kafka.agent.batching:WITH_ITS_END",
     },

@@ -93,7 +93,7 @@ GUARDS: Mapping[str, Guard] = {
     "cancel": Guard(
         stage=3,
         prevents="I15",
-        edits=[Edit("stage3_kafka/scheduler/scans/reconciliation.py", "if orders:", "if False:")],
+        edits=[Edit("stage3_kafka/scheduler/scans/reconciliation.py", "if cancels:", "if False:")],
         tasks=[TaskKind(30.0, cancelled=True)],
         faults=[Fault(0.1, "down", "bus", 0.6)],
     ),

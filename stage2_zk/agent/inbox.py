@@ -1,6 +1,6 @@
 """The tasks that a leader assigned to this agent, and the inbox that asks for permission to start them.
 
-From stage 3 on, an OrderListener adds the attempts in the leader's orders to AssignedAttempts. In stage 2,
+From stage 3 on, an ControlMessageListener adds the attempts in the leader's orders to AssignedAttempts. In stage 2,
 QueuedAssignments reads the orders itself. A boot is one run of an agent, and each attempt is assigned to one boot.
 """
 

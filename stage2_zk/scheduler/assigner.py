@@ -97,11 +97,11 @@ class Assigner(Service):
         if not self._unsent:
             return
         attempts = sorted(self._unsent, key=_agent_and_boot)
-        orders = []
+        dispatches = []
         for (agent, boot), its_attempts in groupby(attempts, key=_agent_and_boot):
             tasks = [(attempt.task_id, attempt.attempt) for attempt in its_attempts]
-            orders.append(Dispatch(agent, boot, tasks))
-        self._dispatches.publish(orders)
+            dispatches.append(Dispatch(agent, boot, tasks))
+        self._dispatches.publish(dispatches)
         failpoint("assignment-sent")
         for agent, its_attempts in groupby(attempts, key=lambda attempt: attempt.agent):
             self._log(logging.INFO, "dispatched", its_attempts, agent=agent)

@@ -1,6 +1,6 @@
-"""An agent on the message bus: OrderListener receives orders, BusReport sends results and output.
+"""An agent on the message bus: ControlMessageListener receives orders, BusReport sends results and output.
 
-`OrderListener.step` is the consumer's loop of tiny/agent.py, and BusReport is `send` of that file. Between the two, the
+`ControlMessageListener.step` is the consumer's loop of tiny/agent.py, and BusReport is `send` of that file. Between the two, the
 TaskRunner of stage 1 runs the tasks. The sizes of messages are in batching.py.
 """
 
@@ -37,7 +37,7 @@ from stage3_kafka.agent.send_check import SendCheck
 log = logging.getLogger("dts.listener")
 
 
-class OrderListener(Service):
+class ControlMessageListener(Service):
     """Carries out the leader's orders: adds new attempts to `assigned`, stops cancelled attempts, and gives back
     waiting attempts if the agent is drained.
 
@@ -68,7 +68,7 @@ class OrderListener(Service):
         for message in messages:
             # The topic may still have orders for an earlier boot of this agent.
             if message.body.boot == self._assigned.boot:
-                self._carry_out(message.body)
+                self._handle(message.body)
         # If this process dies now, the leader sends the orders again.
         self._inbox.ack()
         return PAUSE_AFTER_RECEIVE
@@ -83,7 +83,7 @@ class OrderListener(Service):
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
             self._report.returned(waiting)
 
-    def _carry_out(self, order: Order) -> None:
+    def _handle(self, order: Order) -> None:
         match order:
             case Dispatch():
                 # The leader sends tasks again, so an earlier drain is over.

@@ -18,7 +18,7 @@ from common.executors.containment.processes import descendants, has_variables
 from common.process.service import Service
 from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
-from stage3_kafka.agent.bus import BusReport, OrderListener
+from stage3_kafka.agent.bus import BusReport, ControlMessageListener
 from stage3_kafka.agent.send_check import SendCheck
 
 
@@ -116,7 +116,7 @@ class AgentState:
     running_attempts: RunningAttempts
     assigned: AssignedAttempts
     report: BusReport
-    listener: OrderListener
+    listener: ControlMessageListener
     load: LoadMeter
     unstored: Callable[[], set[tuple[str, int]]] = field(default=set, kw_only=True)
     """Returns the ended attempts whose results the agent may have to send again."""

@@ -8,7 +8,7 @@ from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, Start
 from stage2_zk.agent.registration import AgentRegistration
-from stage3_kafka.agent.bus import BusReport, OrderListener
+from stage3_kafka.agent.bus import BusReport, ControlMessageListener
 from stage3_kafka.agent.heartbeat import AgentState, HeartbeatSender, LoadMeter
 from stage3_kafka.agent.resender import Resender
 from stage3_kafka.agent.send_check import SendCheck
@@ -43,7 +43,7 @@ def bus_agent(
     bus_report.keep = sent.add
     recovery = BootRecovery(process.workplace, process.spool, report)
     resender = Resender(resources, sent, bus_report, inherited=recovery.unreported, hurry=signals.hurry)
-    listener = OrderListener(bus.inbox(resources.member), assigned, running_attempts, report)
+    listener = ControlMessageListener(bus.inbox(resources.member), assigned, running_attempts, report)
     registration = AgentRegistration(
         resources.registry,
         resources.member,

@@ -13,7 +13,7 @@ from stage3_kafka.scheduler.scans.reconciliation import ReconciliationScan
 from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 
 
-def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, pulse: HeartbeatReader) -> list[Service]:
+def bus_services(leader: Leader, sender: Orders, term: Term, live: LiveAgents, pulse: HeartbeatReader) -> list[Service]:
     """Return the services of one term: the services of every leader, and the services that need the bus."""
     resources = leader.resources
     store = leader.store
@@ -27,9 +27,9 @@ def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, p
         *leader.duties(term, live, pulse.busy, pulse.may_have, blame.settled, may_blame=blame.may_blame),
         blame,
         leader.slow_when_idle(pulse, heartbeat_idle_interval),
-        leader.slow_when_idle(QueueWarmer(orders, agents=live.agents), 2.0),
-        leader.slow_when_idle(ReconciliationScan(store, orders, term, pulse, clock, may_blame=blame.may_blame), 0),
-        leader.slow_when_idle(CommandSender(store, orders, pulse, clock), 2.0),
+        leader.slow_when_idle(QueueWarmer(sender, agents=live.agents), 2.0),
+        leader.slow_when_idle(ReconciliationScan(store, sender, term, pulse, clock, may_blame=blame.may_blame), 0),
+        leader.slow_when_idle(CommandSender(store, sender, pulse, clock), 2.0),
         leader.slow_when_idle(silent, 2.0),
         QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
     ]

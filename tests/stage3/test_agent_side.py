@@ -28,7 +28,7 @@ from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage3_kafka.agent.batching import PIECE, WITH_ITS_END
-from stage3_kafka.agent.bus import BusReport, OrderListener
+from stage3_kafka.agent.bus import BusReport, ControlMessageListener
 from stage3_kafka.agent.heartbeat import AgentState, HeartbeatSender, LoadMeter
 from stage3_kafka.agent.store_check import StoreCheck
 from tests.stage3.conftest import BusLeaderHarness, HeartbeatBus
@@ -67,7 +67,7 @@ class AgentHarness:
         self.logs: FakeQueue[LogUpdate] = FakeQueue()
         self.runs, self.assigned = RunningAttempts(), AssignedAttempts("agent-1", "b")
         self.report = BusReport(self.status, self.logs, "agent-1", "b")
-        self.listener = OrderListener(self.orders, self.assigned, self.runs, self.report)
+        self.listener = ControlMessageListener(self.orders, self.assigned, self.runs, self.report)
         self.inbox = AssignedInbox(self.assigned, StoreCheck(harness.redis, harness.keys).start, self.report)
 
     def hear(self, *orders: Order) -> None:

@@ -59,7 +59,7 @@ class KafkaBus:
         self._letters, self._dead_letter_lock = DeadLetterReader(link, bodies=False), threading.Lock()
 
     def orders(self) -> Orders:
-        return KafkaOrders(self._link, self._inbox)
+        return KafkaControlSender(self._link, self._inbox)
 
     def outbox(self, clock: Clock) -> KafkaOutbox:
         """Like `orders`, for a sender that must not wait. The caller runs it as a service. Internal."""
@@ -159,7 +159,7 @@ class KafkaBus:
         return queue
 
 
-class KafkaOrders:
+class KafkaControlSender:
     """Sends orders to the agents' topics, all at once."""
 
     def __init__(self, link: KafkaConnections, topic: Callable[[str], Topic]) -> None:

@@ -38,7 +38,7 @@ class RedisBus:
         self._redis = self._connected()
 
     def orders(self) -> Orders:
-        return RedisOrders(self._redis, self._keys)
+        return RedisControlSender(self._redis, self._keys)
 
     def inbox(self, agent: str) -> Inlet[Order]:
         return self._queue(self._keys.agent_queue(agent), agent, Order.encode, decode_order)
@@ -106,7 +106,7 @@ class RedisBus:
         return self._clients.enter_context(closing(self._client(**options)))
 
 
-class RedisOrders(RedisDispatches):
+class RedisControlSender(RedisDispatches):
     """Sends orders to the agents' lists."""
 
     def warm(self, agents: Sequence[str]) -> None:

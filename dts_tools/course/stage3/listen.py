@@ -85,4 +85,4 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end")
 
 
-STEP = Step("listen", check, show, (SourceRef("stage3_kafka/agent/bus.py", "OrderListener"),))
+STEP = Step("listen", check, show, (SourceRef("stage3_kafka/agent/bus.py", "ControlMessageListener"),))

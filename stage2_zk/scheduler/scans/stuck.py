@@ -79,11 +79,11 @@ class StuckTaskScan(Service):
     def _send(self, tasks: Sequence[Task]) -> None:
         if not tasks:
             return
-        orders = []
+        dispatches = []
         for (agent, boot), its_tasks in groupby(sorted(tasks, key=_agent_and_boot), key=_agent_and_boot):
             pairs = [(task.task_id, task.attempt) for task in its_tasks]
-            orders.append(Dispatch(agent, boot, pairs))
-        self._dispatches.publish(orders)
+            dispatches.append(Dispatch(agent, boot, pairs))
+        self._dispatches.publish(dispatches)
         log_fields = task_fields(((task.task_id, task.attempt) for task in tasks), epoch=self._term.epoch)
         log.info("sent again: not started within %g s", self._resend_after, extra=log_fields)
         # SCHEDULED means that no sending was recorded so far. The other tasks are DISPATCHED already.

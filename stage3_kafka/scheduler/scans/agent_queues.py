@@ -17,8 +17,8 @@ class QueueWarmer(Service):
 
     name = "warm"
 
-    def __init__(self, orders: Orders, *, agents: Callable[[], Sequence[Candidate]]) -> None:
-        self._orders = orders
+    def __init__(self, sender: Orders, *, agents: Callable[[], Sequence[Candidate]]) -> None:
+        self._sender = sender
         self._agents = agents
         self._known: frozenset[str] = frozenset()
 
@@ -26,7 +26,7 @@ class QueueWarmer(Service):
         agents = frozenset(agent.agent for agent in self._agents())
         new_agents = agents - self._known
         if new_agents:
-            self._orders.warm(sorted(new_agents))
+            self._sender.warm(sorted(new_agents))
         self._known = agents
         return 0.5
 

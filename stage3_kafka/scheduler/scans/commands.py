@@ -43,9 +43,9 @@ class CommandSender(Service):
 
     def step(self) -> float:
         now = self._clock.monotonic()
-        orders = [*self._collect_cancels(now), *self._collect_drains(now)]
-        if orders:
-            self._dispatches.publish(orders)
+        messages = [*self._collect_cancels(now), *self._collect_drains(now)]
+        if messages:
+            self._dispatches.publish(messages)
         self._sent_at = {subject: sent_at for subject, sent_at in self._sent_at.items() if now < sent_at + AGAIN}
         return EVERY
 
@@ -56,11 +56,11 @@ class CommandSender(Service):
             if self._is_due(attempt, now):
                 self._sent_at[attempt] = now
                 due.append(task)
-        orders: list[Order] = []
+        messages: list[Order] = []
         for (agent, boot), its_tasks in groupby(sorted(due, key=_agent_and_boot), key=_agent_and_boot):
             attempts = [(task.task_id, task.attempt) for task in its_tasks]
-            orders.append(Cancel(agent, boot, attempts))
-        return orders
+            messages.append(Cancel(agent, boot, attempts))
+        return messages
 
     def _collect_drains(self, now: float) -> list[Order]:
         if now < self._drains_at or not self._heartbeats.fresh():
@@ -68,13 +68,13 @@ class CommandSender(Service):
         self._drains_at = now + DRAINS_EVERY
         # For each agent that gets no new tasks, this has the reason: "drained" or "quarantined".
         shut = self._store.shut()
-        orders: list[Order] = []
+        messages: list[Order] = []
         for agent, beat in self._heartbeats.fresh().items():
             has_obeyed = beat.draining and not beat.waiting
             if shut.get(agent) == "drained" and not has_obeyed and self._is_due(agent, now):
                 self._sent_at[agent] = now
-                orders.append(Drain(agent, beat.boot))
-        return orders
+                messages.append(Drain(agent, beat.boot))
+        return messages
 
     def _is_due(self, subject: tuple[str, int] | str, now: float) -> bool:
         return subject not in self._sent_at or now >= self._sent_at[subject] + AGAIN

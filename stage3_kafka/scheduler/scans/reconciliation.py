@@ -132,20 +132,20 @@ class ReconciliationScan(Service):
         if not suspects:
             return
         found = self._store.each([suspect.task_id for suspect in suspects])
-        orders = []
+        cancels = []
         for suspect, task in zip(suspects, found, strict=True):
             # The suspects come from the store's lists of each agent's tasks, but the task's hash decides.
             if isinstance(task, Task) and _is_current_attempt(task, suspect):
                 continue
             attempt: Attempt = (suspect.task_id, suspect.attempt)
-            orders.append(Cancel(suspect.agent, suspect.boot, [attempt]))
+            cancels.append(Cancel(suspect.agent, suspect.boot, [attempt]))
             log.warning(
                 "%s runs a task that is not its own any more; stopping it",
                 suspect.agent,
                 extra=task_fields([attempt], epoch=self._term.epoch),
             )
-        if orders:
-            self._dispatches.publish(orders)
+        if cancels:
+            self._dispatches.publish(cancels)
 
 
 def _is_lost(task: Task, suspect: _MissingTask, now: float) -> bool:

@@ -30,7 +30,7 @@ from stage5_ops.agents.joined.client import GatewayClient
 from stage5_ops.agents.joined.exchange import Exchange
 from stage5_ops.agents.joined.http import Connection
 from stage5_ops.agents.joined.lease import GatewayLeases
-from stage5_ops.agents.joined.orders import OrderPoller, Orders
+from stage5_ops.agents.joined.orders import DesiredStatePoller, DesiredStateSync
 from stage5_ops.agents.joined.report import GatewayReport
 from stage5_ops.agents.output.pacer import OutputPacer
 from stage5_ops.agents.sandbox.wiring import support_sandbox
@@ -84,16 +84,18 @@ def compose(
     support_capacity(process, users)
     support_sandbox(process, users)
     assigned = AssignedAttempts(agent, boot)
-    orders = Orders(assigned, process.running_attempts, report, signals.stop)
-    poller = OrderPoller(polling, boot, orders.follow, clock)
-    orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
-    leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
+    state_sync = DesiredStateSync(assigned, process.running_attempts, report, signals.stop)
+    poller = DesiredStatePoller(polling, boot, state_sync.follow, clock)
+    state_sync.hang_up, process.readiness.return_waiting = poller.hang_up, state_sync.return_waiting
+    leases.heartbeat = partial(
+        _heartbeat, process, assigned, state_sync, LoadMeter(fence_link.pid, process.workplace.path)
+    )
     leases.on_servers = on_servers
     # The server reports its overload once, and not for each agent.
     leases.failing = partial(failing_services, resources, ignored=(Overloaded,))
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
-    orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
+    state_sync.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
     spooler, reporter = process.reporting(report)
     pacer = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock)
     reporter.output_is_due = pacer.is_due
@@ -113,13 +115,13 @@ def compose(
         *wait.reporting(report),
         BootRecovery(process.workplace, process.spool, report),
         poller,
-        orders,
+        state_sync,
         process.task_runner(AssignedInbox(assigned, wait.start, report, decode=backend.decode)),
     )
 
 
 def _heartbeat(
-    process: AgentProcess, assigned: AssignedAttempts, orders: Orders, meter: LoadMeter, number: int
+    process: AgentProcess, assigned: AssignedAttempts, state_sync: DesiredStateSync, meter: LoadMeter, number: int
 ) -> Heartbeat:
     slots, running_attempts = process.resources.settings.slots, process.running_attempts
     waiting, in_flight, running, load = (
@@ -141,7 +143,7 @@ def _heartbeat(
         disk=meter.disk(),
         disk_path=meter.disk_path,
         idle=round(assigned.idle(), 3),
-        draining=orders.draining,
+        draining=state_sync.draining,
         waiting=frozenset(attempt[:2] for attempt in waiting),
         held=frozenset(attempt[:2] for attempt in in_flight),
     )

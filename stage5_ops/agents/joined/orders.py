@@ -1,4 +1,4 @@
-"""What a joined agent is to do: OrderPoller asks the server, and Orders carries the answers out. Internal."""
+"""What a joined agent is to do: DesiredStatePoller asks the server, and Orders carries the answers out. Internal."""
 
 import logging
 import threading
@@ -36,10 +36,10 @@ FEW, BACKLOG_REST = 8, 0.1
 """While more than FEW attempts wait here, polls are only needed for cancels, and come every BACKLOG_REST seconds."""
 
 
-class Orders(Service):
+class DesiredStateSync(Service):
     """Keeps `assigned` and `running_attempts` in sync with the server's last answer. Thread-safe.
 
-    `close` calls `hang_up`, which ends the poll that waits. So start this service after the OrderPoller.
+    `close` calls `hang_up`, which ends the poll that waits. So start this service after the DesiredStatePoller.
     """
 
     name = "orders"
@@ -95,7 +95,7 @@ class Orders(Service):
         self.hang_up()
 
 
-class OrderPoller(Service):
+class DesiredStatePoller(Service):
     """Keeps one long poll open, on a client of its own. A step can block until `hang_up` is called.
 
     If a proxy cuts a poll, later ones wait less long. The wait then grows again, slowly.

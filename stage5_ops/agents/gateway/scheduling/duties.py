@@ -14,7 +14,7 @@ from stage2_zk.scheduler.live_agents import LiveAgents
 from stage5_ops.agents.gateway.scheduling.absence import AbsenceScan
 from stage5_ops.agents.gateway.scheduling.heartbeats import HeartbeatsWithJoined
 from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
-from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
+from stage5_ops.agents.gateway.scheduling.orders import ControlSenderWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.gateway.scheduling.start_limit_store import StartLimit
@@ -39,7 +39,7 @@ class JoinedScheduling:
         resources.registry = self._registry = RegistryWithJoined(resources.registry, self._roster, self._store.leases)
         self._outbox = _kafka_outbox(resources)
         direct = self._outbox or resources.bus.orders()
-        self.orders = OrdersWithJoined(direct, self._wakeups, self._roster, self._store.leases)
+        self.control_sender = ControlSenderWithJoined(direct, self._wakeups, self._roster, self._store.leases)
         self.start_limit = StartLimit(self._store, self._roster)
 
     def server_delay(self) -> float:

@@ -1,4 +1,4 @@
-"""OrdersWithJoined: sends orders to direct agents over the bus, and wakes joined ones. Internal."""
+"""ControlSenderWithJoined: sends orders to direct agents over the bus, and wakes joined ones. Internal."""
 
 from collections.abc import Sequence
 
@@ -10,20 +10,22 @@ from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.store.leases import StoredLease
 
 
-class OrdersWithJoined:
+class ControlSenderWithJoined:
     """A joined agent has no queue: its poll reads from the store what an order would say. Thread-safe."""
 
-    def __init__(self, orders: Orders, wakeups: Wakeups, roster: Roster, leases: Leases) -> None:
-        self._orders, self._wakeups, self._roster, self._leases = orders, wakeups, roster, leases
+    def __init__(self, sender: Orders, wakeups: Wakeups, roster: Roster, leases: Leases) -> None:
+        self._sender, self._wakeups, self._roster, self._leases = sender, wakeups, roster, leases
         self._direct: dict[str, str] = {}
         """The newest boot of each agent that is known to be a direct one."""
 
     def publish(self, orders: Sequence[Order]) -> None:
         """Orders for a boot of unknown kind that has no lease are dropped. The scans repeat them if it comes back."""
         boots = self._roster.view.boots
-        joined = {order.agent for order in orders if order.agent in boots}
+        joined = {message.agent for message in orders if message.agent in boots}
         unknown = {
-            order.agent for order in orders if order.agent not in joined and self._direct.get(order.agent) != order.boot
+            message.agent
+            for message in orders
+            if message.agent not in joined and self._direct.get(message.agent) != message.boot
         }
         for agent, fields in self._leases(unknown).items() if unknown else ():
             if (lease := StoredLease(fields)).joined:
@@ -32,9 +34,9 @@ class OrdersWithJoined:
                 self._direct[agent] = lease.boot
         # First, because an outage of Kafka does not concern joined agents.
         self._wakeups.wake(joined)
-        if direct := [order for order in orders if order.agent in self._direct and order.agent not in joined]:
-            self._orders.publish(direct)
+        if direct := [message for message in orders if message.agent in self._direct and message.agent not in joined]:
+            self._sender.publish(direct)
 
     def warm(self, agents: Sequence[str]) -> None:
         if direct := [agent for agent in agents if agent not in self._roster.view.boots]:
-            self._orders.warm(direct)
+            self._sender.warm(direct)

@@ -26,7 +26,7 @@ from stage1_mvp.agent.safety.spool import Spool
 from stage4_api.api.output import WITH_HINTS
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.joined.http import Response
-from stage5_ops.agents.joined.orders import WATCHED_WAIT, OrderPoller
+from stage5_ops.agents.joined.orders import WATCHED_WAIT, DesiredStatePoller
 from stage5_ops.agents.output.pacer import MUCH, OutputPacer
 from stage5_ops.base.agent_api.errors import Overloaded
 from stage5_ops.base.agent_api.news import has_news
@@ -52,7 +52,7 @@ class Member(Joined):
             self.runs, self.report, self.outbox, spooler, clock=self.clock, hurry=threading.Event()
         )
         self.runs.deliver = self.reporter.deliver
-        self.poller = OrderPoller(self.client, BOOT, lambda _: None, self.clock)
+        self.poller = DesiredStatePoller(self.client, BOOT, lambda _: None, self.clock)
         pacer = OutputPacer(lambda: self.leases.output_every, lambda: self.poller.watched, self.clock)
         self.reporter.output_is_due = pacer.is_due
         self.a, self.b = self.runs.add(map(self.running, "ab"))

@@ -16,7 +16,7 @@ from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage5_ops.agents.joined.client import LONGEST_PAUSE, Backoff
 from stage5_ops.agents.joined.http import Response
 from stage5_ops.agents.joined.lease import GatewayLeases
-from stage5_ops.agents.joined.orders import BACKLOG_REST, BUSY_REST, FEW, OrderPoller, Orders
+from stage5_ops.agents.joined.orders import BACKLOG_REST, BUSY_REST, FEW, DesiredStatePoller, DesiredStateSync
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT
 from tests.stage2.conftest import StoppedClock
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, ended, problem
@@ -31,9 +31,9 @@ def agent(redis: Redis) -> Joined:
     return made
 
 
-def polling(agent: Joined, runs: RunningAttempts | None = None) -> tuple[OrderPoller, Orders]:
-    orders = Orders(agent.assigned, runs or RunningAttempts(), agent.report, threading.Event())
-    return OrderPoller(agent.client, BOOT, orders.follow, agent.clock), orders
+def polling(agent: Joined, runs: RunningAttempts | None = None) -> tuple[DesiredStatePoller, DesiredStateSync]:
+    orders = DesiredStateSync(agent.assigned, runs or RunningAttempts(), agent.report, threading.Event())
+    return DesiredStatePoller(agent.client, BOOT, orders.follow, agent.clock), orders
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ from stage3_kafka.scheduler.scans.commands import CommandSender
 from stage5_ops.agents.gateway.scheduling.absence import AbsenceScan
 from stage5_ops.agents.gateway.scheduling.heartbeats import HeartbeatsWithJoined
 from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
-from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
+from stage5_ops.agents.gateway.scheduling.orders import ControlSenderWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.gateway.scheduling.start_limit_store import StartLimit
@@ -77,7 +77,7 @@ class JoinedLeader:
         self.term = term = Term("scheduler-1", self._epoch)
         self.roster = roster = Roster(self.redis, self.keys)
         registry = RegistryWithJoined(self.direct, roster, store.leases)
-        self.orders = OrdersWithJoined(self.bus, self.wakeups, roster, store.leases)
+        self.orders = ControlSenderWithJoined(self.bus, self.wakeups, roster, store.leases)
         self.live = live = LiveAgents(registry, registry.leases, clock)
         bus = RedisBus(lambda **_: self.redis, self.keys, self._ids, 10)
         self.heartbeats = beats = HeartbeatsWithJoined(bus, store, term.leader, clock, roster)
