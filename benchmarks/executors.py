@@ -92,10 +92,10 @@ def run(executor: Executor, content: str | list[str], kind: str = "SHELL") -> No
 
 def main() -> None:
     """Print the least time of all rounds, which other programs disturbed least."""
-    enclosures = ControlGroups(f"test-{uuid.uuid4().hex[:12]}", None)
-    enclosures.open()
-    with contextlib.closing(enclosures), tempfile.TemporaryDirectory() as directory:
-        context = ExecutorContext(Path(directory), enclosures=enclosures)
+    process_groups = ControlGroups(f"test-{uuid.uuid4().hex[:12]}", None)
+    process_groups.open()
+    with contextlib.closing(process_groups), tempfile.TemporaryDirectory() as directory:
+        context = ExecutorContext(Path(directory), enclosures=process_groups)
         true = partial(run, ShellExecutor(context), ["/bin/true"])
         agent, program = min(measured(true) for _ in range(ROUNDS))
         sys.stdout.write(f"/bin/true: {agent:.0f} µs of the agent, {program:.0f} µs of the program\n")

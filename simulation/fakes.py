@@ -16,7 +16,7 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
-from common.executors.containment.auto import AutoEnclosures
+from common.executors.containment.auto import AutoProcessGroups
 from common.executors.containment.orphans import kill_marked
 from common.executors.lookup import custom_types, load_executors
 from common.features.stage5.fields import PARAM_FILES
@@ -95,7 +95,7 @@ class _BootRecords:
         machine().boots[self._boot] = "agent"
 
 
-class _Enclosures:
+class _ProcessGroups:
     bases: tuple[Path, ...] = ()
 
     def __init__(self, *_: object, **__: object) -> None: ...
@@ -172,7 +172,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         until_tick: lambda period, _: period,
         rpc_server._Server: lambda owner, *_: FakeRpcListener(exchange(), owner),  # noqa: SLF001
         WorkDirectory: _FakeWorkDirectory,
-        AutoEnclosures: _Enclosures,
+        AutoProcessGroups: _ProcessGroups,
         LoadMeter: _Load,
         BootRecords: _BootRecords,
         machine_identity: lambda: None,

@@ -80,7 +80,7 @@ class Equipment:
         self.about = process.info
         self.workplace = process.workplace
         self.spool = process.spool
-        self.enclosures = process.enclosures
+        self.enclosures = process.process_groups
         self.executors = process.executors
         self.runs = process.running_attempts
         self.lost = process.lost

@@ -15,7 +15,7 @@ from types import MappingProxyType
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
 from common.domain.task import Task
-from common.executors.containment.enclosure import NO_LIMITS, TaskLimits
+from common.executors.containment.process_group import NO_LIMITS, TaskLimits
 from common.executors.context import ExecutorContext
 from common.executors.directory import AttemptDirectories, remove_directory
 from common.executors.directory_pool import Directory, DirectoryPool

@@ -9,7 +9,7 @@ from pathlib import Path
 from common.contracts import Cancellation
 from common.domain.needed import NeededResult
 from common.domain.task import Task
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.needs import granted_results
 from common.executors.progress.files import ProgressFiles
@@ -59,7 +59,7 @@ class ExecutorContext:
     """The boot of the agent."""
     environ: Mapping[str, str] = field(default_factory=_own_environment)
     """The agent's environment, from which tasks inherit a few variables."""
-    enclosures: Enclosures = field(default_factory=ProcessTrees)
+    enclosures: ProcessGroups = field(default_factory=ProcessTrees)
     """Tracks the processes of each attempt."""
     needed: Callable[[Task], Sequence[NeededResult]] = granted_results
     """Internal. Returns the results for a task's $TASK_NEEDS; may raise Unavailable."""

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Protocol
 
 from common.domain.result import Reason, Result, failure
-from common.executors.containment.enclosure import LimitNotEnforceable
+from common.executors.containment.process_group import LimitNotEnforceable
 
 _MACHINE = frozenset(
     {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EAGAIN, errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO}

@@ -20,8 +20,8 @@ from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, stopped_result
 from common.domain.status import Status
 from common.executors.containment.background import read_processes, unfinished_programs
-from common.executors.containment.enclosure import Enclosure, Enclosures, LimitNotEnforceable
 from common.executors.containment.oom_score import RAISE_AFTER, raise_inherited_oom_scores, raise_oom_score
+from common.executors.containment.process_group import LimitNotEnforceable, ProcessGroup, ProcessGroups
 from common.executors.containment.terminator import Terminator
 from common.executors.failures import limit_failure, spawn_failure
 from common.executors.launch.program import LaunchedProgram
@@ -41,7 +41,7 @@ _FIRST_KILL_INTERVAL = 1.0
 
 
 def run_process(
-    command: Command, cancelled: Cancellation, output: Output, enclosures: Enclosures, start: Start | None = None
+    command: Command, cancelled: Cancellation, output: Output, process_groups: ProcessGroups, start: Start | None = None
 ) -> Result:
     """Run a command until it, all its processes and its output have ended.
 
@@ -58,18 +58,18 @@ def run_process(
     if cancelled.is_set():
         return stopped_result(Reason(cancelled.reason), None, command.timeout)
     if command.sandbox:
-        return command.sandbox.run(command, cancelled, output, enclosures)
+        return command.sandbox.run(command, cancelled, output, process_groups)
     try:
         cancelled_fd = cancelled.fileno()
-        enclosure = enclosures.enclose(command.mark, command.limits)
+        process_group = process_groups.create_group(command.mark, command.limits)
     except LimitNotEnforceable as error:
         return limit_failure(error)
     except OSError as error:
         return spawn_failure(command, error)
-    launched = _try_to_launch(command, enclosure, cancelled_fd, start)
+    launched = _try_to_launch(command, process_group, cancelled_fd, start)
     # The launcher also waits for the program until it prints, so a short program may have ended already.
     if launched and launched.ended:
-        return _result_of_ended_program(launched, enclosure, output)
+        return _result_of_ended_program(launched, process_group, output)
     try:
         if launched:
             raise_oom_score(launched.pid)
@@ -78,13 +78,13 @@ def run_process(
             exit_fd = _exit_fd_of_launched(launched)
             waited = launched.seconds
         else:
-            reading, process = start_in(command, enclosure, start or spawn)
+            reading, process = start_in(command, process_group, start or spawn)
             exit_fd = exit_fd_of(process.pid)
             waited = 0.0
     except (OSError, ValueError) as error:
-        enclosure.release()
+        process_group.release()
         return spawn_failure(command, error)
-    run = _Run(command, process, reading, exit_fd, enclosure, cancelled, output)
+    run = _Run(command, process, reading, exit_fd, process_group, cancelled, output)
     return run.wait_for_result(cancelled_fd, waited)
 
 
@@ -92,18 +92,18 @@ def run_started(
     command: Command, started: StartedProcess, cancelled: Cancellation, output: Output, waited: float
 ) -> Result:
     """Do what `run_process` does, for a process that has run for `waited` seconds already."""
-    run = _Run(command, started.process, started.reading, started.exit_fd, started.enclosure, cancelled, output)
+    run = _Run(command, started.process, started.reading, started.exit_fd, started.process_group, cancelled, output)
     return run.wait_for_result(cancelled.fileno(), waited)
 
 
 def _try_to_launch(
-    command: Command, enclosure: Enclosure, cancelled_fd: int, start: Start | None
+    command: Command, process_group: ProcessGroup, cancelled_fd: int, start: Start | None
 ) -> LaunchedProgram | None:
     """Start the program with the enclosure's launcher, which is the fast way. Returns None if nothing was started."""
     # The launcher can't use a custom `start`, and can't pass file descriptors to the program.
     if start or command.descriptors:
         return None
-    return enclosure.launch(command, cancelled_fd)
+    return process_group.launch(command, cancelled_fd)
 
 
 def _exit_fd_of_launched(launched: LaunchedProgram) -> int | None:
@@ -112,26 +112,26 @@ def _exit_fd_of_launched(launched: LaunchedProgram) -> int | None:
     return exit_fd_of(launched.pid)
 
 
-def _result_of_ended_program(launched: LaunchedProgram, enclosure: Enclosure, output: Output) -> Result:
+def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGroup, output: Output) -> Result:
     """Return the result of a program that ended, with all its processes, while the launcher still waited for it."""
     code = launched.code
     terminator = None
     try:
         if code != 0:
             # A retry may follow, which must not overlap with escaped processes. After a success they keep running.
-            terminator = Terminator(enclosure)
+            terminator = Terminator(process_group)
             terminator.kill_escaped()
         if launched.output >= 0:
             while data := os.read(launched.output, _READ_SIZE):
                 output.write(data)
-        overrun = enclosure.overrun() if code else ""
+        overrun = process_group.overrun() if code else ""
     finally:
         if launched.output >= 0:
             os.close(launched.output)
-        certain = enclosure.release(code)
+        certain = process_group.release(code)
     # There is no terminator only if the exit code is 0.
     if terminator is None:
-        return _success_result(enclosure.means, certain=certain)
+        return _success_result(process_group.means, certain=certain)
     proof = terminator.proof(ended_at=time.monotonic(), certain=certain)
     return replace(exit_result(code, overrun), proof=proof, background_ended=proof.killed)
 
@@ -152,7 +152,7 @@ class _Run:
     """The read end of the pipe with its output."""
     exit_fd: int | None
     """Becomes readable when the process ends; None if that is not supported."""
-    enclosure: Enclosure
+    process_group: ProcessGroup
     cancelled: Cancellation
     output: Output
     exited: bool = False
@@ -165,7 +165,7 @@ class _Run:
     handlers: dict[int, Callable[[], None]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.terminator = Terminator(self.enclosure)
+        self.terminator = Terminator(self.process_group)
 
     def wait_for_result(self, cancelled_fd: int, waited: float) -> Result:
         """Block until all processes have ended. The process has run for `waited` seconds of its timeout already."""
@@ -197,14 +197,14 @@ class _Run:
         pause = _FIRST_PAUSE
         # This loop ends after `linger` at the latest: `_on_exit` has set a timer, and `_step` then kills them.
         while self.stopped_for is None and not self.terminator.killed:
-            self.all_ended = not self.enclosure.left()
+            self.all_ended = not self.process_group.left()
             if self.all_ended or self._only_helpers_left():
                 return
             self._step(pause)
             pause *= 2
 
     def _only_helpers_left(self) -> bool:
-        pids = self.enclosure.pids()
+        pids = self.process_group.pids()
         processes = read_processes(pids)
         # A process that could not be read has just ended, and may have forked a daemon that is not in `pids`.
         all_were_read = len(processes) == len(pids)
@@ -214,7 +214,7 @@ class _Run:
 
     def _kill_background(self) -> None:
         """Kill the processes that still run after `linger`, and keep their names for the attempt's warning."""
-        processes = read_processes(self.enclosure.pids())
+        processes = read_processes(self.process_group.pids())
         self.killed_programs = unfinished_programs(processes)
         self._kill()
 
@@ -239,7 +239,7 @@ class _Run:
         """Raise the scores of early children. Repeat that if there were any, because they may just have forked."""
         self.raise_scores_at = math.inf
         with contextlib.suppress(OSError):
-            if raise_inherited_oom_scores(self.enclosure.likely_pids()):
+            if raise_inherited_oom_scores(self.process_group.likely_pids()):
                 self.raise_scores_at = time.monotonic() + RAISE_AFTER
 
     def _on_exit(self) -> None:
@@ -326,9 +326,9 @@ class _Run:
         os.close(self.reading)
         if self.exit_fd is not None:
             os.close(self.exit_fd)
-        overrun = self.enclosure.overrun() if code else ""
-        enclosure_is_certain = self.enclosure.release(code)
-        proof = self.terminator.proof(ended_at=ended_at, certain=enclosure_is_certain and not survivors)
+        overrun = self.process_group.overrun() if code else ""
+        group_is_empty = self.process_group.release(code)
+        proof = self.terminator.proof(ended_at=ended_at, certain=group_is_empty and not survivors)
         return code, overrun, proof
 
     def _listen(self, fd: int, handler: Callable[[], None]) -> None:

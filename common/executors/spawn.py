@@ -9,8 +9,8 @@ from typing import NamedTuple, Protocol
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Result
-from common.executors.containment.enclosure import NO_LIMITS, Enclosure, Enclosures, TaskLimits
 from common.executors.containment.oom_score import raise_oom_score
+from common.executors.containment.process_group import NO_LIMITS, ProcessGroup, ProcessGroups, TaskLimits
 from common.executors.user import TaskUser
 from common.features.task_hooks import NO_PATHS, AttemptPaths
 
@@ -49,7 +49,7 @@ class NoSandbox(Exception):
 class Sandbox(Protocol):
     """Isolates commands from the rest of the machine. stage5_ops/agents/sandbox implements it."""
 
-    def run(self, command: Command, cancelled: Cancellation, output: Output, enclosures: Enclosures) -> Result:
+    def run(self, command: Command, cancelled: Cancellation, output: Output, process_groups: ProcessGroups) -> Result:
         """Do what `run_process` does, in a new sandbox."""
         ...
 
@@ -83,7 +83,7 @@ class StartedProcess(NamedTuple):
     process: Process
     reading: int
     exit_fd: int | None
-    enclosure: Enclosure
+    process_group: ProcessGroup
 
 
 class Child:
@@ -149,7 +149,7 @@ def spawn(command: Command, output: int, *, stdin: int = subprocess.DEVNULL) -> 
     )
 
 
-def start_in(command: Command, enclosure: Enclosure, start: Start) -> tuple[int, Process]:
+def start_in(command: Command, process_group: ProcessGroup, start: Start) -> tuple[int, Process]:
     """Start the process. Returns the reading end of its output, and the process."""
     reading, writing = os.pipe()
 
@@ -162,7 +162,7 @@ def start_in(command: Command, enclosure: Enclosure, start: Start) -> tuple[int,
         if command.user:
             # Only the owner of a pipe can open it again, as /dev/stdout.
             os.fchown(writing, command.user.uid, -1)
-        process = enclosure.start(start_with_score)
+        process = process_group.start(start_with_score)
         process.begin()
         return reading, process
     except (OSError, ValueError):

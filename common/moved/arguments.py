@@ -1,6 +1,8 @@
 """Keyword arguments that have another name."""
 
 RENAMED_ARGUMENTS = {
+    "common.executors.containment.terminator": {"Terminator.__init__": {"enclosure": "process_group"}},
+    "common.executors.process": {"run_process": {"enclosures": "process_groups"}},
     "common.registries.watching": {"PollingWatch.__init__": {"look_every": "poll_interval"}},
     "common.store.assign": {"Assignment.__init__": {"limit": "max_in_flight"}},
     "common.store.base": {"BaseReader.in_flight_tasks": {"but": "exclude"}},
@@ -26,6 +28,7 @@ RENAMED_ARGUMENTS = {
         "RunningAttempts.ended": {"run": "attempt"},
     },
     "stage1_mvp.agent.safety.spool": {"Spool.keep": {"ends": "results"}},
+    "stage1_mvp.agent.safety.work_directory": {"WorkDirectory.open": {"groups": "cgroups"}},
     "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},
     "stage1_mvp.agent.thread_pool": {"ThreadPool.run": {"runs": "attempts"}},
     "stage2_zk.agent.inbox": {"QueuedAssignments.__init__": {"held": "in_flight"}},

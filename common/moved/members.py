@@ -15,12 +15,19 @@ MEMBERS = {
 """The old class -> the new class, which is created from an object of the old one -> the names."""
 
 RENAMED_MEMBERS = {
+    "common.executors.containment.auto": {"AutoProcessGroups": {"enclose": "create_group"}},
     "common.executors.containment.control_groups": {
         "ControlGroup": {"rest": "mark_idle", "resume": "mark_busy"},
-        "ControlGroups": {"rest": "mark_idle", "resume": "mark_busy"},
+        "ControlGroups": {"enclose": "create_group", "rest": "mark_idle", "resume": "mark_busy"},
     },
-    "common.executors.containment.enclosure": {"Enclosure": {"rest": "mark_idle", "resume": "mark_busy"}},
-    "common.executors.containment.process_trees": {"ProcessTree": {"rest": "mark_idle", "resume": "mark_busy"}},
+    "common.executors.containment.process_group": {
+        "ProcessGroup": {"rest": "mark_idle", "resume": "mark_busy"},
+        "ProcessGroups": {"enclose": "create_group"},
+    },
+    "common.executors.containment.process_trees": {
+        "ProcessTree": {"rest": "mark_idle", "resume": "mark_busy"},
+        "ProcessTrees": {"enclose": "create_group"},
+    },
     "common.features.queries.agents": {
         "AgentReader": {"held": "count_in_flight", "held_ids": "in_flight_ids", "holders": "agents_with_tasks"}
     },
@@ -41,7 +48,7 @@ RENAMED_MEMBERS = {
             "schedules_bell": "schedules_wakeup",
         }
     },
-    "stage1_mvp.agent.process": {"AgentProcess": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.process": {"AgentProcess": {"enclosures": "process_groups", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
         "RunningAttempts": {
             "held": "in_flight",

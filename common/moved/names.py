@@ -78,17 +78,19 @@ RENAMED = {
         "inherited": "inherited_environment",
         "mark_of": "marker_variables",
     },
-    "common.executors.containment.auto": {"BestEnclosures": "AutoEnclosures"},
-    "common.executors.containment.enclosure": {
-        "Launched": "LaunchedProgram",
-        "LimitNotKept": "LimitNotEnforceable",
-        "Waiting": "PausedProcess",
-    },
+    "common.executors.containment.auto": {"AutoEnclosures": "AutoProcessGroups", "BestEnclosures": "AutoProcessGroups"},
     "common.executors.containment.limits": {
         "Files": "ControllerFiles",
         "Keeper": "LimitEnforcer",
         "Limiting": "LimitController",
         "amount": "format_bytes",
+    },
+    "common.executors.containment.process_group": {
+        "Enclosure": "ProcessGroup",
+        "Enclosures": "ProcessGroups",
+        "Launched": "LaunchedProgram",
+        "LimitNotKept": "LimitNotEnforceable",
+        "Waiting": "PausedProcess",
     },
     "common.executors.containment.processes": {
         "Seen": "ProcessInfo",

@@ -19,9 +19,9 @@ from common.domain.errors import BadSetting
 from common.domain.result import Reason
 from common.domain.task import Task
 from common.executors.call import CallExecutor
-from common.executors.containment.auto import AutoEnclosures
-from common.executors.containment.enclosure import TaskLimits
+from common.executors.containment.auto import AutoProcessGroups
 from common.executors.containment.orphans import kill_marked
+from common.executors.containment.process_group import TaskLimits
 from common.executors.context import ExecutorContext, ReuseLimits
 from common.executors.lookup import TaskUsers, custom_types, load_executors
 from common.executors.python_script import PythonScriptExecutor
@@ -81,7 +81,7 @@ class AgentProcess:
             work_dir = users.work_dir
         self.workplace = WorkDirectory(work_dir / resources.member, resources.boot)
         self.spool = Spool(settings.home / "spool" / resources.member, resources.boot)
-        self.enclosures = AutoEnclosures(
+        self.process_groups = AutoProcessGroups(
             resources.boot,
             fence_link.fence,
             TaskLimits(settings.task_memory, settings.task_processes),
@@ -141,7 +141,7 @@ class AgentProcess:
                 task_memory=settings.task_memory,
             ),
             boot=self.resources.boot,
-            enclosures=self.enclosures,
+            enclosures=self.process_groups,
             needed=self._backend.needed,
             needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
         )
@@ -234,8 +234,8 @@ class AgentProcess:
             return False
         if not self._lease.acquire(wait):
             return False
-        self.enclosures.open()
-        self.workplace.open(self.enclosures.bases)
+        self.process_groups.open()
+        self.workplace.open(self.process_groups.bases)
         if self._users:
             self._users.open()
         for executor in self._call_executors:
@@ -246,7 +246,7 @@ class AgentProcess:
     def end(self) -> None:
         self.host.stop()
         self._close_warm_interpreters()
-        self.enclosures.close()
+        self.process_groups.close()
         self.workplace.remove()
         if self._users:
             self._users.remove()

@@ -6,13 +6,13 @@ from pathlib import Path
 
 from common.executors.containment.cgroups import KILLED_TOGETHER, is_killed_together
 from common.executors.containment.control_groups import ControlGroups, NoControlGroups
-from common.executors.containment.enclosure import Enclosure, Enclosures, TaskLimits
+from common.executors.containment.process_group import ProcessGroup, ProcessGroups, TaskLimits
 from common.executors.containment.process_trees import ProcessTrees
 
 log = logging.getLogger("dts.executors")
 
 
-class AutoEnclosures:
+class AutoProcessGroups:
     """Uses control groups if it may create them, or otherwise process trees. Thread-safe.
 
     `fence` is the pid of the subreaper above this process. Without it, control groups are not used, because this
@@ -64,7 +64,7 @@ class AutoEnclosures:
     def close(self) -> None:
         self._used.close()
 
-    def _use(self, enclosures: Enclosures) -> None:
-        self._used = enclosures
+    def _use(self, process_groups: ProcessGroups) -> None:
+        self._used = process_groups
         # Bound directly instead of wrapped in a method, because each attempt calls it.
-        self.enclose: Callable[..., Enclosure] = enclosures.enclose
+        self.create_group: Callable[..., ProcessGroup] = process_groups.create_group

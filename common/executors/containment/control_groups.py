@@ -29,9 +29,9 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from common.executors.containment.cgroups import hierarchies
-from common.executors.containment.enclosure import NO_LIMITS, P, PausedProcess, TaskLimits
 from common.executors.containment.escapes import Escapes, FenceOrphans
 from common.executors.containment.limits import LimitController, LimitEnforcer
+from common.executors.containment.process_group import NO_LIMITS, P, PausedProcess, TaskLimits
 from common.executors.containment.processes import kill, read_process, send_signal, signal_group
 from common.executors.containment.slot import CgroupSlot, read_pids
 from common.executors.containment.stale_groups import (
@@ -65,7 +65,7 @@ class NoControlGroups(Exception):
 class ControlGroups:
     """The control groups of one boot. `fence` is the pid of its parent process, which is moved too. Thread-safe.
 
-    For `adopted` and `subreaper` see AutoEnclosures.
+    For `adopted` and `subreaper` see AutoProcessGroups.
     """
 
     def __init__(
@@ -127,7 +127,7 @@ class ControlGroups:
         self.limitings = self._keeper.usual(self._limits)
         self._find_launcher()
 
-    def enclose(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ControlGroup":
+    def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ControlGroup":
         wanted = self.limitings if not limits else self._keeper.tightened(self.limitings, limits)
         with self._lock:
             slot = self._slot(wanted)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from common.executors.containment.cgroups import Hierarchy
-from common.executors.containment.enclosure import LimitNotEnforceable, TaskLimits
+from common.executors.containment.process_group import LimitNotEnforceable, TaskLimits
 
 log = logging.getLogger("dts.executors")
 

@@ -12,7 +12,7 @@ import signal
 import threading
 from collections.abc import Callable, Mapping
 
-from common.executors.containment.enclosure import NO_LIMITS, LimitNotEnforceable, P, TaskLimits
+from common.executors.containment.process_group import NO_LIMITS, LimitNotEnforceable, P, TaskLimits
 from common.executors.containment.processes import (
     SHOW_PROCESSES,
     ProcessInfo,
@@ -52,7 +52,7 @@ class ProcessTrees:
         elif is_hidden(self.reaper):
             log.warning("/proc hides processes (hidepid), so the end of some tasks can't be proved: %s", SHOW_PROCESSES)
 
-    def enclose(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ProcessTree":
+    def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ProcessTree":
         if limits:
             raise LimitNotEnforceable("this agent has no control groups, which limits for tasks need")
         tree = ProcessTree(self, mark)

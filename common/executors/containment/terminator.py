@@ -4,7 +4,7 @@ import signal
 import time
 
 from common.domain.result import TerminationProof
-from common.executors.containment.enclosure import Enclosure
+from common.executors.containment.process_group import ProcessGroup
 from common.executors.containment.stale_groups import GONE_WITHIN
 
 _ROUNDS = 10
@@ -14,8 +14,8 @@ _ROUNDS = 10
 class Terminator:
     """Signals all processes of an attempt, and proves that they have ended. Used by the attempt's thread only."""
 
-    def __init__(self, enclosure: Enclosure) -> None:
-        self._enclosure = enclosure
+    def __init__(self, process_group: ProcessGroup) -> None:
+        self._process_group = process_group
         self._signals: list[tuple[str, int]] = []
         self._first: float | None = None
         self._first_kill: float | None = None
@@ -27,20 +27,20 @@ class Terminator:
     def terminate(self, *, spare_main: bool = False) -> None:
         """Send TERM to all processes. For `spare_main` see Enclosure.signal."""
         self._first = self._first or time.monotonic()
-        self._note("TERM", self._enclosure.signal(signal.SIGTERM, spare_main=spare_main))
+        self._note("TERM", self._process_group.signal(signal.SIGTERM, spare_main=spare_main))
         # Stopped processes handle TERM only when they continue.
-        self._enclosure.signal(signal.SIGCONT)
+        self._process_group.signal(signal.SIGCONT)
 
     def kill(self) -> None:
         """Kill all processes. Blocks until none is left, for about a second at most."""
         now = time.monotonic()
         self._first, self._first_kill = self._first or now, self._first_kill or now
-        self._note("KILL", self._enclosure.kill(GONE_WITHIN))
+        self._note("KILL", self._process_group.kill(GONE_WITHIN))
 
     def kill_escaped(self, patience: float = GONE_WITHIN) -> None:
         """Kill the processes that have left the enclosure. See Enclosure.kill_escaped."""
         now = time.monotonic()
-        if count := self._enclosure.kill_escaped(patience):
+        if count := self._process_group.kill_escaped(patience):
             self._first = self._first or now
             self._first_kill = self._first_kill or now
             self._note("KILL", count)
@@ -48,17 +48,17 @@ class Terminator:
     def clear(self) -> int:
         """Kill the remaining processes repeatedly. Returns how many are left after about ten seconds."""
         for _ in range(_ROUNDS):
-            if not self._enclosure.left():
+            if not self._process_group.left():
                 return 0
             self.kill()
-        return self._enclosure.left()
+        return self._process_group.left()
 
     def proof(self, *, ended_at: float, certain: bool) -> TerminationProof:
         """Return the proof for the task's history. `ended_at` is the monotonic time at which no process was left."""
         if not self._signals:
-            return TerminationProof(self._enclosure.means, certain)
+            return TerminationProof(self._process_group.means, certain)
         return TerminationProof(
-            self._enclosure.means,
+            self._process_group.means,
             certain,
             tuple(self._signals),
             seconds=None if self._first is None else ended_at - self._first,

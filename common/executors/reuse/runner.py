@@ -74,7 +74,7 @@ class WorkerRunner:
     def _run(self, call: _Call) -> Result:
         while not call.cancelled.is_set():
             if worker := self._pool.take(call.key):
-                worker.process.enclosure.mark_busy()
+                worker.process.process_group.mark_busy()
             elif isinstance(started := self._start(call), Result):
                 return started
             else:
@@ -85,7 +85,7 @@ class WorkerRunner:
 
     def _start(self, call: _Call) -> StartedWorker | Result:
         if surplus := self._pool.add():
-            surplus.process.enclosure.mark_busy()
+            surplus.process.process_group.mark_busy()
             self._retire(surplus, call, "another worker needs its slot")
         started = _not_started(call) if call.cancelled.is_set() else self._starter.start(call.task)
         if isinstance(started, Result):
@@ -126,7 +126,7 @@ class WorkerRunner:
             worker.places.return_files()
             self._retire(worker, call, answer.why)
             return None if used else failure(Reason.AGENT_ERROR, f"its worker can't run it: {answer.why[:200]}")
-        if answer.state in (READY, SPENT) and worker.process.enclosure.alone():
+        if answer.state in (READY, SPENT) and worker.process.process_group.alone():
             return self._answered(worker, call, answer)
         return self._end_with_call(worker, call, answer, began)
 
@@ -150,15 +150,15 @@ class WorkerRunner:
 
     def _answered(self, worker: StartedWorker, call: _Call, answer: Answer) -> Result:
         """Return the result of a call that has left nothing running, and keep its worker if possible."""
-        enclosure = worker.process.enclosure
+        process_group = worker.process.process_group
         outcome = read_outcome(answer.report or "{}", answer.returned)
         # Only a failure has an exit code. Its limits must be read before another call gets the worker.
-        failed = exit_result(1, enclosure.overrun()) if "code" in outcome or not outcome else None
+        failed = exit_result(1, process_group.overrun()) if "code" in outcome or not outcome else None
         why = self._why_not_kept(worker, call, answer, has_progress=self._close_progress(worker))
-        proof = _proof(enclosure.means, certain=enclosure.mark_idle())
+        proof = _proof(process_group.means, certain=process_group.mark_idle())
         worker.places.return_files()
         if why or not self._pool.give_back(call.key, worker):
-            enclosure.mark_busy()
+            process_group.mark_busy()
             self._retire(worker, call, why or "the agent keeps no more idle workers")
         if failed:
             return explained(replace(failed, proof=proof), outcome)
@@ -195,7 +195,7 @@ class WorkerRunner:
         for worker in workers:
             worker.process.dismiss()
         for worker in workers:
-            worker.process.enclosure.mark_busy()
+            worker.process.process_group.mark_busy()
             self._end(worker, NEVER, _NO_OUTPUT, time.monotonic() - began, timeout=self._context.grace, grace=0.0)
 
     def _end(

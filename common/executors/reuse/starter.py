@@ -11,7 +11,7 @@ from common.domain.output import as_bytes
 from common.domain.result import Result
 from common.domain.task import Task, TaskSpec
 from common.executors.commands import NEEDS, CommandRunner, inherited_environment
-from common.executors.containment.enclosure import LimitNotEnforceable
+from common.executors.containment.process_group import LimitNotEnforceable
 from common.executors.context import ExecutorContext
 from common.executors.failures import limit_failure, machine_failure, spawn_failure
 from common.executors.outcomes import largest_value
@@ -133,16 +133,16 @@ class WorkerStarter:
         env = {name: value for name, value in {**command.env, **links, **mark}.items() if name not in _OF_A_CALL}
         try:
             places.borrow_files(files)
-            enclosure = self._context.enclosures.enclose(mark, command.limits)
+            process_group = self._context.enclosures.create_group(mark, command.limits)
         except LimitNotEnforceable as error:
             return limit_failure(error)
         except OSError as error:
             return machine_failure(error)
         try:
             first = replace(command, env={**self._first_environment(task, env), **mark})
-            return Worker(first, enclosure, self._settings(task, command.cwd, env, places))
+            return Worker(first, process_group, self._settings(task, command.cwd, env, places))
         except (OSError, ValueError) as error:
-            enclosure.release()
+            process_group.release()
             return spawn_failure(command, error)
 
     def _first_environment(self, task: Task, env: Mapping[str, str]) -> dict[str, str]:

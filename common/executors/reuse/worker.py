@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from common.contracts import Cancellation, Output
 from common.domain.result import LARGEST_VALUE, Result
-from common.executors.containment.enclosure import Enclosure
+from common.executors.containment.process_group import ProcessGroup
 from common.executors.process import run_started
 from common.executors.spawn import Command, Spawned, StartedProcess, exit_fd_of, start_in
 from common.executors.warm.worker import OUTDATED
@@ -69,14 +69,14 @@ class Worker:
     Raises OSError or ValueError if it can't start. After that, `run_to_end` must be called once.
     """
 
-    def __init__(self, command: Command, enclosure: Enclosure, settings: dict[str, Any]) -> None:
-        self.enclosure, self._command = enclosure, command
+    def __init__(self, command: Command, process_group: ProcessGroup, settings: dict[str, Any]) -> None:
+        self.process_group, self._command = process_group, command
         self._longest = _LONGEST_ANSWER + settings["most"]
         self._unsent, self._received, self._reset = _message(settings), b"", False
         self._control, theirs = socket.socketpair()
         try:
             with theirs:
-                self._reading, self._process = start_in(command, enclosure, partial(_spawn, theirs.fileno()))
+                self._reading, self._process = start_in(command, process_group, partial(_spawn, theirs.fileno()))
         except (OSError, ValueError):
             self._control.close()
             raise
@@ -139,7 +139,7 @@ class Worker:
         """
         self.dismiss()
         try:
-            started = StartedProcess(self._process, self._reading, self._exit_fd, self.enclosure)
+            started = StartedProcess(self._process, self._reading, self._exit_fd, self.process_group)
             watched = NEVER if _descriptor_of(cancelled) is None else cancelled
             return run_started(replace(self._command, **changes), started, watched, output, waited)
         finally:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from common.executors.containment.enclosure import PausedProcess
+from common.executors.containment.process_group import PausedProcess
 from common.executors.containment.processes import read_process
 from common.executors.user import TaskUser
 

@@ -30,15 +30,15 @@ class WorkDirectory:
         self._boot = boot
         self.path = parent / boot
         self._lock: int | None = None
-        self._groups: Sequence[Path] = ()
+        self._cgroups: Sequence[Path] = ()
 
-    def open(self, groups: Sequence[Path] = ()) -> None:
+    def open(self, cgroups: Sequence[Path] = ()) -> None:
         """Create and lock the directory, and record this boot's control groups in it.
 
         With that record, a later boot can end the processes in these groups. If the directory can't be created, nothing
         is raised, and `check` tries again.
         """
-        self._groups = groups
+        self._cgroups = cgroups
         self.check()
 
     def check(self) -> str:
@@ -49,7 +49,7 @@ class WorkDirectory:
                 self.leave()
                 self.path.mkdir(0o700, parents=True, exist_ok=True)
                 self._lock = lock_directory(self.path)
-                record_groups(self.path, self._groups)
+                record_groups(self.path, self._cgroups)
             disk = os.statvfs(self.path)
         except OSError as error:
             return phrase(

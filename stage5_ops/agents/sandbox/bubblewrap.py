@@ -17,7 +17,7 @@ from functools import partial
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
 from common.executors.containment.background import parse_process, unfinished_programs
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.failures import machine_failure, spawn_failure
 from common.executors.launch.launcher import join_with_nulls
 from common.executors.process import run_process
@@ -77,7 +77,7 @@ class Bubblewrap:
     shown: Sequence[str]
     hidden: Sequence[str]
 
-    def run(self, command: Command, cancelled: Cancellation, output: Output, enclosures: Enclosures) -> Result:
+    def run(self, command: Command, cancelled: Cancellation, output: Output, process_groups: ProcessGroups) -> Result:
         with ExitStack() as files:
             try:
                 mounts = self._mounts(command.user, command.paths)
@@ -95,7 +95,7 @@ class Bubblewrap:
             except OSError as error:
                 return machine_failure(error)
             outer = self._outer(command, options.fileno(), status.fileno())
-            result = run_process(outer, cancelled, output, enclosures, partial(spawn, stdin=writing))
+            result = run_process(outer, cancelled, output, process_groups, partial(spawn, stdin=writing))
             if programs := _killed_programs(reading):
                 result = replace(result, killed_programs=programs)
             began = b'"exit-code"' in os.pread(status.fileno(), 4096, 0)

@@ -17,7 +17,7 @@ from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.executors.containment.cgroups import hierarchies
 from common.executors.containment.control_groups import ControlGroups
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
 from common.executors.directory import FREE, ShortPathLink
@@ -121,24 +121,24 @@ def groups() -> Iterator[ControlGroups]:
     made.close()
 
 
-in_each_enclosure = pytest.mark.parametrize(
-    "enclosures", [pytest.param("groups", marks=pytest.mark.needs("control groups")), "trees"], indirect=True
+with_each_group_kind = pytest.mark.parametrize(
+    "process_groups", [pytest.param("groups", marks=pytest.mark.needs("control groups")), "trees"], indirect=True
 )
 """For tests of how processes start and end: both ways to contain them."""
 
 
 @pytest.fixture
-def enclosures(request: pytest.FixtureRequest) -> Enclosures:
+def process_groups(request: pytest.FixtureRequest) -> ProcessGroups:
     with_groups = getattr(request, "param", "trees") == "groups"
-    made: Enclosures = request.getfixturevalue("groups") if with_groups else ProcessTrees()
+    made: ProcessGroups = request.getfixturevalue("groups") if with_groups else ProcessTrees()
     return made
 
 
 @pytest.fixture
-def context(tmp_path: Path, enclosures: Enclosures) -> Iterator[ExecutorContext]:
+def context(tmp_path: Path, process_groups: ProcessGroups) -> Iterator[ExecutorContext]:
     path = {"PATH": "/usr/local/bin:/usr/bin:/bin"}
     yield ExecutorContext(
-        tmp_path / "work", environ=path, grace=0.3, linger=0.2, enclosures=enclosures, warm_scripts=False
+        tmp_path / "work", environ=path, grace=0.3, linger=0.2, enclosures=process_groups, warm_scripts=False
     )
     ShortPathLink(tmp_path / "work").remove()
 

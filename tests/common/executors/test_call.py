@@ -13,7 +13,7 @@ from common.domain.status import Status
 from common.executors.call import CallExecutor
 from common.executors.context import ExecutorContext
 from dts_tools.lab.until import until
-from tests.common.executors.conftest import Attempt, alive, in_each_enclosure, pid_in, task_of
+from tests.common.executors.conftest import Attempt, alive, pid_in, task_of, with_each_group_kind
 
 BILLING = """
 import logging
@@ -146,7 +146,7 @@ def call(calls: CallExecutor) -> Iterator[Call]:
         attempt.result()
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_function_gets_its_arguments_and_returns_json(call: Call) -> None:
     attempt = call("charge", 17, currency="USD")
     result = attempt.result()
@@ -185,7 +185,7 @@ def test_a_module_that_starts_a_thread_is_loaded_by_each_call(
     assert call("loaded_here").result().returned is True
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_call_has_the_directory_and_environment_of_its_task(call: Call) -> None:
     attempt = call("place", spec={"env": {"WHO": "me"}})
     directory, temporary, *others = attempt.result().returned
@@ -195,7 +195,7 @@ def test_a_call_has_the_directory_and_environment_of_its_task(call: Call) -> Non
     assert call("place").result().returned[3] is None
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_the_agent_can_find_the_process_of_a_call_by_its_mark(call: Call) -> None:
     for _ in range(2):
         attempt = call("shown")
@@ -267,7 +267,7 @@ def test_a_module_that_fails_to_import_is_shown(call: Call, shop: Path) -> None:
     assert "import no_such_library" in attempt.log
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_cancelled_call_leaves_no_process(call: Call, tmp_path: Path) -> None:
     attempt = call("sleep", str(tmp_path / "pid"))
     child = pid_in(tmp_path / "pid")
@@ -277,7 +277,7 @@ def test_a_cancelled_call_leaves_no_process(call: Call, tmp_path: Path) -> None:
     assert not alive(child)
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_call_that_takes_too_long_is_stopped(call: Call, tmp_path: Path) -> None:
     timeout, file = 0.25, tmp_path / "pid"
     # On a busy machine, it may have been stopped before it started its process.
@@ -287,14 +287,14 @@ def test_a_call_that_takes_too_long_is_stopped(call: Call, tmp_path: Path) -> No
     assert not alive(int(file.read_text()))
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_background_process_is_ended_with_its_call(call: Call, tmp_path: Path) -> None:
     result = call("daemon", str(tmp_path / "pid")).result()
     assert result.status is Status.SUCCESS, result.error
     assert not alive(pid_in(tmp_path / "pid"))
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_killed_interpreter_is_replaced_and_its_running_call_goes_on(
     call: Call, calls: CallExecutor, tmp_path: Path
 ) -> None:

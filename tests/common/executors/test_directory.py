@@ -12,7 +12,7 @@ from common.domain.result import Reason
 from common.domain.status import Status
 from common.executors.directory import AttemptDirectories, remove_directory
 from common.executors.launch.compiled import NotCompiled, compiled
-from tests.common.executors.conftest import Start, directories_in, in_each_enclosure, task_of
+from tests.common.executors.conftest import Start, directories_in, task_of, with_each_group_kind
 
 NOBODY = 65534
 
@@ -86,13 +86,13 @@ def test_a_missing_directory_is_no_error(tmp_path: Path, caplog: pytest.LogCaptu
     assert caplog.text == ""
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_task_can_remove_its_own_directory(start: Start, caplog: pytest.LogCaptureFixture) -> None:
     assert start('rmdir "$PWD"').result().status is Status.SUCCESS
     assert caplog.text == ""
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_files_of_a_task_are_removed_with_it(start: Start, context: Any) -> None:
     attempt = start("mkdir -p a/b; touch a/b/c; chmod 500 a/b a; mktemp")
     assert attempt.result().status is Status.SUCCESS
@@ -110,7 +110,7 @@ def test_the_directory_of_a_killed_agent_is_not_reused(tmp_path: Path) -> None:
     assert second.stat().st_mode & 0o777 == 0o700
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_if_no_directory_can_be_created_the_task_is_handed_back(start: Start, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("in the way")
     result = start("true", settings={"work_dir": tmp_path / "file" / "work"}).result()

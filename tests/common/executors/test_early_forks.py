@@ -10,7 +10,7 @@ import pytest
 
 from common.executors.containment import control_groups
 from common.executors.containment.control_groups import ControlGroup, ControlGroups
-from common.executors.containment.enclosure import TaskLimits
+from common.executors.containment.process_group import TaskLimits
 from common.executors.containment.slot import read_pids
 
 pytestmark = pytest.mark.needs("control groups")
@@ -30,12 +30,12 @@ class Shell(subprocess.Popen[str]):
 
 
 @pytest.fixture
-def enclosure(groups: ControlGroups) -> ControlGroup:
-    return groups.enclose({}, TaskLimits(memory=2**28, processes=20))
+def process_group(groups: ControlGroups) -> ControlGroup:
+    return groups.create_group({}, TaskLimits(memory=2**28, processes=20))
 
 
 @pytest.fixture
-def shell(enclosure: ControlGroup) -> Iterator[Shell]:  # noqa: ARG001 - it must start in the group `agent`
+def shell(process_group: ControlGroup) -> Iterator[Shell]:  # noqa: ARG001 - it must start in the group `agent`
     with Shell() as started:
         yield started
         os.killpg(started.pid, signal.SIGKILL)
@@ -46,7 +46,7 @@ def groups_of(pid: int) -> str:
 
 
 def test_a_child_that_is_forked_between_two_moves_gets_all_limits(
-    enclosure: ControlGroup, shell: Shell, monkeypatch: pytest.MonkeyPatch
+    process_group: ControlGroup, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     children: list[int] = []
     write = os.write
@@ -57,12 +57,12 @@ def test_a_child_that_is_forked_between_two_moves_gets_all_limits(
         return write(descriptor, data)
 
     monkeypatch.setattr(os, "write", fork_before_each_move)
-    enclosure.start(lambda: shell)
+    process_group.start(lambda: shell)
     assert {groups_of(child) for child in children} == {groups_of(shell.pid)}
 
 
 def test_a_daemon_is_moved_although_its_parent_ends_during_the_search(
-    enclosure: ControlGroup, shell: Shell, monkeypatch: pytest.MonkeyPatch
+    process_group: ControlGroup, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     daemons: list[int] = []
 
@@ -77,5 +77,5 @@ def test_a_daemon_is_moved_although_its_parent_ends_during_the_search(
         monkeypatch.setattr(control_groups, "read_pids", fork_after_the_first_list)
         return shell
 
-    enclosure.start(spawn)
+    process_group.start(spawn)
     assert [groups_of(daemon) for daemon in daemons] == [groups_of(shell.pid)]

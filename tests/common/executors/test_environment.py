@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from common.domain.status import Status
-from tests.common.executors.conftest import Start, in_each_enclosure
+from tests.common.executors.conftest import Start, with_each_group_kind
 
-pytestmark = in_each_enclosure
+pytestmark = with_each_group_kind
 
 SHOW = "import json, os; print(json.dumps(dict(os.environ)))"
 

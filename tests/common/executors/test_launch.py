@@ -18,7 +18,7 @@ from common.executors.shell import ShellExecutor
 from common.executors.spawn import Command
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.common.executors.conftest import Attempt, Start, in_each_enclosure, task_of
+from tests.common.executors.conftest import Attempt, Start, task_of, with_each_group_kind
 
 EVERYTHING = """
 pwd; umask; ulimit -a; env | sort; wc -c; cat /proc/self/cgroup
@@ -53,23 +53,23 @@ def test_one_call_runs_a_short_program_to_its_proved_end(tmp_path: Path, groups:
     command = Command(["/bin/sh", "-c", f"exit {code}"], str(tmp_path), {"A": "b"}, {}, timeout=60, grace=1, linger=1)
 
     def ended_in_one_call() -> tuple[int | None, int, bool] | None:
-        enclosure = groups.enclose({})
-        launched = enclosure.launch(command, token.fileno())
+        process_group = groups.create_group({})
+        launched = process_group.launch(command, token.fileno())
         assert launched
         if launched.ended:
-            return launched.code, launched.output, enclosure.release(code)
+            return launched.code, launched.output, process_group.release(code)
         # If the group or the pipe is still in use at the moment of the exit, the proof is left to the caller.
         os.waitpid(launched.pid, 0)
         os.close(launched.output)
         os.close(launched.exit_fd)
-        enclosure.release(code)
+        process_group.release(code)
         return None
 
     assert until(ended_in_one_call) == (code, -1, True)
     token.close()
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_after_a_kill_programs_start_again(start: Start) -> None:
     stubborn = start("trap '' TERM; echo ready; sleep 60")
     stubborn.printed("ready")

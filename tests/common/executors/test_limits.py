@@ -15,7 +15,7 @@ ATTEMPT = """
 import subprocess, sys
 import psutil
 from common.executors.containment.control_groups import ControlGroups
-from common.executors.containment.enclosure import TaskLimits
+from common.executors.containment.process_group import TaskLimits
 from dts_tools.lab.until import until
 
 groups = ControlGroups("test-limits-" + sys.argv[1], None, TaskLimits(processes=5))
@@ -38,7 +38,7 @@ groups.close()
 OWN = """
 import subprocess, sys
 from common.executors.containment.control_groups import ControlGroups
-from common.executors.containment.enclosure import TaskLimits
+from common.executors.containment.process_group import TaskLimits
 from dts_tools.lab.until import until
 
 groups = ControlGroups("test-limits-" + sys.argv[1], None, TaskLimits(processes=5))

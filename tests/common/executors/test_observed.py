@@ -9,7 +9,7 @@ from common.domain.status import Status
 from common.domain.task import TaskSpec
 from common.executors.containment.background import parse_process, unfinished_programs
 from common.executors.shell_errors import ShellErrorWatch
-from tests.common.executors.conftest import Attempt, Content, Start, in_each_enclosure
+from tests.common.executors.conftest import Attempt, Content, Start, with_each_group_kind
 
 SCRIPTS = {
     "slow": "#!/bin/sh\nmkfifo never; echo > started; read line < never",
@@ -36,7 +36,7 @@ def warnings_of(attempt: Attempt) -> dict[str, str]:
     return {warning.kind: warning.message for warning in result.warnings}
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.parametrize(
     "content",
     [
@@ -58,7 +58,7 @@ def test_a_python_script_gets_the_warning_too(start: Start, folder: str) -> None
     assert "were killed: slow. " in warnings_of(attempt)["background-killed"]
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.parametrize(
     "content",
     [

@@ -22,13 +22,13 @@ from tests.common.executors.conftest import (
     Start,
     alive,
     directories_in,
-    in_each_enclosure,
     open_descriptors,
     pid_in,
     task_of,
+    with_each_group_kind,
 )
 
-pytestmark = in_each_enclosure
+pytestmark = with_each_group_kind
 
 
 @pytest.mark.timed

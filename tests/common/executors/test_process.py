@@ -14,9 +14,9 @@ from common.executors.process import _Run
 from common.executors.shell import ShellExecutor
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.common.executors.conftest import Start, alive, in_each_enclosure, pid_in, task_of
+from tests.common.executors.conftest import Start, alive, pid_in, task_of, with_each_group_kind
 
-pytestmark = in_each_enclosure
+pytestmark = with_each_group_kind
 
 IGNORES_TERM = "trap '' TERM; echo ready; sleep 60; echo woke"
 

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.result import Reason
 from common.domain.status import Status
-from tests.common.executors.conftest import Start, in_each_enclosure
+from tests.common.executors.conftest import Start, with_each_group_kind
 
 TEST = '#!/bin/bash\n[[ "$1" == keep ]] && echo keeps || echo deletes\n'
 
@@ -58,7 +58,7 @@ def test_a_script_in_another_encoding_is_run_unchanged(start: Start) -> None:
     assert attempt.log.split() == ["e9"]
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.parametrize("python", [False, True])
 def test_a_missing_interpreter_is_named(start: Start, python: bool) -> None:
     result = start("#!/opt/none/bin/python\nprint(1)", python=python).result()

@@ -2,9 +2,9 @@ import pytest
 
 from common.domain.result import Reason
 from common.domain.status import Status
-from tests.common.executors.conftest import Start, in_each_enclosure
+from tests.common.executors.conftest import Start, with_each_group_kind
 
-pytestmark = in_each_enclosure
+pytestmark = with_each_group_kind
 
 
 def test_text_is_run_by_the_shell(start: Start) -> None:

@@ -13,9 +13,9 @@ from common.domain.status import Status
 from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.common.executors.conftest import Start, in_each_enclosure, task_of
+from tests.common.executors.conftest import Start, task_of, with_each_group_kind
 
-pytestmark = in_each_enclosure
+pytestmark = with_each_group_kind
 
 
 def test_a_missing_command_is_a_spawn_error(start: Start) -> None:

@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.executors.context import ExecutorContext
 from common.executors.python_script import PythonScriptExecutor
 from dts_tools.lab.until import until
-from tests.common.executors.conftest import Attempt, alive, in_each_enclosure, pid_in, task_of
+from tests.common.executors.conftest import Attempt, alive, pid_in, task_of, with_each_group_kind
 
 PARENT = "import os; print(os.getppid())"
 
@@ -88,7 +88,7 @@ SCRIPTS: list[tuple[str, dict[str, Any]]] = [
 
 
 @pytest.mark.long
-@in_each_enclosure
+@with_each_group_kind
 def test_a_script_behaves_as_with_a_new_python(context: ExecutorContext, warm: PythonScriptExecutor) -> None:
     def seen(executor: PythonScriptExecutor, script: str, spec: dict[str, Any]) -> tuple[object, ...]:
         attempt = Attempt(executor, task_of(script, **spec))
@@ -121,7 +121,7 @@ def test_scripts_share_nothing(warm: PythonScriptExecutor) -> None:
     assert attempt.log == "False\n"
 
 
-@in_each_enclosure
+@with_each_group_kind
 def test_a_stopped_script_leaves_no_process(warm: PythonScriptExecutor, tmp_path: Path) -> None:
     sleeps = (
         f"import subprocess\nsubprocess.run('echo $$ > {tmp_path}/pid; sleep 60', shell=True, start_new_session=True)"

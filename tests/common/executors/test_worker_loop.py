@@ -4,9 +4,9 @@ import socket
 
 import pytest
 
-from tests.common.executors.test_workers import Workers, enclosures, workers
+from tests.common.executors.test_workers import Workers, process_groups, workers
 
-__all__ = ["enclosures", "workers"]
+__all__ = ["process_groups", "workers"]
 
 SHOP = """
 import asyncio, os

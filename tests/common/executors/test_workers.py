@@ -15,7 +15,7 @@ from common.domain.result import Reason
 from common.domain.status import Status
 from common.executors.call import CallExecutor
 from common.executors.containment.control_groups import ControlGroups
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext, ReuseLimits
 from common.executors.reuse.worker import Worker
@@ -63,9 +63,9 @@ class Workers:
 
 
 @pytest.fixture
-def enclosures(request: pytest.FixtureRequest) -> Enclosures:
+def process_groups(request: pytest.FixtureRequest) -> ProcessGroups:
     """The best that this machine has."""
-    best: Enclosures = request.getfixturevalue("groups") if _can_make_groups() else ProcessTrees()
+    best: ProcessGroups = request.getfixturevalue("groups") if _can_make_groups() else ProcessTrees()
     return best
 
 
@@ -219,8 +219,8 @@ def test_an_idle_worker_ends_and_leaves_nothing(workers: Workers) -> None:
 def test_an_idle_worker_does_not_count_as_a_running_task(workers: Workers) -> None:
     # Processes of an unknown task are only killed when no task runs.
     workers.pid()
-    enclosures: Any = workers.context.enclosures
-    assert not (enclosures._at_work if isinstance(enclosures, ControlGroups) else enclosures.at_work)
+    process_groups: Any = workers.context.enclosures
+    assert not (process_groups._at_work if isinstance(process_groups, ControlGroups) else process_groups.at_work)
 
 
 def test_the_path_of_a_secret_file_stays_valid_and_another_value_gets_another_worker(

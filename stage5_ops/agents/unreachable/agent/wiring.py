@@ -82,7 +82,7 @@ class _Recorder(Service):
     def step(self) -> float:
         if not self._opened:
             self._opened = True
-            self._records.open(self._process.enclosures.bases)
+            self._records.open(self._process.process_groups.bases)
         return 3600.0
 
     def note_end(self) -> None:

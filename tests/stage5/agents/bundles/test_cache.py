@@ -12,7 +12,7 @@ from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
 from dts_tools.lab.until import until
 from stage5_ops.agents.bundles.cache import BundleCache
-from tests.common.executors.conftest import context, enclosures  # noqa: F401
+from tests.common.executors.conftest import context, process_groups  # noqa: F401
 from tests.stage5.agents.bundles.agents import FilesAgent, bundle
 from tests.support.small_disk import PAGE, small_disk
 

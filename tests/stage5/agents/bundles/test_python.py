@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.context import ReuseLimits
 from dts_tools.lab.until import until
-from tests.common.executors.conftest import alive, enclosures, groups, in_each_enclosure  # noqa: F401
+from tests.common.executors.conftest import alive, groups, process_groups, with_each_group_kind  # noqa: F401
 from tests.stage5.agents.bundles.agents import FilesAgent
 from tests.stage5.agents.sandbox.conftest import SandboxAgent
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent
@@ -86,18 +86,18 @@ def test_workers_are_kept_for_each_bundle_up_to_their_limit(agent: FilesAgent) -
     assert (len(set(pids)), sum(map(alive, set(pids)))) == (most + 1, most)
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.exhaustive
 def test_a_function_runs_in_its_environment_and_keeps_its_files_if_a_worker_is_outdated(
     tmp_path: Path,
     public: Path,  # noqa: F811
-    enclosures: Enclosures,  # noqa: F811
+    process_groups: ProcessGroups,  # noqa: F811
 ) -> None:
     files = {"src/shop.py": "import library\ndef main(): print(library.NAME)"}
     (public / "library.py").write_text("NAME = 'of the agent'")
     # The task's user can't start the agent's Python.
     python = str(tmp_path / "python")
-    with Agent(tmp_path, enclosures, own_python=python, environ={"PYTHONPATH": str(public)}) as started:
+    with Agent(tmp_path, process_groups, own_python=python, environ={"PYTHONPATH": str(public)}) as started:
         agent = FilesAgent(started.executors, started.directory, tmp_path / "cache")
         for venv, name in ((public / "a", "a"), (public / "b", "b"), (public / "a", "rebuilt")):
             subprocess.run([SYSTEM_PYTHON, "-m", "venv", "--clear", "--without-pip", venv], check=True)

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.directory import remove_directory
 from common.process.settings import Settings
 from stage5_ops.agents.dependencies.executor import DependenciesExecutor
 from stage5_ops.agents.dependencies.wiring import FOLDER, find_uv
-from tests.common.executors.conftest import Attempt, Content, enclosures, groups, task_of  # noqa: F401
+from tests.common.executors.conftest import Attempt, Content, groups, process_groups, task_of  # noqa: F401
 from tests.stage5.agents.dependencies.wheels import add_wheel, settings_for
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent, open_folder
 
@@ -21,7 +21,7 @@ class UvAgent(Agent):
     """Its tasks run as nobody, unless they name daemon."""
 
     def __init__(
-        self, home: Path, packages: Path, within: Enclosures | None = None, uv: str = "", **given: Any
+        self, home: Path, packages: Path, within: ProcessGroups | None = None, uv: str = "", **given: Any
     ) -> None:
         environ = {**settings_for(packages), **given.pop("environ", {})}
         super().__init__(home, within, environ=environ, **{"python": SYSTEM_PYTHON, "python_start": "new", **given})

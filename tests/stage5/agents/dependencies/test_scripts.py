@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from common.domain.result import Reason
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from dts_tools.lab.until import until
 from stage5_ops.agents.dependencies.cleanup import sweep
-from tests.common.executors.conftest import Attempt, alive, in_each_enclosure, task_of
+from tests.common.executors.conftest import Attempt, alive, task_of, with_each_group_kind
 from tests.stage5.agents.dependencies.conftest import UvAgent
 from tests.stage5.agents.dependencies.wheels import SourcePackage, script
 from tests.stage5.agents.users.agents import Agent
@@ -123,15 +123,15 @@ def test_many_tasks_at_once_build_once(agent: UvAgent, packages: Path) -> None:
     assert len(agent.environments()) == 1
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.long
 @pytest.mark.parametrize("reason", [Reason.CANCELLED, Reason.FENCED])
 @pytest.mark.exhaustive
 def test_a_stopped_build_leaves_nothing_and_a_waiting_task_takes_over(
-    tmp_path: Path, packages: Path, enclosures: Enclosures, reason: Reason
+    tmp_path: Path, packages: Path, process_groups: ProcessGroups, reason: Reason
 ) -> None:
     package, content = SourcePackage(packages, "native"), script("native", code="import native")
-    with UvAgent(tmp_path, packages, enclosures) as agent:
+    with UvAgent(tmp_path, packages, process_groups) as agent:
         first = agent.start(content)
         build, (unfinished,) = package.started(), agent.environments()
         (second := agent.start(content)).printed("waiting for another task")

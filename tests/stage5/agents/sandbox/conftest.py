@@ -7,7 +7,7 @@ from typing import Any, Self
 
 import pytest
 
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.directory import remove_directory
 from common.features.stage5.trust import SANDBOX, Trust
 from common.process.settings import Settings
@@ -15,7 +15,7 @@ from stage5_ops.agents.dependencies.executor import DependenciesExecutor
 from stage5_ops.agents.dependencies.wiring import FOLDER, find_uv
 from stage5_ops.agents.sandbox.executors import SandboxExecutors
 from stage5_ops.agents.sandbox.wiring import TrustCheck
-from tests.common.executors.conftest import Attempt, Content, enclosures, groups, task_of  # noqa: F401
+from tests.common.executors.conftest import Attempt, Content, groups, process_groups, task_of  # noqa: F401
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent
 from tests.stage5.agents.users.conftest import public  # noqa: F401
 
@@ -23,7 +23,7 @@ from tests.stage5.agents.users.conftest import public  # noqa: F401
 class SandboxAgent(Agent):
     """Its tasks are untrusted and run as nobody, unless they say otherwise."""
 
-    def __init__(self, home: Path, within: Enclosures | None = None, **given: Any) -> None:
+    def __init__(self, home: Path, within: ProcessGroups | None = None, **given: Any) -> None:
         super().__init__(home, within, **{"python": SYSTEM_PYTHON, **given})
         settings = Settings(home=home, **{name: value for name, value in given.items() if name != "environ"})
         self.users.sandboxed = SandboxExecutors(self.users, settings)
@@ -45,6 +45,6 @@ class SandboxAgent(Agent):
 
 
 @pytest.fixture
-def agent(tmp_path: Path, enclosures: Enclosures) -> Iterator[SandboxAgent]:  # noqa: F811
-    with SandboxAgent(tmp_path, enclosures, grace=60) as started:
+def agent(tmp_path: Path, process_groups: ProcessGroups) -> Iterator[SandboxAgent]:  # noqa: F811
+    with SandboxAgent(tmp_path, process_groups, grace=60) as started:
         yield started

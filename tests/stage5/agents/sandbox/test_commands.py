@@ -16,7 +16,7 @@ from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
 from common.features.stage5.trust import REFUSE
 from common.process.settings import Settings
-from tests.common.executors.conftest import Attempt, alive, in_each_enclosure, task_of
+from tests.common.executors.conftest import Attempt, alive, task_of, with_each_group_kind
 from tests.stage5.agents.sandbox.conftest import SandboxAgent
 
 pytestmark = pytest.mark.needs("root", "bwrap")
@@ -117,7 +117,7 @@ def test_a_sandbox_that_cant_start_is_no_exit_code_of_the_task(agent: SandboxAge
     assert (result.reason, output[:6]) == (Reason.SPAWN_ERROR, "bwrap:")
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.long
 def test_a_cancelled_task_has_its_grace(agent: SandboxAgent) -> None:
     attempt = agent.start("trap 'sleep 0.3; echo cleaned; exit 7' TERM; echo ready; while :; do sleep 0.1; done")
@@ -127,7 +127,7 @@ def test_a_cancelled_task_has_its_grace(agent: SandboxAgent) -> None:
     assert attempt.log.endswith("cleaned\n")
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.long
 def test_a_fenced_task_leaves_no_process(agent: SandboxAgent) -> None:
     attempt = agent.start("trap '' TERM; env -i setsid sh -c 'echo ready; exec sleep 600' & wait")
@@ -138,7 +138,7 @@ def test_a_fenced_task_leaves_no_process(agent: SandboxAgent) -> None:
     assert [alive(process.pid) for process in processes] == [False] * 4
 
 
-@in_each_enclosure
+@with_each_group_kind
 @pytest.mark.long
 def test_a_daemon_ends_with_its_task(agent: SandboxAgent) -> None:
     attempt = agent.start("setsid sleep 600 &")

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from common.domain.result import Result
-from common.executors.containment.enclosure import Enclosures
+from common.executors.containment.process_group import ProcessGroups
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
 from common.executors.directory import ShortPathLink, remove_directory
@@ -36,12 +36,12 @@ def open_folder() -> Iterator[Path]:
 class Agent:
     """Runs tasks as an agent with these settings does. `home` is private."""
 
-    def __init__(self, home: Path, enclosures: Enclosures | None = None, **given: Any) -> None:
+    def __init__(self, home: Path, process_groups: ProcessGroups | None = None, **given: Any) -> None:
         environ = {"PATH": f"{home}:/usr/bin:/bin", "HOME": str(home), "SECRET": "s3cret", **given.pop("environ", {})}
         python = given.pop("own_python", sys.executable)
         users = {"users": ("daemon", "www-data"), "task_user": "nobody"} if os.geteuid() == 0 else {}
         settings = Settings(home=home, **users | given)
-        self.enclosures = enclosures or ProcessTrees()
+        self.process_groups = process_groups or ProcessTrees()
         self.users = task_users(settings, always=True)
         self.directory = (self.users.work_dir or home / "work") / "agent-1" / "boot-1"
         context = ExecutorContext(
@@ -50,7 +50,7 @@ class Agent:
             grace=given.get("grace", 0.3),
             passthrough=settings.env_passthrough,
             linger=0.2,
-            enclosures=self.enclosures,
+            enclosures=self.process_groups,
             python=settings.python or python,
             preload=settings.preload,
         )

@@ -39,7 +39,7 @@ def test_a_task_has_the_ids_and_variables_of_its_user_and_no_rights(agent: Agent
 def test_a_task_has_all_groups_of_its_user(agent: Agent, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     # No account of a bare Debian is in a second group.
     monkeypatch.setattr(os, "getgrouplist", lambda _, own: [own, grp.getgrnam("mail").gr_gid])
-    with Agent(tmp_path / "other", agent.enclosures) as other:
+    with Agent(tmp_path / "other", agent.process_groups) as other:
         assert other.output("id -Gn", user="daemon") == "daemon mail"
 
 

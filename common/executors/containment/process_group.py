@@ -52,7 +52,7 @@ class LimitNotEnforceable(Exception):
     """A limit of the attempt can't be enforced on the machine. The message says which one, and why."""
 
 
-class Enclosure(Protocol):
+class ProcessGroup(Protocol):
     """The processes of one attempt. Used by its thread only. The main process is not reaped until `left` is 0."""
 
     @property
@@ -129,14 +129,14 @@ class Enclosure(Protocol):
         ...
 
 
-class Enclosures(Protocol):
+class ProcessGroups(Protocol):
     """Creates the enclosures of one boot. Thread-safe."""
 
     def open(self) -> None:
-        """Prepare the machine. Called once, before the first `enclose`."""
+        """Prepare the machine. Called once, before the first `create_group`."""
         ...
 
-    def enclose(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> Enclosure:
+    def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> ProcessGroup:
         """Create the enclosure for a new attempt. `mark` is in the environment of its processes.
 
         `limits` are its own, in addition to those of all attempts; the lower one applies.
