@@ -116,7 +116,7 @@ class ConnectionPool:
         self._dial, self._within, self._clock = dial, within, clock
         self._lock = threading.Lock()
         self._known: defaultdict[str, _Provider] = defaultdict(_Provider)
-        self._turn = 0
+        self._rotation = 0
         self._closed = False
 
     def connect(self, address: str) -> None:
@@ -132,8 +132,8 @@ class ConnectionPool:
         """Sort providers by their running calls. Equal ones take turns, and those that failed recently come last."""
         now = self._clock.monotonic()
         with self._lock:
-            self._turn += 1
-            first = self._turn % max(1, len(addresses))
+            self._rotation += 1
+            first = self._rotation % max(1, len(addresses))
             known = {address: self._known[address] for address in [*addresses[first:], *addresses[:first]]}
             # Forget providers that left the registry and have no running calls.
             for address in [

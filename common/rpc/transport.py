@@ -146,7 +146,7 @@ class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
     def read(self, count: int) -> bytes:
         until, parts, got = time.monotonic() + self._timeout, [self._ahead], len(self._ahead)
         while got < count:
-            more = self._turn(lambda: self.sock.recv(self.MAX_IO_CHUNK), select.POLLIN, until)
+            more = self._call_when_ready(lambda: self.sock.recv(self.MAX_IO_CHUNK), select.POLLIN, until)
             if not more:
                 self.close()
                 raise EOFError("the other side closed the connection")
@@ -160,9 +160,9 @@ class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
         rest = memoryview(data)
         while rest:
             piece, until = rest[: self.MAX_IO_CHUNK], time.monotonic() + self._timeout
-            rest = rest[self._turn(lambda piece=piece: self.sock.send(piece), select.POLLOUT, until) :]  # type: ignore[misc]
+            rest = rest[self._call_when_ready(lambda piece=piece: self.sock.send(piece), select.POLLOUT, until) :]  # type: ignore[misc]
 
-    def _turn(self, act: Callable[[], T], ready: int, until: float) -> T:
+    def _call_when_ready(self, act: Callable[[], T], ready: int, until: float) -> T:
         """Call `act` as soon as the socket is `ready`. Raises EOFError if that takes too long."""
         while True:
             try:

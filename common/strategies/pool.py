@@ -86,7 +86,7 @@ class AgentPool:
         self._members: dict[str, Candidate] = {}
         self._views: dict[Requirements, CandidateView] = {}
         self._by_label: dict[tuple[str, str], dict[str, Candidate]] = {}
-        self._turn = 0
+        self._choice_count = 0
         self.version = 0
         """Internal. It rises when agents join or leave, change labels or owners, or stop or resume getting tasks."""
 
@@ -160,8 +160,8 @@ class AgentPool:
 
     def chose(self, candidate: Candidate) -> None:
         """Count a new task for this candidate."""
-        self._turn += 1
-        candidate.turn = self._turn
+        self._choice_count += 1
+        candidate.turn = self._choice_count
         candidate.held += 1
         if candidate.room <= 0 or candidate.ownership.guests:
             self._changed(candidate)

@@ -76,10 +76,10 @@ class Reporter(Service):
         self._tails = LiveTails(clock)
         self._clock = clock
         self._hurry = hurry
-        self._turn = threading.Lock()
+        self._report_lock = threading.Lock()
         self.wakeup = threading.Event()
-        self._turn_since = 0.0
-        self._own_turn = False
+        self._report_started_at = 0.0
+        self._service_wants_lock = False
         """Whether the service's thread has the turn or waits for it. Other threads then leave their results to it."""
         self.claim_follows = False
         """While this is True, results wait for `deliver_by`. Each step resets it, so results never wait for long."""
@@ -97,9 +97,9 @@ class Reporter(Service):
         busy agent reports many results at once.
         """
         while self._has_results():
-            if self.claim_follows or not self._try_to_take_turn():
+            if self.claim_follows or not self._try_acquire_report_lock():
                 # The results are left to another thread. If the store is slow, at least save them to disk now.
-                last_report_is_slow = self._clock.monotonic() > self._turn_since + SLOW
+                last_report_is_slow = self._clock.monotonic() > self._report_started_at + SLOW
                 if last_report_is_slow:
                     self._spooler.offer()
                 return
@@ -112,7 +112,7 @@ class Reporter(Service):
             except Exception:  # noqa: BLE001  # the next step gets the same error, and logs it
                 return
             finally:
-                self._turn.release()
+                self._report_lock.release()
 
     def deliver_by(self, send: Callable[[Sequence[FinishedAttempt]], T]) -> T | None:
         """Write the results of ended attempts to disk, let `send` report them in one command, and return its answer.
@@ -120,7 +120,7 @@ class Reporter(Service):
         Returns None without calling `send` if there are no results, if they are too many or too large for one command,
         or if another thread has the turn.
         """
-        if not self._try_to_take_turn():
+        if not self._try_acquire_report_lock():
             return None
         try:
             self._spooler.write()
@@ -132,7 +132,7 @@ class Reporter(Service):
             self._delivered = True
             return answer
         finally:
-            self._turn.release()
+            self._report_lock.release()
 
     def hold_results(self, *, hold: bool) -> None:
         """Internal. With `hold`, let results wait for `deliver_by`. Without it, wake the service to report the waiting
@@ -151,17 +151,17 @@ class Reporter(Service):
             # Taking the turn would split the next batch into several requests. If none follows, the next step reports.
             self._spooler.offer()
             return LIVE_EVERY / 2
-        self._own_turn = True
+        self._service_wants_lock = True
         try:
-            with self._turn:
-                self._turn_since = self._clock.monotonic()
+            with self._report_lock:
+                self._report_started_at = self._clock.monotonic()
                 # Skip tasks that have just started. Most of them end before the next step, and their result then
                 # includes their start and their output.
                 running = [attempt for attempt in self._running_attempts.running() if attempt.seconds >= LIVE_EVERY]
                 self._report_started([attempt for attempt in running if not attempt.start_reported])
                 self._sender.send_all()
         finally:
-            self._own_turn = False
+            self._service_wants_lock = False
             self.claim_follows = False
         # Report the results that other threads have left to this one while it had the turn.
         self.deliver()
@@ -194,13 +194,13 @@ class Reporter(Service):
     def _all_just_started(self) -> bool:
         return all(attempt.seconds < LIVE_EVERY for attempt in self._running_attempts.running())
 
-    def _try_to_take_turn(self) -> bool:
-        """Take the turn if no other thread has it or waits for it. After True, the caller must release `_turn`."""
-        if self._own_turn:
+    def _try_acquire_report_lock(self) -> bool:
+        """Take the turn if no other thread has it or waits for it. After True, the caller must release `_report_lock`."""
+        if self._service_wants_lock:
             return False
-        acquired = self._turn.acquire(blocking=False)
+        acquired = self._report_lock.acquire(blocking=False)
         if acquired:
-            self._turn_since = self._clock.monotonic()
+            self._report_started_at = self._clock.monotonic()
         return acquired
 
     def _give_up(self, error: Unavailable) -> None:

@@ -32,8 +32,8 @@ class SlotWatch:
         """The keys that have not changed since Redis was asked for their hints."""
         self._counted: dict[str, Candidate] = {}
         """The agents whose counts are up to date, by the keys of their lists of tasks."""
-        self._first_in_turn = 0
-        self._turn_at = 0.0
+        self._round_start = 0
+        self._next_round_at = 0.0
 
     def to_count(self, agents: Sequence[Candidate]) -> Sequence[Candidate]:
         """Return those of these agents whose tasks the caller must count now."""
@@ -43,7 +43,7 @@ class SlotWatch:
         changed = self._take_changed_agents(self._hints) if self._hints else []
         # An agent's window, the number of tasks that it may get in advance, shrinks even if none of its tasks ends.
         prefetching = [agent for agent in agents if agent.window]
-        return list(dict.fromkeys([*changed, *prefetching, *self._next_turn()]))
+        return list(dict.fromkeys([*changed, *prefetching, *self._next_round()]))
 
     def count_again(self, agent: Candidate) -> None:
         """Note that the agent was chosen for a task. If the store refuses the assignment, no hint follows."""
@@ -84,12 +84,12 @@ class SlotWatch:
             self._watched.clear()
             self._counted.clear()
 
-    def _next_turn(self) -> list[Candidate]:
+    def _next_round(self) -> list[Candidate]:
         """Return the next TURN agents to count without a hint, if a turn is due."""
         now = self._clock.monotonic()
-        if self._watched and now < self._turn_at:
+        if self._watched and now < self._next_round_at:
             return []
-        self._turn_at = now + TURN_EVERY
-        self._first_in_turn = (self._first_in_turn + TURN) % len(self._agents)
-        rotated = chain(self._agents[self._first_in_turn :], self._agents)
+        self._next_round_at = now + TURN_EVERY
+        self._round_start = (self._round_start + TURN) % len(self._agents)
+        rotated = chain(self._agents[self._round_start :], self._agents)
         return list(islice(rotated, TURN))

@@ -69,7 +69,7 @@ end
 -- Takes the task out of the queue. Returns why it can't run now after all, or nil.
 local function take(task)
   local is_paced = task[PACED]
-  local its_turn = (task.limits or is_paced) and redis.call('ZSCORE', pending, task.id)
+  local score = (task.limits or is_paced) and redis.call('ZSCORE', pending, task.id)
   if redis.call('ZREM', pending, task.id) == 0 then
     return 'STALE_STATE'
   elseif task.parkedIn then
@@ -80,9 +80,9 @@ local function take(task)
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)
     return 'TERMINAL'
-  elseif is_paced and not Hooks.pass_or_hold.paced_task(task, its_turn) then
+  elseif is_paced and not Hooks.pass_or_hold.paced_task(task, score) then
     return 'STALE_STATE'
-  elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, its_turn) then
+  elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, score) then
     return 'STALE_STATE'
   elseif is_paced then
     Hooks.moved.paced_task(task)

@@ -46,7 +46,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
   local wanted = limit + 1 - #granted
   local popped = redis.call('ZPOPMIN', pending, string.format('%d', wanted))
   for at = 1, #popped, 2 do
-    local id, its_turn = popped[at], popped[at + 1]
+    local id, score = popped[at], popped[at + 1]
     local key = task_prefix .. id
     local task = Status.read(id, key, key .. ':history', FIELDS)
     local attempt = Attempts.last_attempt(id, task.taskId, task.attempt)
@@ -59,7 +59,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
       elseif not Hooks.pass_or_hold.claim(task) then
         redis.call('ZADD', space .. 'queue:delayed', Time.now + Queue.LOOK_AGAIN, id)
         parked = parked + 1
-      elseif task.limits and not Limits.take_places(key, id, task.limits, its_turn) then
+      elseif task.limits and not Limits.take_places(key, id, task.limits, score) then
         parked = parked + 1
       else
         granted[#granted + 1] = start(task, attempt)

@@ -15,7 +15,7 @@ for _, id in ipairs(ids) do
   local task = task_prefix .. id
   if not (redis.call('ZSCORE', pending, id) or redis.call('ZSCORE', delayed, id) or Parking.place_of(task, id)) then
     Parking.leave(task, id)
-    Queue.wait_in_turn(delayed, pending, wakeup, id, Queue.turn(task))
+    Queue.enqueue(delayed, pending, wakeup, id, Queue.due_and_priority(task))
     back = back + 1
   end
 end

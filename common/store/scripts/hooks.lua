@@ -196,7 +196,7 @@ function Hooks.reserve.archived_needs(task, needs)
 end
 
 -- Returns the score in the queue of a task whose turn is `at`. The first task of a project reserves a range of scores.
-function Hooks.reserve.turn(id, at)
+function Hooks.reserve.score(id, at)
   local may_have_lane = Used.has_project_indexes() or string.find(id, '.', 1, true) or Used.family_paths[id]
   return may_have_lane and Lanes.in_lane(id, at) or at
 end

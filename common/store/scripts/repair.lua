@@ -40,7 +40,7 @@ end
 local function stands_in_one_queue(task, id)
   if not (redis.call('ZSCORE', pending, id) or redis.call('ZSCORE', delayed, id) or Parking.place_of(task, id)) then
     Parking.leave(task, id)
-    Queue.wait_in_turn(delayed, pending, wakeup, id, Queue.turn(task))
+    Queue.enqueue(delayed, pending, wakeup, id, Queue.due_and_priority(task))
     done[#done + 1] = 'put into ' .. (redis.call('ZSCORE', pending, id) and pending or delayed)
   elseif redis.call('ZSCORE', pending, id) then
     leaves(delayed, id)

@@ -165,7 +165,7 @@ local function reopen(id, follows)
     Needs.wait_for_needs(task.key, id, task.needs, task.workflow)
   elseif Hooks.pass_or_hold.retried_task(task) then
     -- A task that was cancelled before its due time still waits for that time.
-    Queue.wait_in_turn(delayed, pending, wakeup, id, Queue.turn(task.key))
+    Queue.enqueue(delayed, pending, wakeup, id, Queue.due_and_priority(task.key))
   end
 end
 

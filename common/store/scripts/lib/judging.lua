@@ -197,7 +197,7 @@ local function judge(id, hint)
   redis.call('RPUSH', task.history, History.entry('judge', 'PENDING', 'PENDING', task.attempt, ''))
   if Hooks.pass_or_hold.after_judging(task) then
     Deadlines.restart_deadline(space .. 'tasks:expiring', task.key, id)
-    Queue.wait_in_turn(delayed, space .. 'queue:pending', space .. 'bell:pending', id, Queue.turn(task.key))
+    Queue.enqueue(delayed, space .. 'queue:pending', space .. 'bell:pending', id, Queue.due_and_priority(task.key))
   end
 end
 

@@ -14,10 +14,10 @@ end
 
 -- Parks a task. Tasks may give one key different numbers of slots, and each number has a line of its own.
 -- limit:<key>:waiting has the order of them all.
-local function wait_for_place(task, id, key, most, its_turn)
+local function wait_for_place(task, id, key, most, score)
   redis.call('HSET', task, 'limitedBy', key)
-  redis.call('ZADD', space .. 'limit:' .. key .. ':waiting', its_turn, id)
-  Parking.park(task, id, 'limits:' .. most .. ':' .. key, its_turn, next_tick())
+  redis.call('ZADD', space .. 'limit:' .. key .. ':waiting', score, id)
+  Parking.park(task, id, 'limits:' .. most .. ':' .. key, score, next_tick())
 end
 
 -- Parks the next ready tasks with the limit that has just refused another task. The leader offers only as many
@@ -43,13 +43,13 @@ end
 
 -- Takes a slot of each limit of a task that is about to be given to an agent. If a limit has no free slot, the
 -- task takes no slot and waits in that limit's queue, with its turn. Returns whether the task may be given out.
-local function take_places(task, id, limits, its_turn)
+local function take_places(task, id, limits, score)
   limits = decoded(limits)
   for key, most in pairs(limits) do
     local limit = space .. 'limit:' .. key
     if redis.call('SCARD', limit) >= (tonumber(most) or 1) and redis.call('SISMEMBER', limit, id) == 0 then
-      wait_for_place(task, id, key, tonumber(most) or 1, its_turn)
-      park_followers(key, tonumber(most) or 1, its_turn)
+      wait_for_place(task, id, key, tonumber(most) or 1, score)
+      park_followers(key, tonumber(most) or 1, score)
       return false
     end
   end
@@ -59,21 +59,21 @@ local function take_places(task, id, limits, its_turn)
   return true
 end
 
-local function stop_waiting(task, id, its_turn)
+local function stop_waiting(task, id, score)
   redis.call('HDEL', task, 'limitedBy')
   Parking.leave(task, id)
   redis.call('ZREM', space .. 'queue:delayed', id)
-  Queue.ready_at(space .. 'queue:pending', space .. 'bell:pending', id, its_turn)
+  Queue.ready_at(space .. 'queue:pending', space .. 'bell:pending', id, score)
 end
 
 -- Takes a task out of a limit's queue, and makes it ready. Returns false if the entry was out of date.
-local function wake(limit, id, its_turn)
+local function wake(limit, id, score)
   redis.call('ZREM', limit .. ':waiting', id)
   local task = space .. 'task:' .. id
   local status, key = hmget(task, 'status', 'limitedBy')
   local is_waiting = status == 'PENDING' and key and limit == space .. 'limit:' .. key
   if is_waiting then
-    stop_waiting(task, id, its_turn)
+    stop_waiting(task, id, score)
   end
   return is_waiting
 end
@@ -81,8 +81,8 @@ end
 -- Makes the task ready that has waited longest for a slot of this limit.
 local function next_in_limit(limit)
   repeat
-    local id, its_turn = unpack(redis.call('ZRANGE', limit .. ':waiting', 0, 0, 'WITHSCORES'))
-  until not id or wake(limit, id, its_turn)
+    local id, score = unpack(redis.call('ZRANGE', limit .. ':waiting', 0, 0, 'WITHSCORES'))
+  until not id or wake(limit, id, score)
 end
 
 -- Checks up to `count` lines that are due. Normally a task that frees a slot wakes the next one. But that one may be
@@ -113,13 +113,13 @@ end
 -- Parks a task that waits among the delayed tasks for a slot, or makes it ready. Older releases and repairs put it there.
 local function park_or_wake(task, id, key)
   local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
-  local its_turn = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.reserve.turn(id, Time.now)
+  local score = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.reserve.score(id, Time.now)
   if redis.call('SCARD', limit) >= most then
     redis.call('ZREM', space .. 'queue:delayed', id)
-    return wait_for_place(task, id, key, most, its_turn)
+    return wait_for_place(task, id, key, most, score)
   end
   redis.call('ZREM', limit .. ':waiting', id)
-  stop_waiting(task, id, its_turn)
+  stop_waiting(task, id, score)
 end
 
 return {

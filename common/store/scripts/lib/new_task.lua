@@ -52,7 +52,7 @@ local function create(task)
   if task.needs then
     Needs.wait_for_needs(task.key, task.id, task.needs, task.workflow)
   elseif Hooks.pass_or_hold.new_task(task) then
-    Queue.wait_in_turn(keys.delayed, keys.pending, keys.wakeup, task.id, due, task.priority)
+    Queue.enqueue(keys.delayed, keys.pending, keys.wakeup, task.id, due, task.priority)
   end
 end
 

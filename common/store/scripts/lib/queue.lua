@@ -34,12 +34,12 @@ end
 local function ready(pending, wakeup, id, priority, since)
   local usual = not (priority or since)
   local at = usual and Time.now_text or (since or Time.now) - ((tonumber(priority) or 4) - 4) * 60000
-  local score = Hooks.reserve.turn(id, at)
+  local score = Hooks.reserve.score(id, at)
   ready_at(pending, wakeup, id, string.find(id, '.', 1, true) and Order.by_number(id, score) or score)
 end
 
 -- Adds a PENDING task to the delayed ones if it is due later, else to the ready ones. `due` is ISO 8601 text or nil.
-local function wait_in_turn(delayed, pending, wakeup, id, due, priority)
+local function enqueue(delayed, pending, wakeup, id, due, priority)
   local at = due and Time.instant(due)
   if at and at > Time.now then
     redis.call('ZADD', delayed, at, id)
@@ -92,11 +92,11 @@ local function unless_waiting(due, priority, ...)
 end
 
 -- Returns when a task is due, and its priority, as arguments for `wait_in_turn`.
-local function turn(task)
+local function due_and_priority(task)
   return unless_waiting(hmget(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', unpack(Hooks.fields.waiting)))
 end
 
 return {
-  send_wakeup = send_wakeup, forget_id = forget_id, ready_at = ready_at, ready = ready, wait_in_turn = wait_in_turn,
-  LOOK_AGAIN = LOOK_AGAIN, check_later = check_later, check_rarely = check_rarely, check_now = check_now, turn = turn,
+  send_wakeup = send_wakeup, forget_id = forget_id, ready_at = ready_at, ready = ready, enqueue = enqueue,
+  LOOK_AGAIN = LOOK_AGAIN, check_later = check_later, check_rarely = check_rarely, check_now = check_now, due_and_priority = due_and_priority,
 }

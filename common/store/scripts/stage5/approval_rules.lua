@@ -159,7 +159,7 @@ local function take_back_for_approval(id, in_flight)
   end
   if HandBack.take_back(id, in_flight, 'UNAPPROVED') then
     follow_present_rule(id)
-    Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + 1))
+    Queue.enqueue(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + 1))
   end
   return true
 end

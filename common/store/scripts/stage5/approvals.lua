@@ -140,7 +140,7 @@ local function wait_for_approval(id, task)
   local ends = Time.instant(approval['until'] or '') or Time.now
   redis.call('ZADD', space .. 'approvals:waiting', ends, id)
   local look_again = math.max(Time.now + 1, math.min(ends, Time.now + 60000))
-  Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(look_again))
+  Queue.enqueue(space .. 'queue:delayed', nil, nil, id, Time.iso(look_again))
 end
 
 -- Like wait_for_approval, for a task whose request may have been closed, or may have expired by now.

@@ -137,7 +137,7 @@ end
 
 local function make_ready(task, turn)
   Used.family_paths[task.id] = hmget(task.key, 'ancestry')
-  local score = Hooks.reserve.turn(task.id, 0) + turn
+  local score = Hooks.reserve.score(task.id, 0) + turn
   Queue.ready_at(pending, space .. 'bell:pending', task.id, string.format('%.17g', score))
 end
 

@@ -62,7 +62,7 @@ end
 -- Called instead of queueing an unresolved PENDING task whose needs are met.
 local function wait_for_server(id)
   queue_step(id)
-  Queue.wait_in_turn(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN)))
+  Queue.enqueue(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN)))
 end
 
 -- Moves a PENDING task whose needs are met to what it waits for next: its values, its approval, or its start.
@@ -75,7 +75,7 @@ local function go_on(id, task)
   else
     redis.call('ZREM', space .. 'queue:delayed', id)
     Deadlines.restart_deadline(space .. 'tasks:expiring', task, id)
-    Queue.wait_in_turn(space .. 'queue:delayed', space .. 'queue:pending', space .. 'bell:pending', id, Queue.turn(task))
+    Queue.enqueue(space .. 'queue:delayed', space .. 'queue:pending', space .. 'bell:pending', id, Queue.due_and_priority(task))
   end
 end
 

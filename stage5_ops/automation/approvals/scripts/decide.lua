@@ -82,7 +82,7 @@ local function approve(member)
     Deadlines.restart_deadline(expiring, task, member.id)
     redis.call('ZREM', delayed, member.id)
     redis.call('ZREM', pending, member.id)
-    Queue.wait_in_turn(delayed, pending, wakeup, member.id, Queue.turn(task))
+    Queue.enqueue(delayed, pending, wakeup, member.id, Queue.due_and_priority(task))
     Steps.wake_step(member.id)
   end
 end
