@@ -149,7 +149,7 @@ def compose_scheduler(
     leader.batch_delay = Gathering(leader.store, resources.clock).pause_after
     leader.start_capacity = joined.start_limit.free_capacity
     leader.server_delay = joined.server_delay
-    rate_lines = resources.waker.work(resources.keys.rate_lines)
+    rate_lines = resources.waker.work(resources.keys.rate_wait_queues)
 
     def duties(term: Term) -> Sequence[Service]:
         live, pulse = joined.live(), joined.heartbeats(term)

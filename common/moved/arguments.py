@@ -27,6 +27,7 @@ RENAMED_ARGUMENTS = {
         "RunningAttempts.drop": {"runs": "attempts"},
         "RunningAttempts.ended": {"run": "attempt"},
     },
+    "stage1_mvp.agent.safety.fence_link": {"FenceLink.__init__": {"line": "fence_socket"}},
     "stage1_mvp.agent.safety.spool": {"Spool.keep": {"ends": "results"}},
     "stage1_mvp.agent.safety.work_directory": {"WorkDirectory.open": {"groups": "cgroups"}},
     "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},

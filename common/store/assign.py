@@ -16,7 +16,7 @@ from common.domain.task import Task
 from common.store import BATCH
 from common.store.base import BaseWriter, ScriptInput, decode_answers, encode_epoch
 from common.store.codec import BRIEF, decode_brief
-from common.store.reasons import encode_choice_id, encode_line_reason
+from common.store.reasons import encode_choice_id, encode_wait_reason
 from common.text.phrases import encode_phrases, values_of
 from common.transports.redis.client import redis_errors
 
@@ -53,7 +53,7 @@ class Deferral:
 class Wake(NamedTuple):
     """A request to move tasks from a line of parked tasks back to the queue. Internal."""
 
-    line: str
+    wait_queue: str
     wanted: int
     """How many tasks of the line should be in the queue afterwards."""
     why: str = ""
@@ -131,7 +131,7 @@ class AssignOperations(BaseWriter):
 
         Returns OK or FENCED, and those lines. A digest has several lines if large runs of stage 5 take turns. Internal.
         """
-        encode_reason = cache(encode_line_reason)
+        encode_reason = cache(encode_wait_reason)
 
         def encode(deferral: Deferral) -> ScriptInput:
             return [self.keys.task(deferral.task_id)], [deferral.task_id, deferral.digest, encode_reason(deferral.why)]
@@ -147,7 +147,7 @@ class AssignOperations(BaseWriter):
 
     def wake(self, wakes: Sequence[Wake], by: str, epoch: int) -> list[Woken]:
         """Put the first parked tasks of these lines into the queue, if they are not there yet. Only for the leader."""
-        items = ((list[str](), [line, wanted, encode_line_reason(why)]) for line, wanted, why in wakes)
+        items = ((list[str](), [line, wanted, encode_wait_reason(why)]) for line, wanted, why in wakes)
         answers = self._batch("wake", by, [self.keys.epoch], [encode_epoch(epoch)], items)
         return [Woken(Answer(answer), joined, behind) for answer, joined, behind in answers]
 

@@ -22,7 +22,7 @@ from common.features import store_hooks
 from common.store import BATCH
 from common.store.codec import decode_task
 from common.store.keys import Keys
-from common.store.reasons import decode_entry, decode_line_reason, within_quota
+from common.store.reasons import decode_entry, decode_wait_reason, within_quota
 from common.store.scripts import Scripts
 from common.text.phrases import decode_phrases, with_phrases
 from common.transports.redis.client import redis_errors
@@ -170,7 +170,7 @@ class BaseReader:
                 hashes.append(ResponseError("WRONGTYPE"))
             else:
                 hashes.append(dict(zip(flat[::2], flat[1::2], strict=True)))
-        self._add_line_reasons(hashes)
+        self._add_wait_reasons(hashes)
         return hashes
 
     def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
@@ -178,18 +178,18 @@ class BaseReader:
         hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes, store_hooks.FOR_READERS)
-        self._add_line_reasons(hashes)
+        self._add_wait_reasons(hashes)
         return hashes
 
-    def _add_line_reasons(self, hashes: Sequence[Hash]) -> None:
+    def _add_wait_reasons(self, hashes: Sequence[Hash]) -> None:
         """Give each parked task the reason of its line, unless it has a reason of its own in the field `waiting`."""
         parked = [task for task in hashes if isinstance(task, dict) and "parkedIn" in task and "waiting" not in task]
         if not parked:
             return
         lines = sorted({task["parkedIn"] for task in parked})
         with redis_errors():
-            stored = self._redis.hmget(self.keys.line_reasons, lines)
-        reasons = dict(zip(lines, map(decode_line_reason, stored), strict=True))
+            stored = self._redis.hmget(self.keys.wait_queue_reasons, lines)
+        reasons = dict(zip(lines, map(decode_wait_reason, stored), strict=True))
         for task in parked:
             task.update(reasons[task["parkedIn"]])
         store_hooks.add_reasons(self._redis, self.keys, parked)

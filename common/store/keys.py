@@ -116,10 +116,10 @@ class Keys:
         self.pending = f"{namespace}queue:pending"
         self.retry_reserved = f"{namespace}retry:reserved"
         self.delayed = f"{namespace}queue:delayed"
-        self.agent_lines = f"{namespace}parking:agents"
-        self.line_reasons = f"{namespace}parking:reasons"
-        self.limit_lines = f"{namespace}parking:limits"
-        self.rate_lines = f"{namespace}parking:rates"
+        self.agent_wait_queues = f"{namespace}parking:agents"
+        self.wait_queue_reasons = f"{namespace}parking:reasons"
+        self.limit_wait_queues = f"{namespace}parking:limits"
+        self.rate_wait_queues = f"{namespace}parking:rates"
         self.last_starts = f"{namespace}rates:last"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
@@ -184,8 +184,8 @@ class Keys:
     def limit(self, key: str) -> str:
         return f"{self.limit_prefix}{key}"
 
-    def parked(self, line: str) -> str:
-        return f"{self.namespace}parked:{line}"
+    def parked(self, wait_queue: str) -> str:
+        return f"{self.namespace}parked:{wait_queue}"
 
     def needed(self, task_id: str) -> str:
         return f"{self.task_prefix}{task_id}:needed"

@@ -22,15 +22,15 @@ def encode_choice_id(why: str) -> bytes:
     return to_json(id_and_values)
 
 
-def encode_line_reason(why: str) -> str:
+def encode_wait_reason(why: str) -> str:
     """Convert the reason why a line of parked tasks waits to JSON. Its field names are those of a task's hash."""
     if not why:
         return ""
     return json.dumps({"waiting": why, "waitingIds": encode_phrases(values_of(why))})
 
 
-def decode_line_reason(stored: str | bytes | None) -> dict[str, str]:
-    """Return the fields from `encode_line_reason`. There are none if the reason is missing or invalid."""
+def decode_wait_reason(stored: str | bytes | None) -> dict[str, str]:
+    """Return the fields from `encode_wait_reason`. There are none if the reason is missing or invalid."""
     try:
         fields = json.loads(stored or "")
         return {name: str(fields[name]) for name in ("waiting", "waitingIds")}

@@ -114,9 +114,11 @@ class KeySpace:
             **dict.fromkeys([keys.known_agents, keys.drained, keys.used_features], "set"),
             **dict.fromkeys([keys.quarantined, keys.evicted, keys.cancelling, keys.expiring, keys.schedules], "zset"),
             keys.unreachable: "zset",
-            **dict.fromkeys([keys.unplaceable, keys.workflows, keys.agent_lines, keys.limit_lines], "zset"),
-            **dict.fromkeys([keys.rate_lines, keys.last_starts, keys.printing_agents, keys.watched_agents], "zset"),
-            keys.line_reasons: "hash",
+            **dict.fromkeys([keys.unplaceable, keys.workflows, keys.agent_wait_queues, keys.limit_wait_queues], "zset"),
+            **dict.fromkeys(
+                [keys.rate_wait_queues, keys.last_starts, keys.printing_agents, keys.watched_agents], "zset"
+            ),
+            keys.wait_queue_reasons: "hash",
             keys.retry_reserved: "hash",
             **dict.fromkeys(
                 [keys.heartbeats, keys.applied, keys.refused, keys.schedule_outcomes, keys.seen_agents, keys.figures],

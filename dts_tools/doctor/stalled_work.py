@@ -43,10 +43,10 @@ class StalledWorkCheck:
         keys = self._keys
         with redis_errors():
             now, _ = self._redis.time()
-            for index in (keys.limit_lines, keys.rate_lines):
+            for index in (keys.limit_wait_queues, keys.rate_wait_queues):
                 for name in self._redis.zrangebyscore(index, "-inf", (now - LATE) * 1000, 0, KEPT):
                     yield Finding(PARKED, keys.parked(str(name)), f"its check was due more than {LATE:g} s ago")
-            for line in TaskReader(self._redis, keys).lines():
+            for line in TaskReader(self._redis, keys).wait_queues():
                 if line.since and not line.why and self._redis.zscore(keys.pending, line.first.task_id) is None:
                     yield Finding(PARKED, line.first.task_id, f"is next for a free slot, but not in {keys.pending}")
 

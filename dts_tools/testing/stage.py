@@ -16,7 +16,7 @@ from common.process.linux import require_linux
 from common.process.settings import PREFIX, Settings
 from common.startup.limits import limits_of
 from common.store.keys import Keys
-from common.store.reasons import decode_line_reason
+from common.store.reasons import decode_wait_reason
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
@@ -55,8 +55,8 @@ class FakeStage:
         """Return the hash `task:<task_id>`, with the reason of a parked task. It is empty for an unknown id."""
         with redis_errors():
             task = {str(name): str(value) for name, value in self.redis.hgetall(self._keys.task(task_id)).items()}
-            reason = self.redis.hget(self._keys.line_reasons, task["parkedIn"]) if "parkedIn" in task else None
-        return decode_line_reason(reason) | task
+            reason = self.redis.hget(self._keys.wait_queue_reasons, task["parkedIn"]) if "parkedIn" in task else None
+        return decode_wait_reason(reason) | task
 
     def history(self, task_id: str) -> list[dict[str, Any]]:
         """Return the changes of a task, oldest first. Each has `verb`, `to` (the new status) and `by` (the member)."""

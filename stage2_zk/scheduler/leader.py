@@ -88,9 +88,9 @@ class Leader:
         # Three kinds of work wake the services: tasks that are ready or with an agent, tasks that no agent can run,
         # and tasks whose time has come.
         self.activity = waker.tasks
-        self._unplaceable = waker.work(keys.agent_lines, keys.unplaceable)
+        self._unplaceable = waker.work(keys.agent_wait_queues, keys.unplaceable)
         self._due = waker.work(
-            *self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring, keys.limit_lines], margin=0.2
+            *self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring, keys.limit_wait_queues], margin=0.2
         )
 
     def live(self) -> LiveAgents:

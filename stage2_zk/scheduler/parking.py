@@ -28,34 +28,34 @@ class Parking:
 
     def park(self, waiting: Sequence[Deferral]) -> list[str]:
         """Move tasks from the queue to their lines, and return those lines."""
-        answer, lines = self._store.park(waiting, self._term.leader, self._term.epoch)
+        answer, wait_queues = self._store.park(waiting, self._term.leader, self._term.epoch)
         self._term.check([answer])
-        return lines
+        return wait_queues
 
     def park_backlog(self, tasks: Sequence[Task], requirements: Requirements) -> None:
         """Park tasks with these requirements, for which no agent has room."""
         first = tasks[0]
         why = self._placement.obstacles([first]).get(first.task_id, "")
         deferrals = [Deferral(task.task_id, why, digest=digest_of(task)) for task in tasks]
-        lines = self.park(deferrals)
-        for line in lines:
-            self.open(line, requirements)
+        wait_queues = self.park(deferrals)
+        for wait_queue in wait_queues:
+            self.open(wait_queue, requirements)
 
-    def open(self, line: str, requirements: Requirements) -> None:
+    def open(self, wait_queue: str, requirements: Requirements) -> None:
         """Let `wake` look for free slots for the tasks of a line."""
-        self._open[line] = requirements
+        self._open[wait_queue] = requirements
 
     def wake(self, most: int) -> None:
         """Wake as many tasks of each open line as its agents have room for, up to `most`."""
         wakes = []
-        for line, requirements in self._open.copy().items():
+        for wait_queue, requirements in self._open.copy().items():
             capacity = self._placement.capacity_for(requirements)
             # No agent fits any more. ParkedTaskScan opens the line again when one does.
             if capacity is None:
-                del self._open[line]
+                del self._open[wait_queue]
             elif capacity:
                 # One more task stays in the queue, so that the assigner keeps looking for a free slot.
-                wakes.append(Wake(line, min(capacity, most) + 1))
+                wakes.append(Wake(wait_queue, min(capacity, most) + 1))
         if not wakes:
             return
         results = self._store.wake(wakes, self._term.leader, self._term.epoch)
@@ -64,4 +64,4 @@ class Parking:
             self.woken += result.joined
             # All tasks of the line are in the queue now.
             if not result.behind:
-                del self._open[wake.line]
+                del self._open[wake.wait_queue]

@@ -129,7 +129,7 @@ def _is_idle(queue_client: QueueClient) -> bool:
 
 def _at_rest(queue_client: QueueClient) -> bool:
     keys = queue_client.keys
-    waiting = (keys.delayed, keys.agent_lines, keys.limit_lines, keys.rate_lines)
+    waiting = (keys.delayed, keys.agent_wait_queues, keys.limit_wait_queues, keys.rate_wait_queues)
     return not (active_tasks(queue_client.redis, queue_client.store) or queue_client.redis.exists(*waiting))
 
 

@@ -130,7 +130,7 @@ def test_a_task_that_an_older_release_has_ended_blocks_no_line(harness: LeaderHa
 
 def test_only_the_leader_parks_and_wakes(harness: LeaderHarness, backlog: list[str]) -> None:
     ready = harness.submit()
-    (line,) = harness.store.lines()
+    (line,) = harness.store.wait_queues()
     assert harness.store.park([Deferral(ready[0], "", digest="digest")], "old", EPOCH - 1) == (Answer.FENCED, [])
     assert harness.store.wake([Wake(line.name, len(backlog))], "old", EPOCH - 1)[0].answer is Answer.FENCED
     assert [task.task_id for task in harness.store.ready()] == ready

@@ -113,7 +113,11 @@ def _queues(stored: Snapshot, keys: Keys, hashes: dict[str, dict[str, str]]) -> 
     wrong = []
     ready, delayed = members_in(stored, keys.pending).keys(), members_in(stored, keys.delayed).keys()
     waiting = {task_id for task_id, fields in hashes.items() if fields["status"] == Status.PENDING}
-    lines = [line for key in (keys.agent_lines, keys.limit_lines, keys.rate_lines) for line in members_in(stored, key)]
+    lines = [
+        line
+        for key in (keys.agent_wait_queues, keys.limit_wait_queues, keys.rate_wait_queues)
+        for line in members_in(stored, key)
+    ]
     parked = {name for line in lines for name in members_in(stored, keys.parked(line))}
     wrong += [f"{name}: parked, but not PENDING" for name in parked - waiting]
     wrong += [f"{name}: PENDING, but in no queue" for name in waiting - ready - delayed - parked]

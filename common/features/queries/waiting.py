@@ -19,7 +19,7 @@ from common.store.base import decode_valid_tasks
 from common.store.codec import BRIEF, decode_brief
 from common.store.dependencies import limit_text, needs_text
 from common.store.keys import Keys
-from common.store.reasons import decode_line_reason
+from common.store.reasons import decode_wait_reason
 from common.store.scripts import STAGE5_SCRIPTS, Scripts
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, decode_phrases, phrase
@@ -30,7 +30,7 @@ SEEN_WITHIN = 25
 """Within how many seconds the leading scheduler checks a task again that it has parked."""
 
 
-class Line(NamedTuple):
+class WaitQueue(NamedTuple):
     """The parked tasks that wait for the same agents. Internal."""
 
     name: str
@@ -96,18 +96,20 @@ class WaitingReader(AgentReader):
             since = max(since, next_start(self._redis, self.keys, json_object(rates)))
         return max(0.0, float(seconds + micros / 1_000_000 - since))
 
-    def lines(self, after: str = "", limit: int = 1000) -> list[Line]:
+    def wait_queues(self, after: str = "", limit: int = 1000) -> list[WaitQueue]:
         """Return up to `limit` lines of tasks that wait for an agent, whose names come after `after`. Internal."""
-        rows = self._scripts.call("lines", "", [self.keys.agent_lines, self.keys.task_prefix], [after, limit, *BRIEF])
+        rows = self._scripts.call(
+            "lines", "", [self.keys.agent_wait_queues, self.keys.task_prefix], [after, limit, *BRIEF]
+        )
         lines = []
         for name, size, reason, task_id, since, *values in rows:
             task = decode_brief(task_id, [value or "" for value in values] or [""] * len(BRIEF))
-            lines.append(Line(name, size, decode_line_reason(reason).get("waiting", ""), task, since))
+            lines.append(WaitQueue(name, size, decode_wait_reason(reason).get("waiting", ""), task, since))
         return lines
 
-    def _all_lines(self) -> Iterator[Line]:
+    def _all_wait_queues(self) -> Iterator[WaitQueue]:
         after = ""
-        while lines := self.lines(after):
+        while lines := self.wait_queues(after):
             yield from lines
             after = lines[-1].name
 
@@ -126,7 +128,7 @@ class WaitingReader(AgentReader):
         Of the tasks that are parked together, it returns at most `per_line`.
         """
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            lines = self._redis.zrange(self.keys.agent_lines, 0, limit - 1)
+            lines = self._redis.zrange(self.keys.agent_wait_queues, 0, limit - 1)
             for line in lines:
                 pipe.zrange(self.keys.parked(str(line)), 0, min(per_line, limit // len(lines)) - 1)
             ids = [*self._set_aside(limit), *chain(*pipe.execute())][:limit]
@@ -156,11 +158,11 @@ class WaitingReader(AgentReader):
     def unplaceable_waits(self) -> tuple[int, float]:
         """Return how many tasks no agent can run, and the age of the oldest in seconds."""
         with redis_errors():
-            if not self._redis.exists(self.keys.agent_lines, self.keys.unplaceable):
+            if not self._redis.exists(self.keys.agent_wait_queues, self.keys.unplaceable):
                 return 0, 0.0
             aside = self._unplaceable_among(self._set_aside(1000))
             now, _ = self._redis.time()
-        lines = [line for line in self._all_lines() if line.is_unplaceable]
+        lines = [line for line in self._all_wait_queues() if line.is_unplaceable]
         times = [task.due_at or task.created_at for task in aside] + [line.since for line in lines]
         oldest = min(map(seconds_or_never, times), default=now)
         return len(aside) + sum(line.size for line in lines), max(0.0, now - oldest)
@@ -212,7 +214,7 @@ class WaitingReader(AgentReader):
             (because,) = rate_reasons(self._redis, self.keys, [task_id])
             return because and _decision({"because": because})
         with redis_errors():
-            reason = decode_line_reason(line and self._redis.hget(self.keys.line_reasons, line))
+            reason = decode_wait_reason(line and self._redis.hget(self.keys.wait_queue_reasons, line))
         return Phrase(reason.get("waiting", ""), "", *decode_phrases(reason.get("waitingIds")))
 
     def running_quota(self, project: str) -> str:

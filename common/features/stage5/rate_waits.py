@@ -68,7 +68,7 @@ def rate_reasons(redis: Redis, keys: Keys, task_ids: Sequence[str]) -> list[str]
     """Return why each task waits; '' for one that waits for no rate. Raises Unavailable."""
     reasons = []
     for batch in batches(task_ids, BATCH):
-        rows = Scripts(redis, keys, STAGE5_SCRIPTS).call("rate_waits", "", [keys.rate_lines], batch)
+        rows = Scripts(redis, keys, STAGE5_SCRIPTS).call("rate_waits", "", [keys.rate_wait_queues], batch)
         reasons += [RateWait(*row).text if row else "" for row in rows]
     return reasons
 

@@ -47,5 +47,5 @@ for _, id in ipairs(due) do
     end
   end
 end
-local has_more_lines = redis.call('EXISTS', space .. 'parking:limits') == 1 and Limits.check_lines(limit)
+local has_more_lines = redis.call('EXISTS', space .. 'parking:limits') == 1 and Limits.check_wait_queues(limit)
 return (has_read_enough or has_more_lines or redis.call('EXISTS', hints) == 1) and limit or #due

@@ -22,15 +22,15 @@ class FenceLink:
 
     def __init__(
         self,
-        line: socket.socket | None = None,
+        fence_socket: socket.socket | None = None,
         ended: fence.KillResult | None = None,
         children: int | None = None,
         *,
         subreaper: bool = True,
     ) -> None:
-        """`line` is the socket to the fence. For `ended`, `children` and `subreaper` see Fence."""
+        """`fence_socket` is the socket to the fence. For `ended`, `children` and `subreaper` see Fence."""
         self.subreaper = subreaper
-        self._socket = line
+        self._socket = fence_socket
         self.ended = ended
         self.children = children
         self._on_disconnect: Callable[[], None] = lambda: None
@@ -38,8 +38,10 @@ class FenceLink:
         self._disconnected = False
         # Read the id now: after the death of the fence, the parent is another process.
         self._parent = os.getppid()
-        if line is not None:
-            threading.Thread(target=self._wait_for_disconnect, args=[line], name="fence-link", daemon=True).start()
+        if fence_socket is not None:
+            threading.Thread(
+                target=self._wait_for_disconnect, args=[fence_socket], name="fence-link", daemon=True
+            ).start()
 
     @property
     def pid(self) -> int:
@@ -83,10 +85,10 @@ class FenceLink:
             with contextlib.suppress(OSError):
                 self._socket.send(message)
 
-    def _wait_for_disconnect(self, line: socket.socket) -> None:
+    def _wait_for_disconnect(self, fence_socket: socket.socket) -> None:
         # The fence never sends anything, so `recv` returns only when the socket closes.
         with contextlib.suppress(OSError):
-            line.recv(1)
+            fence_socket.recv(1)
         with self._lock:
             self._disconnected = True
             callback = self._on_disconnect

@@ -11,7 +11,7 @@ from common.clock import Clock
 from common.contracts import Candidate
 from common.domain.task import Task
 from common.domain.term import Term
-from common.features.queries.waiting import Line
+from common.features.queries.waiting import WaitQueue
 from common.process.service import Service
 from common.store import BATCH
 from common.store.assign import Wake
@@ -61,55 +61,59 @@ class ParkedTaskScan(Service):
             # A round that has begun has judged its first lines by the earlier agents.
             self._urgent_rounds = 2 if self._cursor else 1
         if self._urgent_rounds or self._clock.monotonic() >= self._check_at:
-            self._check_next_lines()
+            self._check_next_wait_queues()
         if self._urgent_rounds:
             return BETWEEN_BATCHES
         return EVERY
 
-    def _check_next_lines(self) -> None:
-        lines = self._store.lines(self._cursor, BATCH)
-        is_end_of_round = len(lines) < BATCH
-        self._cursor = "" if is_end_of_round else lines[-1].name
+    def _check_next_wait_queues(self) -> None:
+        wait_queues = self._store.wait_queues(self._cursor, BATCH)
+        is_end_of_round = len(wait_queues) < BATCH
+        self._cursor = "" if is_end_of_round else wait_queues[-1].name
         self._check_at = self._clock.monotonic() + SLOW_CHECK
         if self._urgent_rounds and is_end_of_round:
             self._urgent_rounds -= 1
-        wakes = self._judge(lines)
+        wakes = self._judge(wait_queues)
         if wakes:
             results = self._store.wake(wakes, self._term.leader, self._term.epoch)
             self._term.check([result.answer for result in results])
 
-    def _judge(self, lines: Sequence[Line]) -> list[Wake]:
+    def _judge(self, wait_queues: Sequence[WaitQueue]) -> list[Wake]:
         """Open the lines that an agent fits. Returns the requests to wake tasks, or to store a line's new reason."""
-        samples = self._read_samples(lines)
+        samples = self._read_samples(wait_queues)
         obstacles = self._placement.obstacles(list(samples.values()))
         requirements = self._placement.requirements(list(samples.values()))
         wakes = []
-        for line in lines:
-            why = obstacles.get(line.first.task_id)
-            if line.name not in samples:
+        for wait_queue in wait_queues:
+            why = obstacles.get(wait_queue.first.task_id)
+            if wait_queue.name not in samples:
                 # Its first task has changed or left. The assigner parks the woken tasks in the right lines.
-                wakes.append(Wake(line.name, BATCH, line.why))
+                wakes.append(Wake(wait_queue.name, BATCH, wait_queue.why))
                 self._check_at = 0.0
             elif not why:
-                self._parking.open(line.name, requirements[line.first.task_id])
+                self._parking.open(wait_queue.name, requirements[wait_queue.first.task_id])
                 # One task in the queue makes the assigner run, and it wakes as many more as can start.
-                wakes.append(Wake(line.name, 1))
-            elif why != line.why:
+                wakes.append(Wake(wait_queue.name, 1))
+            elif why != wait_queue.why:
                 # This wakes no task, and only stores the new reason.
-                wakes.append(Wake(line.name, 0, why))
+                wakes.append(Wake(wait_queue.name, 0, why))
         return wakes
 
-    def _read_samples(self, lines: Sequence[Line]) -> dict[str, Task]:
+    def _read_samples(self, wait_queues: Sequence[WaitQueue]) -> dict[str, Task]:
         """Return the first task of each line, by the line's name, if the task still belongs to that line.
 
         The assigner reads all fields of a task only while some agents are old, so both forms of the task are tried.
         """
         # `since` is empty if the first task has left its line. A line's name contains the digest of its tasks.
-        waiting = [line for line in lines if line.since]
-        samples = {line.name: line.first for line in waiting if digest_of(line.first) in line.name}
-        if others := [line for line in waiting if line.name not in samples]:
-            detailed = zip(others, self._store.in_detail([line.first for line in others]), strict=True)
-            samples |= {line.name: task for line, task in detailed if digest_of(task) in line.name}
+        waiting = [wait_queue for wait_queue in wait_queues if wait_queue.since]
+        samples = {
+            wait_queue.name: wait_queue.first
+            for wait_queue in waiting
+            if digest_of(wait_queue.first) in wait_queue.name
+        }
+        if others := [wait_queue for wait_queue in waiting if wait_queue.name not in samples]:
+            detailed = zip(others, self._store.in_detail([wait_queue.first for wait_queue in others]), strict=True)
+            samples |= {wait_queue.name: task for wait_queue, task in detailed if digest_of(task) in wait_queue.name}
         return samples
 
     def _copied_agents(self) -> Sequence[Candidate]:

@@ -67,10 +67,10 @@ class PinnedTaskScan(Service):
         if not overdue:
             # Reading a thousand tasks each second would slow the leader's other work.
             return EVERY * (1 + len(waiting) // 200)
-        tasks_per_line = 1 + AT_ONCE // len(overdue)
+        tasks_per_wait_queue = 1 + AT_ONCE // len(overdue)
         abandoned = []
         for task, agent in overdue:
-            task_ids = self._store.parked_with(task.task_id, tasks_per_line)
+            task_ids = self._store.parked_with(task.task_id, tasks_per_wait_queue)
             abandoned += [(task_id, agent) for task_id in task_ids]
         answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)
         self._term.check(answers)

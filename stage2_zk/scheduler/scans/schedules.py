@@ -116,8 +116,8 @@ class ScheduleScan(Service):
             return ScheduleChange(due.schedule_id, due.revisions, "skip", trouble=problem)
         decide_times = stage5.DECIDE_WITH_PAUSES.target if due.state.pauses else decide
         decision = decide_times(schedule, due.schedule_id, due.state, now)
-        runs_in_line = (run for run in [*due.state.waiting, *decision.due] if run not in decision.given_up)
-        next_run = next(runs_in_line, None)
+        queued_runs = (run for run in [*due.state.waiting, *decision.due] if run not in decision.given_up)
+        next_run = next(queued_runs, None)
         if schedule.overlap == "replace" and decision.due and not decision.late:
             # The newest run replaces all earlier ones. Late runs are exempt, because they run one after the other.
             next_run = decision.due[-1]

@@ -89,7 +89,7 @@ end
 -- cancelled or find no agent, like many behind it. So the check at a tick wakes a task for each free slot. If none of
 -- them is parked again and a slot stays free, the next checks come soon, and wake whole batches.
 -- Returns whether more lines may be due.
-local function check_lines(count)
+local function check_wait_queues(count)
   local work = 0
   for _, line in ipairs(redis.call('ZRANGEBYSCORE', checks, '-inf', Time.now_text, 'LIMIT', 0, count)) do
     local most, key = string.match(line, '^limits:([^:]*):(.*)')
@@ -123,6 +123,6 @@ local function park_or_wake(task, id, key)
 end
 
 return {
-  take_places = take_places, next_in_limit = next_in_limit, check_lines = check_lines, park_or_wake = park_or_wake,
+  take_places = take_places, next_in_limit = next_in_limit, check_wait_queues = check_wait_queues, park_or_wake = park_or_wake,
   wake = wake,
 }

@@ -143,7 +143,7 @@ def test_a_task_that_misses_its_deadline_leaves_the_line(paced: Paced) -> None:
     paced.submit(2, rates=HOURLY, start_within=5)
     paced.run(6)
     assert paced.store.expire("leader")[0] == 1
-    assert not paced.redis.exists(paced.store.keys.rate_lines)
+    assert not paced.redis.exists(paced.store.keys.rate_wait_queues)
 
 
 @pytest.mark.parametrize("key", ["parking:rates", "parked:rates:10/s:bank"])
