@@ -18,7 +18,7 @@ from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.until import until
 from dts_tools.output.console import print_table
-from dts_tools.testing.contracts.observers import GROUP, OFFICE
+from dts_tools.testing.contracts.observers import ELECTION, GROUP
 from tests.common.registries.member_processes import MemberProcess, StartMember, member_processes
 from tests.common.registries.registry_server import SOON, RegistryServer, of_zookeeper, registry_server
 
@@ -35,7 +35,7 @@ class TakeoverObserver:
         self.gone = self.led = 0.0
         self.registry.watch(GROUP, self._changed)
         until(lambda: self.there)
-        self.registry.campaign(OFFICE, "agent-2", self._lead)
+        self.registry.campaign(ELECTION, "agent-2", self._lead)
 
     def _changed(self, members: Mapping[str, Info]) -> None:
         self.there = self.there or MEMBER in members

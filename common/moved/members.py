@@ -32,7 +32,7 @@ RENAMED_MEMBERS = {
         "AgentReader": {"held": "count_in_flight", "held_ids": "in_flight_ids", "holders": "agents_with_tasks"}
     },
     "common.messaging.memory": {"MemoryBroker": {"held": "in_flight"}},
-    "common.registries.memory": {"_View": {"look": "read_members"}},
+    "common.registries.memory": {"MemoryBroker": {"offices": "elections"}, "_View": {"look": "read_members"}},
     "common.registries.polling": {"PollingRegistry": {"look_every": "poll_interval"}},
     "common.registries.redis_lease": {"_View": {"look": "read_members"}},
     "common.registries.watching": {"GroupView": {"look": "read_members"}},
@@ -45,9 +45,11 @@ RENAMED_MEMBERS = {
             "held": "in_flight_messages",
             "held_tasks": "in_flight_tasks",
             "needs_bell": "needs_wakeup",
+            "office": "election",
             "schedules_bell": "schedules_wakeup",
         }
     },
+    "dts_tools.doctor.keyspace": {"KeyKind": {"OFFICE": "ELECTION"}},
     "stage1_mvp.agent.process": {"AgentProcess": {"enclosures": "process_groups", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
         "RunningAttempts": {

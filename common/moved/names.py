@@ -906,6 +906,7 @@ RENAMED = {
         "Stuck": "StuckTaskScan",
         "TELL_AGAIN": "RESEND_AFTER",
     },
+    "stage2_zk.scheduler.scheduler": {"OFFICE": "SCHEDULER_ELECTION"},
     "stage3_kafka.agent.bus": {
         "LONGEST": "stage3_kafka.agent.batching:LONGEST",
         "Listener": "ControlMessageListener",
@@ -983,6 +984,7 @@ RENAMED = {
     },
     "stage4_api.manager.cluster_state": {
         "MEMBER": "stage4_api.compatibility:MEMBER",
+        "OFFICE": "SCHEDULER_ELECTION",
         "Places": "Sources",
         "Surroundings": "ClusterState",
     },

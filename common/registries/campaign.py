@@ -1,6 +1,6 @@
 """Leader election: one thread campaigns, and another one runs each term of leadership.
 
-An `office` is the name of a role that has one leader at a time, like "scheduler".
+An `election` is the name of a role that has one leader at a time, like "scheduler".
 
   stand ◄──────────────── released
     │ won                    ▲
@@ -73,7 +73,7 @@ class Campaign:
 
     def __init__(
         self,
-        office: str,
+        election: str,
         candidate: str,
         candidacy: Candidacy,
         lead: Callable[[Term], None],
@@ -82,12 +82,12 @@ class Campaign:
         stand_every: float = CAMPAIGN_EVERY,
         clock: Clock,
     ) -> None:
-        self._office, self._candidate = office, candidate
+        self._election, self._candidate = election, candidate
         self._candidacy, self._lead = candidacy, lead
         self._pace, self._stand_every, self._clock = pace, stand_every, clock
         self._term: _Term | None = None
         self._pause_until = 0.0
-        self.loop = PeriodicThread(f"campaign of {candidate} for {office}", self._step, self._finish, clock)
+        self.loop = PeriodicThread(f"campaign of {candidate} for {election}", self._step, self._finish, clock)
 
     def doubt(self) -> None:
         """Mark the leadership as uncertain. Thread-safe."""
@@ -115,7 +115,7 @@ class Campaign:
         if leadership is None or self.loop.ending:
             return self._stand_every
         self._term = term = _Term(self._candidate, leadership, self._clock, self._run)
-        log.info("%s leads %s", self._candidate, self._office, extra={"epoch": term.epoch})
+        log.info("%s leads %s", self._candidate, self._election, extra={"epoch": term.epoch})
         term.thread.start()
         return self._pace()
 
@@ -123,7 +123,9 @@ class Campaign:
         try:
             self._lead(term)
         except Exception:
-            log.exception("%s: the leader failed with an error, and resigns", self._office, extra={"epoch": term.epoch})
+            log.exception(
+                "%s: the leader failed with an error, and resigns", self._election, extra={"epoch": term.epoch}
+            )
         finally:
             term.lost.set()
             self.loop.wake()
@@ -144,7 +146,7 @@ class Campaign:
             term.resigned = True
         if term.thread.is_alive():
             return AFTER_TERM
-        log.info("%s no longer leads %s", self._candidate, self._office, extra={"epoch": term.epoch})
+        log.info("%s no longer leads %s", self._candidate, self._election, extra={"epoch": term.epoch})
         self._term, self._pause_until = None, self._clock.monotonic() + AFTER_TERM
         return AFTER_TERM
 
@@ -164,4 +166,4 @@ class Campaign:
         if term := self._term:
             term.thread.join(CLOSE_WITHIN)
             if term.thread.is_alive():
-                log.error("%s: the services of the last term are still running after its end", self._office)
+                log.error("%s: the services of the last term are still running after its end", self._election)

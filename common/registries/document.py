@@ -46,7 +46,7 @@ class DocumentRegistry(MemoryRegistry):
         for row in document.get("members", []):
             entry = MemberEntry(row["boot"], row["info"].encode(), row["until"] - offset)
             self._broker.groups.setdefault(row["group"], {})[row["id"]] = entry
-        self._broker.offices = {
+        self._broker.elections = {
             office: ElectionState(**row | {"until": row["until"] - offset})
             for office, row in document.get("leaders", {}).items()
         }
@@ -58,5 +58,5 @@ class DocumentRegistry(MemoryRegistry):
             for name, entry in members.items()
         ]
         document["leaders"] = {
-            office: asdict(term) | {"until": term.until + offset} for office, term in self._broker.offices.items()
+            office: asdict(term) | {"until": term.until + offset} for office, term in self._broker.elections.items()
         }

@@ -41,7 +41,7 @@ class MemoryBroker:
 
     lock: threading.Lock = field(default_factory=threading.Lock)
     groups: dict[str, dict[str, MemberEntry]] = field(default_factory=dict)
-    offices: dict[str, ElectionState] = field(default_factory=dict)
+    elections: dict[str, ElectionState] = field(default_factory=dict)
     hints: list[Callable[[], None]] = field(default_factory=list)
 
     def tell(self) -> None:
@@ -61,7 +61,7 @@ class MemoryRegistry(PollingRegistry):
 
     def leader(self, office: str) -> tuple[str, int] | None:
         with self._asked() as now:
-            last = self._broker.offices.get(office, ElectionState())
+            last = self._broker.elections.get(office, ElectionState())
             return (last.candidate, last.epoch) if last.until > now else None
 
     def _presence(self, group: str, member: str, boot: str, text: bytes) -> RegistryEntry:
@@ -136,23 +136,25 @@ class _View:
 class _Candidacy:
     def __init__(self, broker: MemoryBroker, asked: Asked, session: float, who: tuple[str, str]) -> None:
         self._broker, self._asked, self._session = broker, asked, session
-        self._office, self._candidate = who
+        self._election, self._candidate = who
         self._token = unique_token()
 
     def stand(self) -> Leadership | None:
         with self._asked() as now:
-            last = self._broker.offices.get(self._office, ElectionState())
+            last = self._broker.elections.get(self._election, ElectionState())
             ours = last.token == self._token
             if last.until > now and not ours:
                 return None
             epoch = last.epoch if ours and last.until > now else last.epoch + 1
-            self._broker.offices[self._office] = ElectionState(self._candidate, self._token, epoch, now + self._session)
+            self._broker.elections[self._election] = ElectionState(
+                self._candidate, self._token, epoch, now + self._session
+            )
         return Leadership(epoch, now + self._session - clock_margin(self._session))
 
     def resign(self) -> None:
         with self._asked():
-            last = self._broker.offices.get(self._office, ElectionState())
+            last = self._broker.elections.get(self._election, ElectionState())
             if last.token == self._token:
-                self._broker.offices[self._office] = replace(last, until=0.0)
+                self._broker.elections[self._election] = replace(last, until=0.0)
         self._token = unique_token()
         self._broker.tell()

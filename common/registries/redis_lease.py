@@ -42,7 +42,7 @@ class RedisLeaseRegistry(PollingRegistry):
         self._scripts = Scripts(redis, keys)
 
     def leader(self, office: str) -> tuple[str, int] | None:
-        candidate, epoch = self._scripts.call("leader", "", [self._keys.office(office)], [])
+        candidate, epoch = self._scripts.call("leader", "", [self._keys.election(office)], [])
         return (str(candidate), int(epoch)) if int(epoch) else None
 
     def _presence(self, group: str, member: str, boot: str, text: bytes) -> RegistryEntry:
@@ -54,7 +54,7 @@ class RedisLeaseRegistry(PollingRegistry):
         return _View(self._scripts, keys, hints)
 
     def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        return _Candidacy(self._lease(candidate), [self._keys.office(office)])
+        return _Candidacy(self._lease(candidate), [self._keys.election(office)])
 
     def _lease(self, by: str) -> "_Lease":
         return _Lease(self._scripts, by, self._session, self._clock)

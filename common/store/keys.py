@@ -236,8 +236,8 @@ class Keys:
         members = f"{self.namespace}registry:{group}"
         return [members, f"{members}:info", f"{members}:changed"]
 
-    def office(self, office: str) -> str:
-        return f"{self.namespace}office:{office}"
+    def election(self, name: str) -> str:
+        return f"{self.namespace}office:{name}"
 
     def reader(self, queue: str) -> str:
         return f"{queue}:reader"

@@ -20,7 +20,7 @@ _TYPES = {
     KeyKind.HELD: "hash",
     KeyKind.MEMBERS: "zset",
     KeyKind.INFOS: "hash",
-    KeyKind.OFFICE: "hash",
+    KeyKind.ELECTION: "hash",
     KeyKind.HINTS: "list",
     KeyKind.SCHEDULE: "hash",
     KeyKind.SCHEDULE_HISTORY: "list",

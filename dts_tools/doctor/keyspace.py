@@ -27,7 +27,7 @@ class KeyKind(Enum):
     HELD = auto()
     MEMBERS = auto()
     INFOS = auto()
-    OFFICE = auto()
+    ELECTION = auto()
     SCHEDULE = auto()
     SCHEDULE_HISTORY = auto()
     WORKFLOW = auto()
@@ -90,7 +90,7 @@ class KeySpace:
             keys.receipt(""): KeyKind.RECEIPT,
             keys.moving(queue, ""): KeyKind.MOVING,
             keys.in_flight_messages(queue, ""): KeyKind.HELD,
-            keys.office(""): KeyKind.OFFICE,
+            keys.election(""): KeyKind.ELECTION,
             keys.hints(""): KeyKind.HINTS,
             keys.workflow_prefix: KeyKind.WORKFLOW,
             keys.limit_prefix: KeyKind.LIMIT,

@@ -9,7 +9,7 @@ from common.domain.term import Term
 from common.features.queries.epochs import EpochConflict
 from common.process.service import Service
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.scheduler import OFFICE
+from stage2_zk.scheduler.scheduler import SCHEDULER_ELECTION
 
 if TYPE_CHECKING:
     from common.registries.zookeeper.registry import ZooKeeperRegistry
@@ -55,5 +55,5 @@ class ForeignEpoch(Service):
         # The leaders of two registries would overtake each other for ever.
         if elsewhere := self._store.running_schedulers().difference(self._zookeeper.members("live-schedulers")):
             raise BadSetting(f"{problem}. Not in this ZooKeeper: {', '.join(sorted(elsewhere))}")
-        self._zookeeper.raise_epochs(OFFICE, conflict.stored)
+        self._zookeeper.raise_epochs(SCHEDULER_ELECTION, conflict.stored)
         log.warning("ZooKeeper is new or has lost data; its epochs now continue after %d", conflict.stored)

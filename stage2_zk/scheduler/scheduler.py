@@ -14,7 +14,7 @@ from common.process.service import Service, ServiceHealth, ServiceHost
 
 log = logging.getLogger("dts.scheduler")
 
-OFFICE = "scheduler"
+SCHEDULER_ELECTION = "scheduler"
 CHECK_EVERY = 10.0
 """Seconds between two checks whether the term is over. The end of a term also wakes the leader at once."""
 
@@ -46,7 +46,7 @@ class Scheduler(Service):
     def step(self) -> float:
         if self._campaign is None:
             # The campaign runs in the background, and calls `_lead` for each term. Later steps have nothing to do.
-            self._campaign = self._registry.campaign(OFFICE, self._name, self._lead)
+            self._campaign = self._registry.campaign(SCHEDULER_ELECTION, self._name, self._lead)
         return 60.0
 
     def close(self) -> None:

@@ -19,7 +19,7 @@ from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_grou
 from stage4_api.manager.poller import Poller
 
 # The name of the election in which the schedulers choose their leader.
-OFFICE = "scheduler"
+SCHEDULER_ELECTION = "scheduler"
 GROUPS = {"schedulers": "live-schedulers", "managers": "live-managers", "apis": "live-apis"}
 MAX_AGE = 2.0
 """How many seconds old the result of `vitals` may be."""
@@ -103,7 +103,7 @@ class ClusterState:
 
     def _read_members(self) -> tuple[Leader | None, dict[str, list[Member]]]:
         registry = self._sources.registry
-        leader = registry.leader(OFFICE)
+        leader = registry.leader(SCHEDULER_ELECTION)
         members: dict[str, list[Member]] = {}
         for role, group in GROUPS.items():
             registered = sorted(registry.members(group).items())

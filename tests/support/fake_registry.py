@@ -18,13 +18,13 @@ class FakeCandidacy:
 
     def stand(self) -> None:
         while not self.closed.is_set():
-            if self.registry.office.acquire(timeout=0.01):
+            if self.registry.leadership.acquire(timeout=0.01):
                 try:
                     self.term = self.registry.term = Term(self.candidate, next(self.registry.epochs))
                     if not self.closed.is_set():
                         self.lead(self.term)
                 finally:
-                    self.registry.office.release()
+                    self.registry.leadership.release()
 
     def close(self) -> None:
         self.closed.set()
@@ -47,7 +47,7 @@ class FakeRegistry:
     def __init__(self, first_epoch: int = 1) -> None:
         self.present: dict[str, Info] = {}
         self.watches: list[FakeWatch] = []
-        self.office = threading.Lock()
+        self.leadership = threading.Lock()
         self.epochs = count(first_epoch)
         self.term: Term | None = None
 

@@ -23,10 +23,10 @@ class Election:
     """A candidate's node."""
 
     def __init__(
-        self, link: ZooKeeperClient, office: str, candidate: str, hint: Callable[[], None], clock: Clock
+        self, link: ZooKeeperClient, election: str, candidate: str, hint: Callable[[], None], clock: Clock
     ) -> None:
         self._link, self._clock = link, clock
-        self._office, self._candidate = office, candidate
+        self._election, self._candidate = election, candidate
         self._woken = lambda _event: hint()
         self._restart()
 
@@ -34,7 +34,7 @@ class Election:
         """Take part in the election. Returns the leadership if this candidate has the lowest node, otherwise None."""
         sent = self._clock.monotonic()
         session = self._link.session()
-        candidates = _candidates(self._link, self._office, self._woken)
+        candidates = _candidates(self._link, self._election, self._woken)
         own = next((path for path in candidates if path.startswith(self._prefix)), None)
         if own is None:
             # ZooKeeper appends the next number to the name. The next call finds the node, even if this answer is lost.
@@ -49,46 +49,46 @@ class Election:
             # A live candidate has a lower number.
             return None
         # The epoch is the id of the transaction that created the node, so each leader has a larger one.
-        return Leadership(_epoch(self._link, self._office, ours), sent + TRUSTED * session.seconds)
+        return Leadership(_epoch(self._link, self._election, ours), sent + TRUSTED * session.seconds)
 
     def resign(self) -> None:
         # The prefix stays, so that we recognize a deleted node if ZooKeeper is restored from a backup.
-        for path in _candidates(self._link, self._office):
+        for path in _candidates(self._link, self._election):
             if path.startswith(self._prefix):
                 self._link.delete(path)
 
     def _restart(self) -> None:
-        self._prefix = f"/{self._office}/election/{self._candidate}-{unique_token()}-"
+        self._prefix = f"/{self._election}/election/{self._candidate}-{unique_token()}-"
 
 
-def leader_of(link: ZooKeeperClient, office: str) -> tuple[str, int] | None:
+def leader_of(link: ZooKeeperClient, election: str) -> tuple[str, int] | None:
     """Return the first candidate and its epoch."""
-    first = next(iter(election_nodes(link, office).values()), None)
-    return (first.text.decode(errors="replace"), _epoch(link, office, first)) if first else None
+    first = next(iter(election_nodes(link, election).values()), None)
+    return (first.text.decode(errors="replace"), _epoch(link, election, first)) if first else None
 
 
-def raise_epochs(link: ZooKeeperClient, office: str, above: int) -> None:
+def raise_epochs(link: ZooKeeperClient, election: str, above: int) -> None:
     """Make the epochs of all later terms larger than `above`, unless they are already. Internal."""
-    leader = leader_of(link, office)
+    leader = leader_of(link, election)
     if leader and leader[1] < above:
-        link.write(f"/{office}/election", str(above).encode())
+        link.write(f"/{election}/election", str(above).encode())
 
 
-def _epoch(link: ZooKeeperClient, office: str, candidate: Node) -> int:
-    (parent,) = link.nodes([f"/{office}/election"])
+def _epoch(link: ZooKeeperClient, election: str, candidate: Node) -> int:
+    (parent,) = link.nodes([f"/{election}/election"])
     offset = int(parent.text) if parent and _OFFSET.fullmatch(parent.text) else 0
     return offset + candidate.made
 
 
-def election_nodes(link: ZooKeeperClient, office: str) -> dict[str, Node]:
+def election_nodes(link: ZooKeeperClient, election: str) -> dict[str, Node]:
     """Return the candidates' nodes by name, lowest first. Nodes that were created by hand are ignored. Internal."""
-    paths = _candidates(link, office)
+    paths = _candidates(link, election)
     nodes = zip(paths, link.nodes(paths), strict=True)
     return {path.rpartition("/")[2]: node for path, node in nodes if node and node.owner}
 
 
-def _candidates(link: ZooKeeperClient, office: str, woken: Callable[[object], None] | None = None) -> list[str]:
+def _candidates(link: ZooKeeperClient, election: str, woken: Callable[[object], None] | None = None) -> list[str]:
     """Return the paths of the candidates' nodes in order."""
-    parent = f"/{office}/election"
+    parent = f"/{election}/election"
     numbered = [(number[1], name) for name in link.children(parent, woken) if (number := _NUMBERED.search(name))]
     return [f"{parent}/{name}" for _, name in sorted(numbered)]

@@ -4,9 +4,9 @@ local Time = require 'lib.time'
 local Tools = require 'lib.tools'
 
 -- The candidate's `token` is new for each candidacy.
-local office, term_ms, token = KEYS[8], tonumber(ARGV[3]), ARGV[4]
+local election, term_ms, token = KEYS[8], tonumber(ARGV[3]), ARGV[4]
 
-local holder, epoch, term_ends = unpack(redis.call('HMGET', office, 'token', 'epoch', 'until'))
+local holder, epoch, term_ends = unpack(redis.call('HMGET', election, 'token', 'epoch', 'until'))
 local held, ours = (tonumber(term_ends) or 0) > Time.now, holder == token
 if held and not ours then
   return '0'
@@ -19,5 +19,5 @@ if not held then
   epoch = string.format('%.0f', math.max((tonumber(epoch) or 0) + 1, micros))
 end
 Tools.allow_when_full()
-redis.call('HSET', office, 'candidate', by, 'token', token, 'epoch', epoch, 'until', Time.now + term_ms)
+redis.call('HSET', election, 'candidate', by, 'token', token, 'epoch', epoch, 'until', Time.now + term_ms)
 return epoch

@@ -2,9 +2,9 @@
 -- Returns {candidate, epoch}; {'', 0} if nobody holds it
 local Time = require 'lib.time'
 
-local office = KEYS[8]
+local election = KEYS[8]
 
-local candidate, epoch, term_ends = unpack(redis.call('HMGET', office, 'candidate', 'epoch', 'until'))
+local candidate, epoch, term_ends = unpack(redis.call('HMGET', election, 'candidate', 'epoch', 'until'))
 if (tonumber(term_ends) or 0) <= Time.now then
   return { '', '0' }
 end

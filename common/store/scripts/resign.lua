@@ -3,11 +3,11 @@
 local Tools = require 'lib.tools'
 
 -- `token` is the one with which the office was taken.
-local office, token = KEYS[8], ARGV[3]
+local election, token = KEYS[8], ARGV[3]
 
-if redis.call('HGET', office, 'token') ~= token then
+if redis.call('HGET', election, 'token') ~= token then
   return 'FENCED'
 end
 Tools.allow_when_full()
-redis.call('HSET', office, 'until', 0)
+redis.call('HSET', election, 'until', 0)
 return 'OK'

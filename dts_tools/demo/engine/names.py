@@ -98,11 +98,11 @@ class ScenarioNames:
             return consume(f"{STATUS_TOPIC}.dlq", self.kafka)
         return self.redis_cli("LRANGE", self.keys.dead_letters(self.keys.status_queue), 0, -1)
 
-    def leader(self, office: str) -> str:
+    def leader(self, election: str) -> str:
         """Return the command line that shows the leader."""
         if self.zookeeper:
-            return f"zkCli.sh -server {self.zookeeper} ls -s /{office}/election"
-        return self.redis_cli("HGETALL", self.keys.office(office))
+            return f"zkCli.sh -server {self.zookeeper} ls -s /{election}/election"
+        return self.redis_cli("HGETALL", self.keys.election(election))
 
     def task(self, name: str) -> str:
         """Return the key of the task's hash."""

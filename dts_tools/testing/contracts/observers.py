@@ -10,7 +10,7 @@ from common.domain.errors import Unavailable
 from common.domain.term import Term
 
 GROUP = "live-agents"
-OFFICE = "scheduler"
+ELECTION = "scheduler"
 
 
 def agent(boot: str, **more: Any) -> Info:

@@ -16,7 +16,7 @@ from common.process.extensions import implementing
 from common.process.settings import Settings
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.base import Contract
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, agent, boots, sees
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, agent, boots, sees
 
 SESSION = 1.0
 """The session time in seconds of a handle that is cut off; ZooKeeper grants no shorter one."""
@@ -86,12 +86,12 @@ class RegistryContract(Contract):
         registry, other, leading = backend.handle(), backend.handle(), TermRecorder()
         registry.register(GROUP, "agent-1", agent("b1"))
         registry.watch(GROUP, lambda _members: None)
-        registry.campaign(OFFICE, "scheduler-1", leading)
+        registry.campaign(ELECTION, "scheduler-1", leading)
         until(lambda: leading.leads and boots(other))
         registry.close()
         assert leading.terms[0].lost.is_set()
         assert leading.now == 0
-        until(lambda: (other.leader(OFFICE), boots(other)) == (None, {}), within=AT_ONCE)
+        until(lambda: (other.leader(ELECTION), boots(other)) == (None, {}), within=AT_ONCE)
 
     def test_a_new_boot_replaces_the_old_one_permanently(self, backend: RegistryBackend) -> None:
         old, new, other = backend.handle(), backend.handle(), backend.handle()
@@ -196,11 +196,11 @@ class RegistryContract(Contract):
         backend.cut(away)
         registration = away.register(GROUP, "agent-1", agent("b1"))
         away.watch(GROUP, seen)
-        away.campaign(OFFICE, "scheduler-1", leading)
-        for ask in (lambda: away.members(GROUP), lambda: away.leader(OFFICE)):
+        away.campaign(ELECTION, "scheduler-1", leading)
+        for ask in (lambda: away.members(GROUP), lambda: away.leader(ELECTION)):
             with pytest.raises(Unavailable):
                 ask()
-        assert (boots(other), other.leader(OFFICE)) == ({}, None)
+        assert (boots(other), other.leader(ELECTION)) == ({}, None)
         assert registration.proved_until == 0.0
         assert not seen.told
         assert not leading.terms
@@ -209,21 +209,21 @@ class RegistryContract(Contract):
 
     def test_one_candidate_leads_and_all_see_which(self, backend: RegistryBackend) -> None:
         here, there, first, second = backend.handle(), backend.handle(), TermRecorder(), TermRecorder()
-        assert here.leader(OFFICE) is None
-        here.campaign(OFFICE, "scheduler-1", first)
+        assert here.leader(ELECTION) is None
+        here.campaign(ELECTION, "scheduler-1", first)
         until(lambda: first.leads)
-        there.campaign(OFFICE, "scheduler-2", second)
+        there.campaign(ELECTION, "scheduler-2", second)
         there.campaign("another", "scheduler-2", third := TermRecorder())
         until(lambda: third.leads)
-        assert there.leader(OFFICE) == here.leader(OFFICE) == ("scheduler-1", first.terms[0].epoch)
+        assert there.leader(ELECTION) == here.leader(ELECTION) == ("scheduler-1", first.terms[0].epoch)
         assert first.leads
         assert not second.terms
 
     def test_a_leader_stays_for_longer_than_its_session(self, backend: RegistryBackend) -> None:
         session, first, second = 3 * SESSION, TermRecorder(), TermRecorder()
-        backend.handle(session).campaign(OFFICE, "scheduler-1", first)
+        backend.handle(session).campaign(ELECTION, "scheduler-1", first)
         until(lambda: first.leads)
-        backend.handle().campaign(OFFICE, "scheduler-2", second)
+        backend.handle().campaign(ELECTION, "scheduler-2", second)
 
         threading.Event().wait(session)
         assert first.leads
@@ -232,9 +232,9 @@ class RegistryContract(Contract):
 
     def test_closing_gives_up_the_leadership_at_once_and_notifies_lead_first(self, backend: RegistryBackend) -> None:
         here, there, first, second = backend.handle(), backend.handle(), TermRecorder(), TermRecorder()
-        campaign = here.campaign(OFFICE, "scheduler-1", first)
+        campaign = here.campaign(ELECTION, "scheduler-1", first)
         until(lambda: first.leads)
-        there.campaign(OFFICE, "scheduler-2", second)
+        there.campaign(ELECTION, "scheduler-2", second)
         campaign.close()
         assert first.terms[0].lost.is_set()
         assert first.now == 0
@@ -246,9 +246,9 @@ class RegistryContract(Contract):
         self, backend: RegistryBackend
     ) -> None:
         here, there, first, second = backend.handle(), backend.handle(), TermRecorder(), TermRecorder()
-        here.campaign(OFFICE, "scheduler-1", first)
+        here.campaign(ELECTION, "scheduler-1", first)
         until(lambda: first.leads)
-        there.campaign(OFFICE, "scheduler-2", second)
+        there.campaign(ELECTION, "scheduler-2", second)
         first.enough.set()
         until(lambda: second.leads, within=AT_ONCE)
         first.enough.clear()
@@ -265,7 +265,7 @@ class RegistryContract(Contract):
             epochs.append(term.epoch)
             raise ValueError("a fault of the leader")
 
-        backend.handle().campaign(OFFICE, "scheduler-1", lead)
+        backend.handle().campaign(ELECTION, "scheduler-1", lead)
         until(lambda: len(epochs) >= 2)
         assert epochs == sorted(set(epochs))
 
@@ -278,14 +278,14 @@ class RegistryContract(Contract):
             closed.set()
 
         made = threading.Event()
-        campaign = registry.campaign(OFFICE, "scheduler-1", lead)
+        campaign = registry.campaign(ELECTION, "scheduler-1", lead)
         made.set()
         assert closed.wait(30)
-        until(lambda: registry.leader(OFFICE) is None)
+        until(lambda: registry.leader(ELECTION) is None)
 
     def test_a_disconnected_leader_notices_before_another_leads(self, backend: RegistryBackend) -> None:
         here, there, first, second = backend.handle(SESSION), backend.handle(), TermRecorder(), TermRecorder()
-        here.campaign(OFFICE, "scheduler-1", first)
+        here.campaign(ELECTION, "scheduler-1", first)
         until(lambda: first.leads)
         noticed: list[bool] = []
 
@@ -293,14 +293,14 @@ class RegistryContract(Contract):
             noticed.append(first.terms[-1].lost.is_set())
             second(term)
 
-        there.campaign(OFFICE, "scheduler-2", lead)
+        there.campaign(ELECTION, "scheduler-2", lead)
         backend.cut(here)
         until(lambda: second.leads, within=GONE)
         assert noticed == [True]
         assert second.terms[0].epoch > first.terms[0].epoch
         backend.mend(here)
         assert second.leads
-        assert there.leader(OFFICE) == ("scheduler-2", second.terms[0].epoch)
+        assert there.leader(ELECTION) == ("scheduler-2", second.terms[0].epoch)
 
     def test_a_lead_that_hangs_does_not_block_others_and_is_never_called_twice(self, backend: RegistryBackend) -> None:
         here, there, second, free = backend.handle(SESSION), backend.handle(), TermRecorder(), threading.Event()
@@ -310,9 +310,9 @@ class RegistryContract(Contract):
             terms.append(term)
             free.wait()
 
-        here.campaign(OFFICE, "scheduler-1", hangs)
+        here.campaign(ELECTION, "scheduler-1", hangs)
         until(lambda: terms)
-        there.campaign(OFFICE, "scheduler-2", second)
+        there.campaign(ELECTION, "scheduler-2", second)
         backend.cut(here)
         until(lambda: second.leads)
         assert terms[0].lost.is_set()
@@ -335,7 +335,7 @@ class RegistryContract(Contract):
             inside.release()
 
         for number in range(3):
-            backend.handle().campaign(OFFICE, f"scheduler-{number}", lead)
+            backend.handle().campaign(ELECTION, f"scheduler-{number}", lead)
         until(lambda: len(epochs) >= 12)
         assert not together
         assert epochs == sorted(set(epochs))

@@ -6,7 +6,7 @@ from stage5_ops.access.login.keys import LoginKeys
 from stage5_ops.access.tokens.keys import TokenKeys
 from stage5_ops.history.archive.keys import ArchiveKeys
 
-_OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.OFFICE)
+_OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.ELECTION)
 _OF_DIRECTORIES = (
     "server:brokers",
     "server:keys",

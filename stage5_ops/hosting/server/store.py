@@ -90,7 +90,7 @@ class ServerStore:
     def end_term(self, scheduler: str) -> None:
         """End the term of the leading scheduler at once, if it has this name."""
         with redis_errors():
-            self._redis.eval(ALLOW_WHEN_FULL + _END_TERM, 1, self._keys.office("scheduler"), scheduler)
+            self._redis.eval(ALLOW_WHEN_FULL + _END_TERM, 1, self._keys.election("scheduler"), scheduler)
 
     def brokers(self) -> str:
         """Return the brokers that are in use; '' before the first server has started."""

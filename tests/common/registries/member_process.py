@@ -14,7 +14,7 @@ import time
 from typing import Any
 
 from common.domain.term import Term
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, act
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, act
 from tests.common.registries.registry_server import registry_by
 
 
@@ -44,7 +44,7 @@ def main() -> None:
         emit("lost", time.monotonic(), epoch=term.epoch, acted=acted)
 
     threading.Thread(target=tell_proofs, daemon=True).start()
-    registry.campaign(OFFICE, member, lead)
+    registry.campaign(ELECTION, member, lead)
     sys.stdin.read()
     emit("closing", time.monotonic())
     registry.close()

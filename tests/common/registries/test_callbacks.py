@@ -8,7 +8,7 @@ import pytest
 from common.contracts import Info
 from common.domain.term import Term
 from dts_tools.lab.until import until
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, RegistryServer
 
 
@@ -38,12 +38,12 @@ def test_a_hanging_watcher_blocks_no_others(backend: RegistryServer, free: threa
     assert hanging.wait(30)
     registry.watch(GROUP, seen)
     registration = registry.register(GROUP, "agent-1", {"boot": "b1"})
-    registry.campaign(OFFICE, "agent-1", leading)
+    registry.campaign(ELECTION, "agent-1", leading)
     until(lambda: leading.leads and seen.told[-1:] == [{"agent-1": "b1"}] and boots(other) == {"agent-1": "b1"})
     proved = registration.proved_until
     until(lambda: registration.proved_until > proved)
     registry.close()
-    until(lambda: boots(other) == {} and other.leader(OFFICE) is None)
+    until(lambda: boots(other) == {} and other.leader(ELECTION) is None)
 
 
 def test_a_watcher_that_always_raises_still_gets_each_change(backend: RegistryServer) -> None:
@@ -78,9 +78,9 @@ def test_a_watcher_can_close_its_watch_and_a_leader_the_whole_registry(backend: 
         registry.close()
         closed.set()
 
-    registry.campaign(OFFICE, "agent-1", lead)
+    registry.campaign(ELECTION, "agent-1", lead)
     assert closed.wait(30)
-    until(lambda: other.leader(OFFICE) is None)
+    until(lambda: other.leader(ELECTION) is None)
 
 
 @pytest.mark.long
@@ -94,9 +94,9 @@ def test_a_hanging_leader_loses_its_term_when_its_registry_is_closed(
         terms.append(term)
         free.wait()
 
-    registry.campaign(OFFICE, "agent-1", hangs)
+    registry.campaign(ELECTION, "agent-1", hangs)
     until(lambda: terms)
-    other.campaign(OFFICE, "agent-2", leading)
+    other.campaign(ELECTION, "agent-2", leading)
     closing = threading.Thread(target=registry.close)
     closing.start()
     until(lambda: leading.leads, what="the office to be released while `close` still waits")

@@ -11,7 +11,7 @@ from common.process.settings import Settings
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder
 from tests.common.registries.terms import led_one_after_the_other
 from tests.stage5.deploy.brokers import ZooKeeperNode, addresses, three, wait_until_serving
 from tests.support.needs import skip_or_fail
@@ -52,7 +52,7 @@ def test_clients_leave_a_failed_node_in_time_to_keep_their_sessions(
         schedulers[0].watch(GROUP, seen)
         candidates = [TermRecorder(), TermRecorder()]
         for number, candidate in enumerate(candidates):
-            schedulers[number].campaign(OFFICE, f"scheduler-{number}", candidate)
+            schedulers[number].campaign(ELECTION, f"scheduler-{number}", candidate)
         first = until(lambda: [term for candidate in candidates for term in candidate.terms], WITHIN)[0]
         before = sessions(registries)
 

@@ -8,7 +8,7 @@ from kazoo.client import KazooClient
 
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import RegistryServer
 from tests.common.registries.terms import led_one_after_the_other
 
@@ -47,10 +47,10 @@ def test_after_its_session_expired_a_member_registers_again_and_its_term_is_lost
     )
     assert isinstance(registry, ZooKeeperRegistry)
     registration = registry.register(GROUP, "agent-1", {"boot": "b1"})
-    registry.campaign(OFFICE, "agent-1", everybody[0])
+    registry.campaign(ELECTION, "agent-1", everybody[0])
     until(lambda: everybody[0].leads and boots(other) == {"agent-1": "b1"})
     other.watch(GROUP, seen)
-    other.campaign(OFFICE, "agent-2", everybody[1])
+    other.campaign(ELECTION, "agent-2", everybody[1])
     for _ in range(3):
         expire(registry, hosts)
         proved = registration.proved_until

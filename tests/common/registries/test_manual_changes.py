@@ -13,7 +13,7 @@ from common.clock import SystemClock
 from common.domain.term import Term
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import LONG_SESSION, SESSION, RegistryServer, raw_client
 from tests.support.servers import USUAL
 
@@ -39,7 +39,7 @@ class ZooKeeperEditor:
         self._delete(f"{self.root}/{GROUP}")
 
     def delete_office(self) -> None:
-        self._delete(f"{self.root}/{OFFICE}")
+        self._delete(f"{self.root}/{ELECTION}")
 
     def _delete(self, path: str) -> None:
         # Nodes may be created again before all are deleted.
@@ -60,7 +60,7 @@ class RedisEditor:
         self.redis.delete(f"registry:{GROUP}", f"registry:{GROUP}:info")
 
     def delete_office(self) -> None:
-        self.redis.delete(f"office:{OFFICE}")
+        self.redis.delete(f"office:{ELECTION}")
 
     def write(self, member: str, text: bytes) -> None:
         # With ZADD NX, an existing member keeps its expiry.
@@ -98,13 +98,13 @@ def test_the_members_of_a_deleted_group_register_again(editor: Editor) -> None:
 def test_after_the_election_is_deleted_the_leader_gets_a_new_term_with_a_larger_epoch(editor: Editor) -> None:
     registries, everybody = [editor.place.handle() for _ in range(2)], [TermRecorder() for _ in range(2)]
     for number, (registry, leading) in enumerate(zip(registries, everybody, strict=True)):
-        registry.campaign(OFFICE, f"scheduler-{number}", leading)
+        registry.campaign(ELECTION, f"scheduler-{number}", leading)
 
     observer = editor.place.handle(LONG_SESSION)
 
     def leading_now() -> Term | None:
         terms = [leading.terms[-1] for leading in everybody if leading.leads]
-        known = observer.leader(OFFICE)
+        known = observer.leader(ELECTION)
         return terms[0] if known and [term.epoch for term in terms] == [known[1]] else None
 
     for _ in range(3):
@@ -154,24 +154,24 @@ def test_unknown_nodes_in_an_election_are_ignored(in_zookeeper: RegistryServer) 
     hosts, _, chroot = in_zookeeper.settings["DTS_ZOOKEEPER"].partition("/")
     with raw_client(hosts) as client:
         for name in ("rubbish", "by-hand-0000000000", "-0000000001", "x-00000000000000000002", "日本-0000000000"):
-            client.create(f"/{chroot}/{OFFICE}/election/{name}", b"\xff", makepath=True)
-        registry.campaign(OFFICE, "scheduler-1", leading)
+            client.create(f"/{chroot}/{ELECTION}/election/{name}", b"\xff", makepath=True)
+        registry.campaign(ELECTION, "scheduler-1", leading)
         until(lambda: leading.leads)
-        assert registry.leader(OFFICE) == ("scheduler-1", leading.terms[0].epoch)
+        assert registry.leader(ELECTION) == ("scheduler-1", leading.terms[0].epoch)
 
 
 @pytest.mark.long
 def test_a_key_of_another_type_is_waited_for(in_redis: RegistryServer, redis_of: object) -> None:
     redis = redis_of(USUAL).client()  # type: ignore[operator]
-    redis.set(f"office:{OFFICE}", "rubbish")
+    redis.set(f"office:{ELECTION}", "rubbish")
     redis.set(f"registry:{GROUP}", "rubbish")
     registry, leading, seen = in_redis.handle(SESSION), TermRecorder(), WatchRecorder()
     registry.register(GROUP, "agent-1", {"boot": "b1"})
     registry.watch(GROUP, seen)
-    registry.campaign(OFFICE, "agent-1", leading)
-    redis.delete(f"office:{OFFICE}", f"registry:{GROUP}")
+    registry.campaign(ELECTION, "agent-1", leading)
+    redis.delete(f"office:{ELECTION}", f"registry:{GROUP}")
     until(lambda: leading.leads and seen.told and seen.told[-1] == {"agent-1": "b1"})
-    redis.hset(f"office:{OFFICE}", mapping={"epoch": "rubbish", "until": "9" * 400})
+    redis.hset(f"office:{ELECTION}", mapping={"epoch": "rubbish", "until": "9" * 400})
     old = leading.terms[0]
     until(old.lost.is_set)
     until(lambda: leading.leads)

@@ -5,7 +5,7 @@ import pytest
 from common.contracts import Registry
 from common.registries.watching import POLL_INTERVAL
 from dts_tools.lab.until import until
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, boots
 from tests.common.registries.member_processes import StartMember
 from tests.common.registries.registry_server import LONG_SESSION, SESSION, SOON, RegistryServer
 from tests.support.background import passed
@@ -17,7 +17,7 @@ IN_TIME = SESSION + POLL_INTERVAL + SOON
 
 
 def nobody_leads_and_nobody_is_there(registry: Registry) -> bool:
-    return registry.leader(OFFICE) is None and not registry.members(GROUP)
+    return registry.leader(ELECTION) is None and not registry.members(GROUP)
 
 
 @pytest.mark.timed
@@ -29,7 +29,7 @@ def test_a_frozen_process_disappears_in_time_and_finds_its_term_lost_afterwards(
     epoch = frozen.told("leads")["epoch"]
     frozen.told("proved")
     other.watch(GROUP, seen)
-    other.campaign(OFFICE, "agent-2", leading)
+    other.campaign(ELECTION, "agent-2", leading)
     until(lambda: seen.told and seen.told[-1] == {"agent-1": "b1"})
     frozen.freeze()
     until(lambda: leading.leads and seen.told[-1] == {}, within=IN_TIME)
@@ -39,7 +39,7 @@ def test_a_frozen_process_disappears_in_time_and_finds_its_term_lost_afterwards(
     assert lost["acted"] < leading.began[0]
     until(lambda: boots(other) == {"agent-1": "b1"}, what="it to register again")
     assert leading.leads
-    assert other.leader(OFFICE) == ("agent-2", leading.terms[0].epoch)
+    assert other.leader(ELECTION) == ("agent-2", leading.terms[0].epoch)
 
 
 def test_a_frozen_process_that_was_replaced_stays_away(backend: RegistryServer, start: StartMember) -> None:
@@ -62,7 +62,7 @@ def test_a_killed_process_disappears_in_time(backend: RegistryServer, start: Sta
     killed = start("agent-1", "b1")
     epoch = killed.told("leads")["epoch"]
     killed.told("proved")
-    other.campaign(OFFICE, "agent-2", leading)
+    other.campaign(ELECTION, "agent-2", leading)
     killed.kill()
     until(lambda: leading.leads and boots(other) == {}, within=IN_TIME)
     assert leading.terms[0].epoch > epoch
@@ -73,7 +73,7 @@ def test_a_process_that_ends_disappears_at_once(backend: RegistryServer, start: 
     ending = start("agent-1", "b1", DTS_SESSION=str(LONG_SESSION))
     ending.told("leads")
     ending.told("proved")
-    other.campaign(OFFICE, "agent-2", leading)
+    other.campaign(ELECTION, "agent-2", leading)
     ending.close()
     until(lambda: leading.leads and boots(other) == {})
     assert ending.told("lost")["at"] < leading.began[0]

@@ -12,7 +12,7 @@ from common.domain.errors import Unavailable
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import WrongState
 from dts_tools.lab.until import until
-from dts_tools.testing.contracts.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
+from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, boots
 from tests.common.registries.registry_server import SESSION, RegistryServer, of_zookeeper, registry_server
 from tests.common.registries.terms import led_one_after_the_other
 from tests.conftest import OwnRedis, started
@@ -91,7 +91,7 @@ class Participants:
             for number, registry in enumerate(self.registries)
         ]
         for number, (registry, leading) in enumerate(zip(self.registries, self.leading, strict=True)):
-            registry.campaign(OFFICE, f"agent-{number}", leading)
+            registry.campaign(ELECTION, f"agent-{number}", leading)
         self.registries[0].watch(GROUP, self.seen)
 
     def is_there(self) -> bool:
@@ -183,9 +183,9 @@ def test_closing_ends_even_if_the_server_hangs(server: StoppableServer) -> None:
 def test_a_registration_closed_during_an_outage_is_removed_when_the_server_returns(server: StoppableServer) -> None:
     registry, other, first, second = server.place.handle(), server.place.handle(), TermRecorder(), TermRecorder()
     registration = registry.register(GROUP, "agent-1", {"boot": "b1"})
-    campaign = registry.campaign(OFFICE, "agent-1", first)
+    campaign = registry.campaign(ELECTION, "agent-1", first)
     until(lambda: first.leads and boots(other) == {"agent-1": "b1"})
-    other.campaign(OFFICE, "agent-2", second)
+    other.campaign(ELECTION, "agent-2", second)
     server.freeze()
     for opened in (campaign, registration):
         in_background(opened.close).result(30)

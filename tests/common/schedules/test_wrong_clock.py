@@ -166,8 +166,8 @@ def test_a_running_task_is_not_taken_back_right_after_a_jump(harness: ScheduleHa
 
 
 def test_the_next_leader_gets_a_larger_epoch_after_the_clock_went_back(harness: ScheduleHarness) -> None:
-    scripts, office = Scripts(harness.redis, harness.store.keys), [harness.store.keys.office("scheduler")]
-    first = int(scripts.call("campaign", "s1", office, [10_000, "token-1"]))
-    scripts.call("resign", "s1", office, ["token-1"])
+    scripts, election_keys = Scripts(harness.redis, harness.store.keys), [harness.store.keys.election("scheduler")]
+    first = int(scripts.call("campaign", "s1", election_keys, [10_000, "token-1"]))
+    scripts.call("resign", "s1", election_keys, ["token-1"])
     harness.now -= 3600
-    assert int(scripts.call("campaign", "s2", office, [10_000, "token-2"])) > first
+    assert int(scripts.call("campaign", "s2", election_keys, [10_000, "token-2"])) > first

@@ -37,7 +37,7 @@ KINDS = {
     "queue:tasks:held": KeyKind.HELD,
     "registry:<group>": KeyKind.MEMBERS,
     "registry:<group>:info": KeyKind.INFOS,
-    "office:<office>": KeyKind.OFFICE,
+    "office:<office>": KeyKind.ELECTION,
     "hints:<watcher>": KeyKind.HINTS,
     "schedule:<id>": KeyKind.SCHEDULE,
     "schedule:<id>:history": KeyKind.SCHEDULE_HISTORY,
