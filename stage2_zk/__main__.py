@@ -88,7 +88,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     def duties(term: Term) -> Sequence[Service]:
         live = leader.live()
         return [
-            *leader.duties(term, live),
+            *leader.create_services(term, live),
             RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back),
         ]
 

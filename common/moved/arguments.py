@@ -45,9 +45,11 @@ RENAMED_ARGUMENTS = {
     "stage2_zk.scheduler.leader": {
         "Leader.sleep_when_idle": {"rest": "idle_interval"},
         "Leader.slow_when_idle": {"rest": "idle_interval"},
+        "scheduler_process": {"duties": "leader_services"},
     },
     "stage2_zk.scheduler.prefetch": {"PrefetchCredits.update_limit": {"held": "in_flight"}},
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
+    "stage2_zk.scheduler.scheduler": {"Scheduler.__init__": {"duties": "leader_services"}},
     "stage3_kafka.agent.bus": {"ControlMessageListener.__init__": {"runs": "running_attempts"}},
     "stage3_kafka.agent.heartbeat": {"AgentState.__init__": {"runs": "running_attempts"}},
     "stage3_kafka.scheduler.scans.agent_queues": {"QueueWarmer.__init__": {"orders": "sender"}},

@@ -59,7 +59,9 @@ RENAMED_MEMBERS = {
             "wait_held": "wait_for_attempt",
         }
     },
-    "stage2_zk.scheduler.leader": {"Leader": {"resting": "sleep_when_idle", "slowed": "slow_when_idle"}},
+    "stage2_zk.scheduler.leader": {
+        "Leader": {"duties": "create_services", "resting": "sleep_when_idle", "slowed": "slow_when_idle"}
+    },
     "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh", "room": "capacity"}},
     "stage2_zk.scheduler.prefetch": {"PrefetchCredits": {"window": "update_limit"}},
     "stage3_kafka.agent.heartbeat": {"AgentState": {"runs": "running_attempts"}},

@@ -113,7 +113,7 @@ class Leader:
         """
         return self.activity.wakes(service, idle_interval)
 
-    def duties(
+    def create_services(
         self,
         term: Term,
         live: LiveAgents,
@@ -196,11 +196,11 @@ class Leader:
 
 
 def scheduler_process(
-    resources: Resources, duties: Callable[[Term], Sequence[Service]], *always: Service
+    resources: Resources, leader_services: Callable[[Term], Sequence[Service]], *always: Service
 ) -> RegisteredProcess:
     """Return one boot of a scheduler.
 
-    `duties` creates the services of one term. The services in `always` also run while the scheduler does not lead.
+    `leader_services` creates the services of one term. The services in `always` also run while the scheduler does not lead.
     """
     store = resources.store()
 
@@ -208,7 +208,7 @@ def scheduler_process(
         foreign_epoch = ForeignEpoch(store, term, resources.zookeeper)
         if foreign_epoch.found():
             return [foreign_epoch]
-        return duties(term)
+        return leader_services(term)
 
     scheduler = Scheduler(resources.registry, resources.member, services, resources.clock, resources.health)
     return RegisteredProcess(resources, "scheduler", [*always, scheduler], "runs for election")

@@ -22,7 +22,7 @@ CHECK_EVERY = 10.0
 class Scheduler(Service):
     """Leads while it is elected, and does nothing while another scheduler leads.
 
-    `duties` creates the services of one term, which are stopped when the term ends. If one of them still sends a
+    `leader_services` creates the services of one term, which are stopped when the term ends. If one of them still sends a
     command, the store refuses it: each command carries the term's epoch, and the store knows the newest epoch.
     """
 
@@ -32,13 +32,13 @@ class Scheduler(Service):
         self,
         registry: Registry,
         name: str,
-        duties: Callable[[Term], Sequence[Service]],
+        leader_services: Callable[[Term], Sequence[Service]],
         clock: Clock,
         health: list[ServiceHealth] | None = None,
     ) -> None:
         self._registry = registry
         self._name = name
-        self._duties = duties
+        self._leader_services = leader_services
         self._clock = clock
         self._health = health
         self._campaign: Closing | None = None
@@ -57,7 +57,7 @@ class Scheduler(Service):
     def _lead(self, term: Term) -> None:
         log_fields = {"scheduler": self._name, "epoch": term.epoch}
         log.info("leading", extra=log_fields)
-        host = ServiceHost(self._duties(term), self._clock, self._health)
+        host = ServiceHost(self._leader_services(term), self._clock, self._health)
         host.start()
         while not self._clock.wait(term.lost, CHECK_EVERY):
             pass

@@ -24,7 +24,7 @@ def bus_services(leader: Leader, sender: Orders, term: Term, live: LiveAgents, p
     heartbeat_idle_interval = 1.0 if resources.settings.kafka else 3.0
     silent = SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock, may_blame=blame.may_blame)
     return [
-        *leader.duties(term, live, pulse.busy, pulse.may_have, blame.settled, may_blame=blame.may_blame),
+        *leader.create_services(term, live, pulse.busy, pulse.may_have, blame.settled, may_blame=blame.may_blame),
         blame,
         leader.slow_when_idle(pulse, heartbeat_idle_interval),
         leader.slow_when_idle(QueueWarmer(sender, agents=live.agents), 2.0),

@@ -43,7 +43,7 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pyte
     leader = Leader(resources, RecordingDispatch())
     live = leader.live()
     submit(leader, delay=86_400)
-    host = ServiceHost([resources.waker, *leader.duties(Term("scheduler-1", EPOCH), live)], resources.clock)
+    host = ServiceHost([resources.waker, *leader.create_services(Term("scheduler-1", EPOCH), live)], resources.clock)
     host.start()
     try:
         until(lambda: live.agents() and leader.activity.quiet())

@@ -12,7 +12,7 @@ from stage2_zk.scheduler.scheduler import Scheduler
 from tests.support.fake_registry import FakeRegistry
 
 
-class FakeDuty(Service):
+class FakeLeaderService(Service):
     def __init__(self, term: Term) -> None:
         self.term = term
         self.steps = 0
@@ -31,12 +31,12 @@ class SchedulerHarness:
     """A scheduler, and the duties of each of its terms."""
 
     def __init__(self, registry: FakeRegistry, name: str) -> None:
-        self.terms: list[FakeDuty] = []
-        self.scheduler = Scheduler(registry, name, self.duties, SystemClock())
+        self.terms: list[FakeLeaderService] = []
+        self.scheduler = Scheduler(registry, name, self.leader_services, SystemClock())
         self.scheduler.step()
 
-    def duties(self, term: Term) -> Sequence[Service]:
-        self.terms.append(FakeDuty(term))
+    def leader_services(self, term: Term) -> Sequence[Service]:
+        self.terms.append(FakeLeaderService(term))
         return self.terms[-1:]
 
 
