@@ -3,6 +3,7 @@
 RENAMED_ARGUMENTS = {
     "common.executors.containment.terminator": {"Terminator.__init__": {"enclosure": "process_group"}},
     "common.executors.process": {"run_process": {"enclosures": "process_groups"}},
+    "common.features.workflows.expansion": {"Agent.__init__": {"shut": "cordon_reason"}},
     "common.registries.campaign": {"Campaign.__init__": {"office": "election"}},
     "common.registries.memory": {"MemoryBroker.__init__": {"offices": "elections"}},
     "common.registries.watching": {"PollingWatch.__init__": {"look_every": "poll_interval"}},

@@ -29,8 +29,14 @@ RENAMED_MEMBERS = {
         "ProcessTrees": {"enclose": "create_group"},
     },
     "common.features.queries.agents": {
-        "AgentReader": {"held": "count_in_flight", "held_ids": "in_flight_ids", "holders": "agents_with_tasks"}
+        "AgentReader": {
+            "held": "count_in_flight",
+            "held_ids": "in_flight_ids",
+            "holders": "agents_with_tasks",
+            "shut": "cordoned_agents",
+        }
     },
+    "common.features.workflows.expansion": {"Agent": {"shut": "cordon_reason"}},
     "common.messaging.memory": {"MemoryBroker": {"held": "in_flight"}},
     "common.registries.memory": {"MemoryBroker": {"offices": "elections"}, "_View": {"look": "read_members"}},
     "common.registries.polling": {"PollingRegistry": {"look_every": "poll_interval"}},

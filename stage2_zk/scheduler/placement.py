@@ -90,7 +90,7 @@ class Placement:
         self.mixed = False
         """Whether some agents don't understand all fields of tasks. If so, `choose` needs tasks with those fields."""
         self.slots = SlotWatch(store.keys, clock)
-        self._read_shut_at = 0.0
+        self._next_cordon_poll_at = 0.0
         self._aside: dict[str, float] = {}
         """For how many seconds each task whose strategy fails was last set aside."""
         self._slots_only: dict[str, float] = {}
@@ -120,9 +120,9 @@ class Placement:
         if live is not self._live:
             self._update_live_agents(live)
         now = self._clock.monotonic()
-        if now >= self._read_shut_at:
-            self._update_shut_agents()
-            self._read_shut_at = now + SHUT_EVERY
+        if now >= self._next_cordon_poll_at:
+            self._update_cordoned_agents()
+            self._next_cordon_poll_at = now + SHUT_EVERY
         state = (self._pool.version, self._unready)
         if self._cached_for == state:
             return False
@@ -224,14 +224,14 @@ class Placement:
         if unready != self._unready:
             self._unready = unready
             # Unready agents are shut, so update the shut agents at once.
-            self._read_shut_at = 0.0
+            self._next_cordon_poll_at = 0.0
 
-    def _update_shut_agents(self) -> None:
+    def _update_cordoned_agents(self) -> None:
         """Note in the pool which agents get no tasks, because they are drained, quarantined or unready."""
-        shut = self._store.shut()
+        cordoned = self._store.cordoned_agents()
         for agent in self._pool:
             agent.unready = self._unready.get(agent.agent, "")
-            state = shut.get(agent.agent) or ""
+            state = cordoned.get(agent.agent) or ""
             if not state and agent.unready:
                 state = UNREADY
             self._pool.shut(agent.agent, state)

@@ -57,7 +57,7 @@ def test_an_agent_that_crashes_repeatedly_gets_no_tasks_for_a_while(client: Clie
 
     def crashes_or_rests() -> bool:
         """Kill the agent as soon as it runs a task, and say whether it has been given a rest before."""
-        if client.store.shut().get("agent-3") == "quarantined":
+        if client.store.cordoned_agents().get("agent-3") == "quarantined":
             return True
         boot = client.store.leases(["agent-3"])["agent-3"].get("boot")
         if boot not in killed and any(t.status is Status.RUNNING and t.boot == boot for t in client.tasks(made)):
@@ -77,4 +77,4 @@ def test_an_agent_that_crashes_repeatedly_gets_no_tasks_for_a_while(client: Clie
     journal.check()
     assert {task.agent for task in client.succeeded(client.submit(*["true"] * 6))} <= {"agent-1", "agent-2"}
     client.store.resume("agent-3", "person")
-    until(lambda: "agent-3" not in client.store.shut(), WITHIN)
+    until(lambda: "agent-3" not in client.store.cordoned_agents(), WITHIN)

@@ -222,7 +222,7 @@ def test_an_agent_that_receives_nothing_is_skipped_and_its_tasks_run_elsewhere(c
     try:
         until(has_tasks, WITHIN)
         client.succeeded(tasks)
-        assert client.store.shut() == {"deaf": "quarantined"}
+        assert client.store.cordoned_agents() == {"deaf": "quarantined"}
     finally:
         registry.close()
         leases.release("deaf", "b")

@@ -171,7 +171,7 @@ def test_a_task_that_is_not_started_is_sent_again_and_then_given_to_another_agen
     harness.redis.zincrby("tasks:DISPATCHED", -8_000, task_id)
     stuck.step()
     assert states(harness, [task_id]) == {("PENDING", 0)}
-    assert harness.store.shut() == {"agent-1": "quarantined"}, "it has room, and starts nothing"
+    assert harness.store.cordoned_agents() == {"agent-1": "quarantined"}, "it has room, and starts nothing"
     assert_consistent(harness.redis, harness.keys)
 
 
@@ -185,7 +185,7 @@ def test_an_agent_with_long_tasks_does_not_count_as_stuck(harness: LeaderHarness
     harness.redis.zincrby("tasks:DISPATCHED", -11_000, waiting)
     StuckTaskScan(harness.store, harness.told, harness.term).step()
     assert states(harness, [waiting]) == {("PENDING", 0)}
-    assert harness.store.shut() == {}
+    assert harness.store.cordoned_agents() == {}
 
 
 def test_a_boot_whose_task_exceeds_its_time_limit_by_far_loses_its_lease(
@@ -260,11 +260,11 @@ def test_only_an_agent_in_a_crash_loop_gets_no_tasks_for_a_while(harness: Leader
 
     boots("agent-1", BOOTS - 1, 1)
     boots("agent-2", 2 * BOOTS, WITHIN / 2)
-    assert harness.store.shut() == {}
+    assert harness.store.cordoned_agents() == {}
     boots("agent-3", BOOTS, 1)
-    assert harness.store.shut() == {"agent-3": "quarantined"}
+    assert harness.store.cordoned_agents() == {"agent-3": "quarantined"}
     harness.redis.zincrby("agents:quarantined", -1000 * QUARANTINE_FOR, "agent-3")
-    assert harness.store.shut() == {}
+    assert harness.store.cordoned_agents() == {}
 
 
 @pytest.fixture

@@ -105,7 +105,7 @@ def test_deleted_topics_are_created_again(client: Client, journal: Journal, link
 
     def all_exist() -> bool:
         missing = set(topics) - set(link.topics())
-        assert not missing, f"{missing} missing; agents that get no tasks: {client.store.shut()}"
+        assert not missing, f"{missing} missing; agents that get no tasks: {client.store.cordoned_agents()}"
         return True
 
     with load(client, journal) as made:

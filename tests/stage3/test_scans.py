@@ -245,11 +245,11 @@ def test_a_silent_agent_loses_its_lease(harness: BusLeaderHarness, silent: Silen
 
 
 def test_an_agent_on_another_bus_gets_no_more_tasks(harness: BusLeaderHarness, silent: SilentAgentScan) -> None:
-    for boot, shut in (("first", {}), ("second", {"agent-1": "quarantined"})):
+    for boot, cordoned in (("first", {}), ("second", {"agent-1": "quarantined"})):
         harness.agent("agent-1", boot=boot)
         harness.look()
         wait_for_it(harness, silent)
-        assert harness.store.shut() == shut
+        assert harness.store.cordoned_agents() == cordoned
 
 
 def test_while_the_bus_is_unavailable_no_agent_counts_as_silent(

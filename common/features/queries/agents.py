@@ -68,7 +68,7 @@ class AgentReader(BaseReader):
             named = pipe.execute(raise_on_error=False)
         return sorted({agent for agent in named if agent and isinstance(agent, str)})
 
-    def shut(self) -> dict[str, str]:
+    def cordoned_agents(self) -> dict[str, str]:
         """Return the agents that get no new tasks: id -> "drained" or "quarantined"."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             pipe.time()
@@ -76,8 +76,8 @@ class AgentReader(BaseReader):
             pipe.zrange(self.keys.quarantined, 0, -1, withscores=True)
             (seconds, micros), drained, quarantined = pipe.execute()
         now = 1000 * seconds + micros / 1000
-        shut = {agent: "quarantined" for agent, until in scored_members(quarantined) if until > now}
-        return shut | {str(agent): "drained" for agent in drained}
+        cordoned = {agent: "quarantined" for agent, until in scored_members(quarantined) if until > now}
+        return cordoned | {str(agent): "drained" for agent in drained}
 
     def last_applied(self) -> dict[str, tuple[str, int]]:
         """Return, for each agent, the boot and the number of its newest status update that a task-manager has

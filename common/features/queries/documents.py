@@ -192,11 +192,11 @@ def agent_documents(store: "TaskReader", projects: frozenset[str] | None = None)
     """
     machines = store.ownerships()
     names = [name for name in store.agents() if machines[name].is_seen_by(projects)]
-    leases, shut, led, seen = store.leases(names), store.shut(), store.led(), store.seen_agents()
+    leases, cordoned, led, seen = store.leases(names), store.cordoned_agents(), store.led(), store.seen_agents()
     return [
         {
             "agent": name,
-            "state": _state(leases[name], shut.get(name, "")),
+            "state": _state(leases[name], cordoned.get(name, "")),
             "unready": leases[name].get("unready"),
             "holds": held,
             "slots": int(leases[name]["slots"]) if leases[name].get("slots", "").isdecimal() else None,
@@ -231,8 +231,8 @@ def is_long_ago(timestamp: str | None) -> bool:
     return seconds is not None and seconds < time.time() - 7 * 86_400
 
 
-def _state(lease: Mapping[str, str], shut: str) -> str:
-    return (shut or ("unready" if "unready" in lease else "live")) if lease else "gone"
+def _state(lease: Mapping[str, str], cordon_reason: str) -> str:
+    return (cordon_reason or ("unready" if "unready" in lease else "live")) if lease else "gone"
 
 
 def _result(document: Mapping[str, Any], status: Status) -> Result | None:

@@ -90,11 +90,11 @@ def joined_agents(redis: Redis, keys: Keys) -> list[Agent]:
     return [agent_of(identity["agent"], identity) for identity in identities if not identity.get("revokedAt")]
 
 
-def agent_of(name: str, lease: Mapping[str, str], shut: str = "") -> Agent:
+def agent_of(name: str, lease: Mapping[str, str], cordon_reason: str = "") -> Agent:
     """Return the agent with this lease."""
     types = [type_ for type_ in lease.get("types", "").split(",") if type_]
-    shut = "revoked" if "revoked" in lease else shut
-    return Agent(name, json.loads(lease.get("labels") or "{}"), types, shut, kinds_refused(lease))
+    cordon_reason = "revoked" if "revoked" in lease else cordon_reason
+    return Agent(name, json.loads(lease.get("labels") or "{}"), types, cordon_reason, kinds_refused(lease))
 
 
 def expected_agents(redis: Redis, keys: Keys, names: Sequence[str], *, drained_too: bool = False) -> Iterator[Agent]:

@@ -248,12 +248,12 @@ class WorkflowOperations(TaskWriter):
         return known, [agent for agent in joined if machines[agent.agent_id].owner == project]
 
     def _known_agents(self, names: Sequence[str]) -> list[Agent]:
-        leases, shut = self.leases(names), self.shut()
+        leases, cordoned = self.leases(names), self.cordoned_agents()
         returning = returning_agents(
-            self._redis, self.keys, [name for name in names if not (leases[name] or name in shut)]
+            self._redis, self.keys, [name for name in names if not (leases[name] or name in cordoned)]
         )
         return [
-            returning.get(name) or agent_of(name, leases[name], shut.get(name, "") if leases[name] else "gone")
+            returning.get(name) or agent_of(name, leases[name], cordoned.get(name, "") if leases[name] else "gone")
             for name in names
         ]
 

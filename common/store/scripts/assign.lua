@@ -44,7 +44,7 @@ local function look_at(name, lease, in_flight)
     name = name,
     lease = lease,
     boot = redis.call('HGET', lease, 'boot'),
-    shut = stopped or redis.call('SISMEMBER', drained, name) == 1 or Agents.quarantined(quarantined, name),
+    is_cordoned = stopped or redis.call('SISMEMBER', drained, name) == 1 or Agents.quarantined(quarantined, name),
     holds = redis.call('ZCARD', in_flight),
   }
   return agents[name]
@@ -60,7 +60,7 @@ local function refusal(task, agent, boot, most)
     return Status.final[task.status] and 'TERMINAL' or same and 'SAME' or 'STALE_STATE'
   elseif agent.boot ~= boot then
     return 'FENCED'
-  elseif agent.shut then
+  elseif agent.is_cordoned then
     return 'SHUT'
   end
   return Hooks.refuse.assignment(task, agent) or agent.holds >= most and 'FULL'

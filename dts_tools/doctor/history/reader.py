@@ -106,14 +106,14 @@ class TaskRecordsReader:
     def agents(self) -> AvailableAgents:
         """Who could run tasks now."""
         reader = TaskReader(self._redis, self._keys)
-        leases, shut = reader.leases(reader.agents()), reader.shut()
+        leases, cordoned = reader.leases(reader.agents()), reader.cordoned_agents()
         boots = {agent: lease.get("boot", "") for agent, lease in leases.items()}
         slots = {agent: _whole(lease.get("slots", "")) for agent, lease in leases.items() if lease}
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for agent in slots:
                 pipe.zcard(self._keys.in_flight_tasks(agent))
             held = dict(zip(slots, pipe.execute(), strict=True))
-        free = {agent: max(0, slots[agent] - held[agent]) for agent in slots if agent not in shut}
+        free = {agent: max(0, slots[agent] - held[agent]) for agent in slots if agent not in cordoned}
         owners = read_ownerships(self._redis, self._keys)
         rooms = {
             project: sum(room for agent, room in free.items() if owners.get(agent, Ownership()).owner == project)

@@ -67,11 +67,11 @@ class CommandSender(Service):
             return []
         self._drains_at = now + DRAINS_EVERY
         # For each agent that gets no new tasks, this has the reason: "drained" or "quarantined".
-        shut = self._store.shut()
+        cordoned = self._store.cordoned_agents()
         messages: list[Order] = []
         for agent, beat in self._heartbeats.fresh().items():
             has_obeyed = beat.draining and not beat.waiting
-            if shut.get(agent) == "drained" and not has_obeyed and self._is_due(agent, now):
+            if cordoned.get(agent) == "drained" and not has_obeyed and self._is_due(agent, now):
                 self._sent_at[agent] = now
                 messages.append(Drain(agent, beat.boot))
         return messages

@@ -26,7 +26,11 @@ def allowed_agents(store: TaskStore, job_id: str, parameters: Parameters) -> dic
     wanted = agent_labels(parameters)
     agents = sorted(_known_agents(store, read_project_of(store.redis, store.keys, job_id)).items()) if wanted else []
     return {
-        name: [{"agent": agent_id, "available": not agent.shut} for agent_id, agent in agents if _has(agent, labels)]
+        name: [
+            {"agent": agent_id, "available": not agent.cordon_reason}
+            for agent_id, agent in agents
+            if _has(agent, labels)
+        ]
         for name, labels in wanted.items()
     }
 
@@ -75,13 +79,13 @@ def _has(agent: Agent, labels: Mapping[str, str]) -> bool:
 
 def _known_agents(store: TaskStore, project: str) -> dict[str, Agent]:
     """Return a project's own agents that are connected or expected back. A joined one has its admin's labels."""
-    since, shut = store.now() - EXPECTED_FOR, store.shut()
+    since, cordoned = store.now() - EXPECTED_FOR, store.cordoned_agents()
     recent = {name: last for name, last in store.seen_agents().items() if to_seconds_or_zero(last.get("at")) > since}
     agents = {name: agent_of(name, last, "gone") for name, last in recent.items()}
     leases = store.leases(store.agents())
-    agents |= {name: agent_of(name, lease, shut.get(name, "")) for name, lease in leases.items() if lease}
+    agents |= {name: agent_of(name, lease, cordoned.get(name, "")) for name, lease in leases.items() if lease}
     for identity in Identities(store.redis, store.keys).all():
-        agent = agents.pop(identity.agent, Agent(identity.agent, shut="gone"))
+        agent = agents.pop(identity.agent, Agent(identity.agent, cordon_reason="gone"))
         if not identity.revoked:
             agents[identity.agent] = replace(agent, labels=identity.labels)
     machines = store.ownerships()

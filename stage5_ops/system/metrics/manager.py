@@ -77,7 +77,7 @@ class SystemCollector(Service):
         self._dead = Gauge(
             "dts_dead_letters", "Messages that could not be read, by destination.", ["destination"], registry=own
         )
-        self._shut = Gauge("dts_shut_agents", "Agents that get no new tasks, by reason.", ["why"], registry=own)
+        self._cordoned = Gauge("dts_shut_agents", "Agents that get no new tasks, by reason.", ["why"], registry=own)
         self._times = Gauge(
             "dts_schedule_times",
             "Times of schedules that were fired, skipped or missed.",
@@ -99,9 +99,9 @@ class SystemCollector(Service):
         self._given_up.set(self._store.given_up())
         for outcome, count in self._store.schedule_outcomes().items():
             self._times.labels(outcome).set(count)
-        shut = Count(self._store.shut().values())
+        cordoned = Count(self._store.cordoned_agents().values())
         for why in ("drained", "quarantined"):
-            self._shut.labels(why).set(shut[why])
+            self._cordoned.labels(why).set(cordoned[why])
         self._calendars.read()
         self._problems.read()
         self._read_bus()

@@ -37,24 +37,24 @@ def test_an_invalid_entry_in_the_queue_is_removed_by_an_assignment(
 def test_a_drained_agent_gets_no_tasks_until_it_is_resumed(driver: TaskDriver, store: TaskStore) -> None:
     task_id = driver.submit()
     assert [store.drain(AGENT, "tester"), store.drain(AGENT, "tester")] == [Answer.OK, Answer.SAME]
-    assert store.shut() == {AGENT: "drained"}
+    assert store.cordoned_agents() == {AGENT: "drained"}
     assert give(driver, task_id) == [Answer.SHUT]
     assert [store.resume(AGENT, "tester"), store.resume(AGENT, "tester")] == [Answer.OK, Answer.SAME]
-    assert store.shut() == {}
+    assert store.cordoned_agents() == {}
     assert give(driver, task_id) == [Answer.OK]
 
 
 def test_quarantine_ends_automatically_or_by_a_user(driver: TaskDriver, store: TaskStore, redis: Redis) -> None:
     task_id = driver.submit()
     store.quarantine(AGENT, 60, "leader")
-    assert store.shut() == {AGENT: "quarantined"}
+    assert store.cordoned_agents() == {AGENT: "quarantined"}
     assert give(driver, task_id) == [Answer.SHUT]
     redis.zincrby("agents:quarantined", -61_000, AGENT)
-    assert store.shut() == {}
+    assert store.cordoned_agents() == {}
     assert give(driver, task_id) == [Answer.OK]
     store.quarantine(AGENT, 60, "leader")
     assert store.resume(AGENT, "tester") is Answer.OK
-    assert store.shut() == {}
+    assert store.cordoned_agents() == {}
 
 
 def test_a_task_without_a_matching_agent_is_deferred_and_returns(

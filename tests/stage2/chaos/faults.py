@@ -150,7 +150,7 @@ def _all_are_given_work(scene: ChaosTarget) -> None:
     given: set[str] = set()
 
     def all_of_them() -> bool:
-        for agent in queue_client.store.shut():
+        for agent in queue_client.store.cordoned_agents():
             queue_client.store.resume(agent, "chaos")
         ids = queue_client.push_many([scene.journal.task()] * PROBES)
         scene.started(ids, 1)

@@ -144,7 +144,7 @@ def test_agents_are_listed_drained_and_resumed(api: ApiClient, backend: ApiBacke
     assert api("POST", f"{API}/agents/agent-1/resume").json["drained"] is False
     assert api("POST", f"{API}/agents/agent-7/drain").code == "NOT_FOUND"
     assert api("POST", f"{API}/agents/agent-1/drain", b'{"for": "ever"}').code == "BODY_NOT_TAKEN"
-    assert backend.store.shut() == {}
+    assert backend.store.cordoned_agents() == {}
 
 
 def test_a_task_has_its_history_and_attempts(api: ApiClient, backend: ApiBackend) -> None:

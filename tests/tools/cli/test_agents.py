@@ -56,7 +56,7 @@ def test_an_unknown_agent_is_not_found(dts: Dts) -> None:
     arrive(dts, "agent-1")
     result = dts("agent", "drain", "agent-1", "agent-7")
     assert (result.exit_code, result.stdout) == (ExitCode.NOT_FOUND, "agent-1\tdrained\nagent-7\tnot found\n")
-    assert dts.place.store.shut() == {"agent-1": "drained"}
+    assert dts.place.store.cordoned_agents() == {"agent-1": "drained"}
 
 
 def test_a_task_without_a_matching_agent_is_submitted_with_a_warning_and_marked_in_lists(dts: Dts) -> None:

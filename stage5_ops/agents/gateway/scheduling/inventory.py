@@ -60,7 +60,7 @@ class InventoryScan(Service):
         }
         if not boots:
             return 2 * EVERY
-        drained = {agent for agent, why in self._store.shut().items() if why == "drained" and agent in boots}
+        drained = {agent for agent, why in self._store.cordoned_agents().items() if why == "drained" and agent in boots}
         self._wakeups.wake(drained ^ self._drained)
         self._drained = drained
         new = [(boot, beat) for boot in boots.values() if (beat := boot.heartbeat) and self._is_new(boot.agent, beat)]

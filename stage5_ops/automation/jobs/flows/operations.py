@@ -69,7 +69,7 @@ class LeftOutMachines(Operations):
         """Return False if the run has changed since it was read."""
         is_own = machine in self._store.agents() and self._store.ownerships()[machine].owner == run.project
         lease = self._store.leases([machine])[machine] if is_own else {}
-        agent = agent_of(machine, lease, self._store.shut().get(machine, "") if lease else "gone")
+        agent = agent_of(machine, lease, self._store.cordoned_agents().get(machine, "") if lease else "gone")
         new = MachineTasks(self._store, run, agent, self._missed(run, agent))
         try:
             admit(self._store, new.tasks, Way.RETRY)
@@ -94,7 +94,7 @@ class LeftOutMachines(Operations):
             self._check_child_runs(run, machine)
             english = "{} is not a machine that {} left out because it was off, drained or in quarantine"
             raise InvalidWorkflow(phrase("later.not-left-out", english, repr(machine[:100]), run.workflow_id))
-        if agent.shut == "gone":
+        if agent.cordon_reason == "gone":
             english = "{} is still not connected; start its agent, and try again"
             raise InvalidWorkflow(phrase("later.off", english, machine))
         found: dict[str, Task] = {}

@@ -67,7 +67,7 @@ def _other_agents(store: TaskStore, own: str) -> Sequence[Labels]:
     labels = {name: json_object(lease.get("labels", "{}")) for name, lease in leases.items() if lease}
     labels |= {agent.agent: dict(agent.labels) for agent in joined}
     gone = {own, *(agent.agent for agent in joined if agent.revoked)}
-    gone |= {name for name, why in store.shut().items() if why == "drained"}
+    gone |= {name for name, why in store.cordoned_agents().items() if why == "drained"}
     gone |= {name for name, machine in store.ownerships().items() if not machine.serves(DEFAULT_PROJECT)}
     return [labels[name] | {AGENT_LABEL: name} for name in labels.keys() - gone]
 

@@ -67,8 +67,8 @@ class Ping(Service):
         """Returns '' if a task can reach some agent, or if dts works and all agents are off."""
         stored = self._store.leases(self._store.agents())
         leases = {name: StoredLease(fields) for name, fields in stored.items() if fields}
-        shut = self._store.shut()
-        if any(lease.joined and not lease.unready and name not in shut for name, lease in leases.items()):
+        cordoned = self._store.cordoned_agents()
+        if any(lease.joined and not lease.unready and name not in cordoned for name, lease in leases.items()):
             # Joined agents need neither Kafka nor a registration.
             return ""
         problems = {problem.id for problem in ProblemStore(self._store).read().listed().problems}

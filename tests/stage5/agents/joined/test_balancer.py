@@ -46,8 +46,12 @@ def test_a_rollout_waits_for_an_agent_whose_requests_hang(tmp_path: Path, port: 
         with balancer(site, port, hangs="start") as url:
             site.join("db1", url=url)
             site.dts("submit", "true")
-            until(lambda: store.shut() or store.leases(["db1"])["db1"].get("stalls"), within=60, what="the leader")
-            assert store.shut() == {}
+            until(
+                lambda: store.cordoned_agents() or store.leases(["db1"])["db1"].get("stalls"),
+                within=60,
+                what="the leader",
+            )
+            assert store.cordoned_agents() == {}
             assert "does not fetch its tasks" in site.dts("agent", "list", "--json").stdout
             answer = site.request("POST", "/api/v1/workflows", {"tasks": {"up": {"content": "true", "onEach": True}}})
             assert answer.status < 300, answer.data
@@ -67,5 +71,5 @@ def test_an_agent_whose_renewals_hang_is_reported_as_losing_its_lease(tmp_path: 
     ):
         agent = site.join("db1", url=url)
         until(lambda: agent.log.count("lease lost") > BOOTS + 1, within=90, what="several boots")
-        assert store.shut() == {}
+        assert store.cordoned_agents() == {}
         until(lambda: "Agent db1 keeps losing its lease" in site.dts("status").stdout, within=60, what="the problem")

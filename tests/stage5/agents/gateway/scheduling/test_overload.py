@@ -102,7 +102,7 @@ def test_a_lasting_overload_does_not_leave_a_task_with_a_broken_agent(leader: Jo
     renew_for(leader, OVERLOAD_DELAY + 12)
     leader.overload()
     leader.step()
-    assert (leader.task(task).attempt, unready(leader), leader.store.shut()) == (2, "", {})
+    assert (leader.task(task).attempt, unready(leader), leader.store.cordoned_agents()) == (2, "", {})
 
 
 def test_an_overload_excuses_a_late_renewal_but_not_an_ended_lease(leader: JoinedLeader) -> None:

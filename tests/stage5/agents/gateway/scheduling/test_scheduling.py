@@ -78,7 +78,7 @@ def test_a_silent_agent_gets_no_tasks_long_before_its_lease_ends_and_keeps_only_
     leader.step()
     assert list(map(leader.place, (running, waiting, new))) == ["RUNNING db1", "PENDING", "PENDING"]
     assert states(leader) == {"db1": ("unready", SILENT)}
-    assert leader.store.shut() == {}, "it is not in quarantine"
+    assert leader.store.cordoned_agents() == {}, "it is not in quarantine"
 
     leader.renew("db1", held=[(running, 1)])
     later = leader.submit()
@@ -151,7 +151,7 @@ def test_an_agent_that_renews_but_starts_nothing_is_unready_for_a_while(leader: 
     # The API must be reachable later than the renewal, which the note of the stall moves by a millisecond.
     leader.after(0.1)
     leader.step()
-    assert (leader.place(task), leader.store.shut()) == ("PENDING", {})
+    assert (leader.place(task), leader.store.cordoned_agents()) == ("PENDING", {})
     leader.renew("db1")
     leader.step()
     assert (leader.place(task), leader.store.leases(["db1"])["db1"]["unready"]) == ("PENDING", STALLED)
@@ -169,7 +169,7 @@ def test_no_agent_goes_into_quarantine_because_the_api_was_away(leader: JoinedLe
     leader.renew("db1")
     leader.presence.reachable()
     leader.step()
-    assert (leader.place(task), leader.store.shut()) == ("DISPATCHED db1", {})
+    assert (leader.place(task), leader.store.cordoned_agents()) == ("DISPATCHED db1", {})
 
 
 def test_an_agent_that_restarts_again_and_again_goes_into_quarantine(leader: JoinedLeader) -> None:
@@ -180,7 +180,7 @@ def test_an_agent_that_restarts_again_and_again_goes_into_quarantine(leader: Joi
         leader.leave("db1", boot)
         leader.join("db1", boot := f"b{number}")
     leader.step()
-    assert leader.store.shut() == {"db1": "quarantined"}
+    assert leader.store.cordoned_agents() == {"db1": "quarantined"}
 
 
 def test_an_agent_that_has_just_left_does_not_end_the_leaders_term(leader: JoinedLeader) -> None:
