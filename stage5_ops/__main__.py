@@ -152,7 +152,7 @@ def compose_scheduler(
     rate_lines = resources.waker.work(resources.keys.rate_wait_queues)
 
     def duties(term: Term) -> Sequence[Service]:
-        live, pulse = joined.live(), joined.heartbeats(term)
+        live, heartbeats = joined.live(), joined.heartbeats(term)
         rebalance = RebalanceScan(
             leader.store,
             term,
@@ -169,7 +169,7 @@ def compose_scheduler(
             leader.activity.wakes(absence, 4, alone=4),
             leader.slow_when_idle(unstarted),
             leader.activity.wakes(inventory, 4, alone=8),
-            *bus_services(leader, joined.control_sender, term, live, pulse),
+            *bus_services(leader, joined.control_sender, term, live, heartbeats),
             leader.sleep_when_idle(rebalance),
             rate_lines.wakes(rates),
             leader.activity.wakes(seen.of_term(term, live.agents), 2, alone=8),

@@ -54,7 +54,11 @@ RENAMED_ARGUMENTS = {
     "stage3_kafka.agent.bus": {"ControlMessageListener.__init__": {"runs": "running_attempts"}},
     "stage3_kafka.agent.heartbeat": {"AgentState.__init__": {"runs": "running_attempts"}},
     "stage3_kafka.scheduler.scans.agent_queues": {"QueueWarmer.__init__": {"orders": "sender"}},
-    "stage3_kafka.scheduler.services": {"bus_services": {"orders": "sender"}},
+    "stage3_kafka.scheduler.scans.commands": {"CommandSender.__init__": {"pulse": "heartbeats"}},
+    "stage3_kafka.scheduler.scans.reconciliation": {"ReconciliationScan.__init__": {"pulse": "heartbeats"}},
+    "stage3_kafka.scheduler.scans.silent_agents": {"SilentAgentScan.__init__": {"pulse": "heartbeats"}},
+    "stage3_kafka.scheduler.scans.work_stealing": {"WorkStealing.__init__": {"pulse": "heartbeats"}},
+    "stage3_kafka.scheduler.services": {"bus_services": {"orders": "sender", "pulse": "heartbeats"}},
     "stage5_ops.system.metrics.agent": {
         "AgentMetrics.__init__": {"runs": "running_attempts"},
         "ResultMetrics.count": {"ends": "results"},

@@ -13,23 +13,27 @@ from stage3_kafka.scheduler.scans.reconciliation import ReconciliationScan
 from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 
 
-def bus_services(leader: Leader, sender: Orders, term: Term, live: LiveAgents, pulse: HeartbeatReader) -> list[Service]:
+def bus_services(
+    leader: Leader, sender: Orders, term: Term, live: LiveAgents, heartbeats: HeartbeatReader
+) -> list[Service]:
     """Return the services of one term: the services of every leader, and the services that need the bus."""
     resources = leader.resources
     store = leader.store
     clock = leader.resources.clock
     # Each term needs its own sender name, so that the markers of an earlier term don't count.
-    blame = BlameCheck(resources.status_updates, store, pulse, f"{resources.boot}-{term.epoch}", clock)
+    blame = BlameCheck(resources.status_updates, store, heartbeats, f"{resources.boot}-{term.epoch}", clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
     heartbeat_idle_interval = 1.0 if resources.settings.kafka else 3.0
-    silent = SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock, may_blame=blame.may_blame)
+    silent = SilentAgentScan(store, term, heartbeats, agents=live.agents, clock=clock, may_blame=blame.may_blame)
     return [
-        *leader.create_services(term, live, pulse.busy, pulse.may_have, blame.settled, may_blame=blame.may_blame),
+        *leader.create_services(
+            term, live, heartbeats.busy, heartbeats.may_have, blame.settled, may_blame=blame.may_blame
+        ),
         blame,
-        leader.slow_when_idle(pulse, heartbeat_idle_interval),
+        leader.slow_when_idle(heartbeats, heartbeat_idle_interval),
         leader.slow_when_idle(QueueWarmer(sender, agents=live.agents), 2.0),
-        leader.slow_when_idle(ReconciliationScan(store, sender, term, pulse, clock, may_blame=blame.may_blame), 0),
-        leader.slow_when_idle(CommandSender(store, sender, pulse, clock), 2.0),
+        leader.slow_when_idle(ReconciliationScan(store, sender, term, heartbeats, clock, may_blame=blame.may_blame), 0),
+        leader.slow_when_idle(CommandSender(store, sender, heartbeats, clock), 2.0),
         leader.slow_when_idle(silent, 2.0),
         QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
     ]

@@ -56,13 +56,13 @@ class BusLeaderHarness(LeaderHarness):
     def __init__(self, redis: Redis, keys: Keys) -> None:
         super().__init__(redis, keys)
         self.heard = HeartbeatBus()
-        self.pulse = HeartbeatReader(self.heard, self.store, "scheduler-1", self.clock)  # type: ignore[arg-type]
+        self.heartbeat_reader = HeartbeatReader(self.heard, self.store, "scheduler-1", self.clock)  # type: ignore[arg-type]
 
     def beat(self, agent: str = "agent-1", **said: Any) -> None:
         """Send a heartbeat, and let the leader read it."""
         last = self.heard.newest.get(agent, replace(QUIET, agent=agent, number=0))
         self.heard.newest[agent] = replace(last, number=last.number + 1, **said)
-        self.pulse.step()
+        self.heartbeat_reader.step()
 
     def given(self, count: int = 1, *, running: bool = False) -> list[str]:
         """Create tasks that agent-1 has. Running ones started a minute ago."""

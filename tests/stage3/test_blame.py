@@ -27,7 +27,7 @@ class StoppedAgent(ManagerHarness):
         self.tell(end(own(self.tasks[0])))
         gone(harness)
         harness.look()
-        self.reports = BlameCheck(self.queue, self.store, harness.pulse, "term-1", harness.clock)
+        self.reports = BlameCheck(self.queue, self.store, harness.heartbeat_reader, "term-1", harness.clock)
         self._scan = LostAgentScan(
             self.store, harness.registry, harness.term, agents=harness.live.agents, settled=self.reports.settled
         )
@@ -67,7 +67,9 @@ def test_an_earlier_marker_proves_nothing(stopped: StoppedAgent, harness: BusLea
     stopped.manager.step()
     stopped.reports.step()
     assert stopped.reports.settled(tasks) == tasks
-    assert BlameCheck(stopped.queue, stopped.store, harness.pulse, "term-2", harness.clock).settled(tasks) == []
+    assert (
+        BlameCheck(stopped.queue, stopped.store, harness.heartbeat_reader, "term-2", harness.clock).settled(tasks) == []
+    )
     harness.clock.ahead += FORGET_AFTER
     assert stopped.reports.settled(tasks) == []
 
@@ -99,9 +101,11 @@ def suspecting(name: str, harness: BusLeaderHarness, check: BlameCheck) -> tuple
     scans = {
         "overdue": OverdueTaskScan(store, term, grace=0, margin=-1e6, may_blame=ask),
         "stuck": StuckTaskScan(store, harness.told, term, take_back=-1, may_blame=ask),
-        "missing": ReconciliationScan(store, harness.told, term, harness.pulse, harness.clock, may_blame=ask),
+        "missing": ReconciliationScan(
+            store, harness.told, term, harness.heartbeat_reader, harness.clock, may_blame=ask
+        ),
         "silent": SilentAgentScan(
-            store, term, harness.pulse, agents=harness.live.agents, clock=harness.clock, may_blame=ask
+            store, term, harness.heartbeat_reader, agents=harness.live.agents, clock=harness.clock, may_blame=ask
         ),
     }
     return scans[
@@ -122,7 +126,7 @@ def test_a_scan_acts_only_when_the_bus_has_worked_for_a_while(
     harness: BusLeaderHarness, name: str, broken: str
 ) -> None:
     bus = ManagerHarness(harness)
-    check = BlameCheck(bus.queue, harness.store, harness.pulse, "term-1", harness.clock)
+    check = BlameCheck(bus.queue, harness.store, harness.heartbeat_reader, "term-1", harness.clock)
     scan, has_acted = suspecting(name, harness, check)
 
     def run(rounds: int, without: str = "") -> None:

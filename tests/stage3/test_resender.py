@@ -99,7 +99,7 @@ def test_the_leader_does_not_wait_for_ever_for_a_lost_return(agent: Agent, harne
     agent.check()
     agent.manager.step()
     harness.beat(told=agent.report.sent)
-    assert not harness.pulse.may_have(harness.task(task_id))
+    assert not harness.heartbeat_reader.may_have(harness.task(task_id))
 
 
 def test_the_files_stay_short_although_a_result_is_always_on_its_way(agent: Agent) -> None:

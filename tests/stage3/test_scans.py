@@ -21,7 +21,7 @@ from tests.support.store_invariants import assert_consistent
 
 @pytest.fixture
 def inventory(harness: BusLeaderHarness) -> ReconciliationScan:
-    return ReconciliationScan(harness.store, harness.told, harness.term, harness.pulse, harness.clock)
+    return ReconciliationScan(harness.store, harness.told, harness.term, harness.heartbeat_reader, harness.clock)
 
 
 def over_time(harness: BusLeaderHarness, inventory: ReconciliationScan, **said: Any) -> None:
@@ -101,7 +101,7 @@ def test_a_task_that_an_agent_must_not_have_is_ended(harness: BusLeaderHarness, 
 def stuck(harness: BusLeaderHarness) -> StuckTaskScan:
     # The message is sent again, and the task is then taken back, unless it is excluded.
     return StuckTaskScan(
-        harness.store, harness.told, harness.term, tell_again=-1, take_back=-1, spare=harness.pulse.may_have
+        harness.store, harness.told, harness.term, tell_again=-1, take_back=-1, spare=harness.heartbeat_reader.may_have
     )
 
 
@@ -134,7 +134,7 @@ def test_tasks_of_a_silent_agent_stay_until_it_is_lost(harness: BusLeaderHarness
 
 @pytest.fixture
 def commands(harness: BusLeaderHarness) -> CommandSender:
-    return CommandSender(harness.store, harness.told, harness.pulse, harness.clock)
+    return CommandSender(harness.store, harness.told, harness.heartbeat_reader, harness.clock)
 
 
 def cancels(harness: BusLeaderHarness) -> list[object]:
@@ -182,7 +182,7 @@ def relief(harness: BusLeaderHarness) -> WorkStealing:
     harness.agent("agent-1")
     harness.agent("agent-2")
     harness.look()
-    return WorkStealing(harness.told, harness.pulse, agents=harness.live.agents, clock=harness.clock)
+    return WorkStealing(harness.told, harness.heartbeat_reader, agents=harness.live.agents, clock=harness.clock)
 
 
 def waits(harness: BusLeaderHarness, relief: WorkStealing, seconds: float, *, everywhere: bool = False) -> None:
@@ -223,14 +223,16 @@ def test_a_task_at_an_agent_with_a_free_slot_is_left_to_start(harness: BusLeader
 
 @pytest.fixture
 def silent(harness: BusLeaderHarness) -> SilentAgentScan:
-    return SilentAgentScan(harness.store, harness.term, harness.pulse, agents=harness.live.agents, clock=harness.clock)
+    return SilentAgentScan(
+        harness.store, harness.term, harness.heartbeat_reader, agents=harness.live.agents, clock=harness.clock
+    )
 
 
 def wait_for_it(harness: BusLeaderHarness, silent: SilentAgentScan, *heard: str) -> None:
     for _ in range(5):
         for agent in heard:
             harness.beat(agent)
-        harness.pulse.step()
+        harness.heartbeat_reader.step()
         silent.step()
         harness.clock.ahead += EVICT_AFTER / 2
 
@@ -270,7 +272,12 @@ def test_among_equally_filled_agents_a_busy_machine_comes_last(harness: BusLeade
         harness.beat(agent, cpu=cpu, own=0.5 if agent == "agent-2" else 0.0)
     harness.look()
     choices = Placement(
-        harness.store, harness.live.agents, {"this": LeastLoad()}, "this", harness.clock, busy=harness.pulse.busy
+        harness.store,
+        harness.live.agents,
+        {"this": LeastLoad()},
+        "this",
+        harness.clock,
+        busy=harness.heartbeat_reader.busy,
     )
     choices.refresh()
     tasks = harness.submit(6)

@@ -29,13 +29,13 @@ class CommandSender(Service):
         self,
         store: TaskStore,
         dispatches: Dispatches,
-        pulse: HeartbeatReader,
+        heartbeats: HeartbeatReader,
         clock: Clock,
         under_way: threading.Event | None = None,  # ignored; older programs pass it
     ) -> None:
         self._store = store
         self._dispatches = dispatches
-        self._heartbeats = pulse
+        self._heartbeats = heartbeats
         self._clock = clock
         self._sent_at: dict[tuple[str, int] | str, float] = {}
         """When each order was last sent: a cancel by its task id and attempt, a drain by its agent."""

@@ -70,7 +70,7 @@ class ReconciliationScan(Service):
         store: TaskStore,
         dispatches: Dispatches,
         term: Term,
-        pulse: HeartbeatReader,
+        heartbeats: HeartbeatReader,
         clock: Clock,
         *,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
@@ -80,7 +80,7 @@ class ReconciliationScan(Service):
         self._dispatches = dispatches
         self._term = term
         self._may_blame = may_blame
-        self._heartbeats = pulse
+        self._heartbeats = heartbeats
         self._clock = clock
         self._missing: dict[_MissingTask, _FirstSeen] = {}
         self._stray: dict[_StrayAttempt, _FirstSeen] = {}

@@ -30,7 +30,7 @@ class SilentAgentScan(Service):
         self,
         store: TaskStore,
         term: Term,
-        pulse: HeartbeatReader,
+        heartbeats: HeartbeatReader,
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
@@ -39,8 +39,8 @@ class SilentAgentScan(Service):
         """For `may_blame` see BlameCheck. Older programs don't pass it, and rely on the echo of heartbeats alone."""
         self._store = store
         self._term = term
-        self._may_blame = may_blame or (lambda suspects: list(suspects) if pulse.works() else [])
-        self._heartbeats = pulse
+        self._may_blame = may_blame or (lambda suspects: list(suspects) if heartbeats.works() else [])
+        self._heartbeats = heartbeats
         self._agents = agents
         self._clock = clock
         self._silent_since: dict[tuple[str, str], float] = {}

@@ -37,7 +37,7 @@ class WorkStealing(Service):
     def __init__(
         self,
         dispatches: Dispatches,
-        pulse: HeartbeatReader,
+        heartbeats: HeartbeatReader,
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
@@ -46,7 +46,7 @@ class WorkStealing(Service):
         """`taking_back` is called with each agent before it is asked for its waiting tasks."""
         self._taking_back = taking_back
         self._dispatches = dispatches
-        self._heartbeats = pulse
+        self._heartbeats = heartbeats
         self._agents = agents
         self._clock = clock
         self._waiting_since: Mapping[Attempt, float] = {}
