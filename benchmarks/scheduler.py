@@ -59,7 +59,7 @@ def assignment(redis: Redis, agents: int, queued: int) -> float:
         store.submit([Submission.of(content="x", type=TYPE) for _ in range(count)], "bench", ids)
     choices = Placement(store, lambda: candidates, load_strategies({}, installed=[]), "least-load", clock)
     assigner = Assigner(
-        store, NullDispatch(), Term("leader", EPOCH), choices=choices, wait_for_wakeup=lambda _: False, clock=clock
+        store, NullDispatch(), Term("leader", EPOCH), placement=choices, wait_for_wakeup=lambda _: False, clock=clock
     )
     assigner.step()
     before = store.counts()[Status.DISPATCHED]

@@ -42,7 +42,7 @@ RENAMED_ARGUMENTS = {
     "stage1_mvp.agent.scans": {"DependencyScan.__init__": {"bell": "wait_for_wakeup"}},
     "stage1_mvp.agent.thread_pool": {"ThreadPool.run": {"runs": "attempts"}},
     "stage2_zk.agent.inbox": {"QueuedAssignments.__init__": {"held": "in_flight"}},
-    "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup"}},
+    "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup", "choices": "placement"}},
     "stage2_zk.scheduler.leader": {
         "Leader.sleep_when_idle": {"rest": "idle_interval"},
         "Leader.slow_when_idle": {"rest": "idle_interval"},

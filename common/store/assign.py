@@ -16,7 +16,7 @@ from common.domain.task import Task
 from common.store import BATCH
 from common.store.base import BaseWriter, ScriptInput, decode_answers, encode_epoch
 from common.store.codec import BRIEF, decode_brief
-from common.store.reasons import encode_choice_id, encode_wait_reason
+from common.store.reasons import encode_placement_reason_id, encode_wait_reason
 from common.text.phrases import encode_phrases, values_of
 from common.transports.redis.client import redis_errors
 
@@ -101,7 +101,7 @@ class AssignOperations(BaseWriter):
             task_id = assignment.task_id
             agent = assignment.agent
             keys = [*self.keys.own(task_id), self.keys.agent(agent), self.keys.in_flight_tasks(agent)]
-            why_id = encode_choice_id(assignment.why)
+            why_id = encode_placement_reason_id(assignment.why)
             return keys, [task_id, agent, assignment.boot, assignment.max_in_flight, assignment.why, why_id]
 
         answers = self._batch(

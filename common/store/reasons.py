@@ -13,7 +13,7 @@ from common.domain.errors import InvalidTask, QueueFull
 from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_phrases, id_of, phrase, values_of
 
 
-def encode_choice_id(why: str) -> bytes:
+def encode_placement_reason_id(why: str) -> bytes:
     """Return the id and the values of the reason in an Assignment's `why`, as JSON; empty if the reason has no id."""
     messages = values_of(why)
     if not messages or not id_of(messages[0]):

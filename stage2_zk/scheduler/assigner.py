@@ -37,7 +37,7 @@ class Assigner(Service):
         dispatches: Dispatches,
         term: Term,
         *,
-        choices: Placement,
+        placement: Placement,
         wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
         assigned: Callable[[], None] = lambda: None,
@@ -47,10 +47,10 @@ class Assigner(Service):
         self._store = store
         self._dispatches = dispatches
         self._term = term
-        self._placement = choices
+        self._placement = placement
         self._on_assigned = assigned
         self.batches = ReadyBatches(
-            store, term, choices, wait_for_wakeup=wait_for_wakeup, clock=clock, activity=activity
+            store, term, placement, wait_for_wakeup=wait_for_wakeup, clock=clock, activity=activity
         )
         self._unsent: list[Attempt] = []
         """Attempts that are stored, but not sent to their agents yet."""

@@ -81,7 +81,7 @@ class ReadyBatches:
         self,
         store: TaskStore,
         term: Term,
-        choices: Placement,
+        placement: Placement,
         *,
         wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
@@ -89,12 +89,12 @@ class ReadyBatches:
     ) -> None:
         self._store = store
         self._term = term
-        self._placement = choices
+        self._placement = placement
         self._wait_for_wakeup = wait_for_wakeup
         self._clock = clock
         self._activity = activity
-        self.parking = Parking(store, term, choices)
-        self._overtaking = Overtaking(store, choices, clock, self.parking)
+        self.parking = Parking(store, term, placement)
+        self._overtaking = Overtaking(store, placement, clock, self.parking)
         self._parked = 0
         """How many tasks were parked since the queue was last read. More of their kind may follow."""
         self._next_read_at = 0.0

@@ -152,7 +152,7 @@ class Leader:
             store,
             dispatches,
             term,
-            choices=placement,
+            placement=placement,
             wait_for_wakeup=self._pending_wakeup.wait,
             clock=resources.clock,
             activity=self.activity,

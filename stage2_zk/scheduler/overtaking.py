@@ -32,10 +32,10 @@ REST_PER_TASK = 1e-5
 class Overtaking:
     """Searches each project's part of the queue by itself, and only while one of its machines has room."""
 
-    def __init__(self, store: TaskStore, choices: Placement, clock: Clock, parking: Parking | None = None) -> None:
-        self._placement = choices
+    def __init__(self, store: TaskStore, placement: Placement, clock: Clock, parking: Parking | None = None) -> None:
+        self._placement = placement
         # A function from a project to its lines. The cache keeps them between calls, until `forget`.
-        self._lines_of = cache(partial(_Lines, store, choices, clock, parking))
+        self._lines_of = cache(partial(_Lines, store, placement, clock, parking))
         self.is_searching = False
         """Whether the last call of `next_tasks` has left a part of the queue unread."""
 
@@ -88,13 +88,13 @@ class _Lines:
     """Sorts a project's tasks into one line for each set of requirements. The lines are only hints, like the queue."""
 
     def __init__(
-        self, store: TaskStore, choices: Placement, clock: Clock, parking: Parking | None, project: str
+        self, store: TaskStore, placement: Placement, clock: Clock, parking: Parking | None, project: str
     ) -> None:
         self._parking = parking
         self._woken = 0
         """The value of `Parking.woken` when the queue was last read."""
         self._store = store
-        self._placement = choices
+        self._placement = placement
         self._clock = clock
         self._project = project
         self._lines: dict[Requirements, dict[str, int]] = {}

@@ -18,10 +18,10 @@ from stage2_zk.scheduler.placement import Placement, digest_of
 class Parking:
     """Only the assigner's thread may use it, except for `open`. Its methods raise Unavailable."""
 
-    def __init__(self, store: TaskStore, term: Term, choices: Placement) -> None:
+    def __init__(self, store: TaskStore, term: Term, placement: Placement) -> None:
         self._store = store
         self._term = term
-        self._placement = choices
+        self._placement = placement
         self._open: dict[str, Requirements] = {}
         self.woken = 0
         """How many tasks `wake` has put into the queue so far."""

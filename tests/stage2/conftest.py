@@ -80,7 +80,7 @@ class LeaderHarness:
     def assigner_with(self, strategy: Strategy, wait_for_wakeup: Callable[[float], bool] = lambda _: True) -> Assigner:
         choices = Placement(self.store, self.live.agents, {"this": strategy}, "this", self.clock)
         return Assigner(
-            self.store, self.told, self.term, choices=choices, wait_for_wakeup=wait_for_wakeup, clock=self.clock
+            self.store, self.told, self.term, placement=choices, wait_for_wakeup=wait_for_wakeup, clock=self.clock
         )
 
     def agent(self, name: str, boot: str = "b", slots: int = 4, lease: float = 60, **info: object) -> None:

@@ -82,7 +82,9 @@ class JoinedLeader:
         bus = RedisBus(lambda **_: self.redis, self.keys, self._ids, 10)
         self.heartbeats = beats = HeartbeatsWithJoined(bus, store, term.leader, clock, roster)
         choices = Placement(store, live.agents, {"least": LeastLoad()}, "least", clock, busy=beats.busy)
-        self.assigner = Assigner(store, self.orders, term, choices=choices, wait_for_wakeup=lambda _: True, clock=clock)
+        self.assigner = Assigner(
+            store, self.orders, term, placement=choices, wait_for_wakeup=lambda _: True, clock=clock
+        )
         self.assigner.batches.start_capacity = StartLimit(store, roster).free_capacity
         self._services = [
             # First, because it must be right before any other has run.
