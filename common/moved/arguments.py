@@ -11,8 +11,12 @@ RENAMED_ARGUMENTS = {
         "Election.__init__": {"office": "election"},
         "leader_of": {"office": "election"},
     },
+    "common.startup.resources": {"Resources.store": {"witness": "observer"}},
     "common.store.assign": {"Assignment.__init__": {"limit": "max_in_flight"}},
-    "common.store.base": {"BaseReader.in_flight_tasks": {"but": "exclude"}},
+    "common.store.base": {
+        "BaseReader.in_flight_tasks": {"but": "exclude"},
+        "BaseWriter.__init__": {"witness": "observer"},
+    },
     "common.store.claim": {"ClaimOperations.exchange": {"ends": "results"}},
     "common.store.keys": {"Keys.election": {"office": "name"}},
     "common.store.report": {"ReportOperations.report": {"ends": "results"}},
@@ -44,6 +48,7 @@ RENAMED_ARGUMENTS = {
     "stage2_zk.agent.inbox": {"QueuedAssignments.__init__": {"held": "in_flight"}},
     "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup", "choices": "placement"}},
     "stage2_zk.scheduler.leader": {
+        "Leader.__init__": {"witness": "observer"},
         "Leader.sleep_when_idle": {"rest": "idle_interval"},
         "Leader.slow_when_idle": {"rest": "idle_interval"},
         "scheduler_process": {"duties": "leader_services"},

@@ -59,12 +59,12 @@ class Resources:
         """Return a new client of Redis, with these options of `connect`."""
         return self.opened(self._client(**options))
 
-    def store(self, redis: "Redis | None" = None, witness: "ScriptObserver | None" = None) -> "TaskStore":
-        """Return the tasks, on this client or a new one. For `witness` see TaskStore."""
+    def store(self, redis: "Redis | None" = None, observer: "ScriptObserver | None" = None) -> "TaskStore":
+        """Return the tasks, on this client or a new one. For `observer` see TaskStore."""
         from common.startup.limits import limits_of
         from common.store.tasks import TaskStore
 
-        return TaskStore(redis or self.redis(), self.keys, limits_of(self.settings), witness=witness)
+        return TaskStore(redis or self.redis(), self.keys, limits_of(self.settings), observer=observer)
 
     @cached_property
     def registry(self) -> Registry:

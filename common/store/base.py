@@ -204,14 +204,14 @@ class BaseWriter(BaseReader):
         keys: Keys | None = None,
         limits: Limits | None = None,
         jitter: Callable[[], float] = random.random,
-        witness: ScriptObserver | None = None,
+        observer: ScriptObserver | None = None,
     ) -> None:
-        """`witness` gets the answers of scripts (see ScriptObserver).
+        """`observer` gets the answers of scripts (see ScriptObserver).
 
         It runs in the calling thread, and must be quick.
         """
         super().__init__(redis, keys)
-        self._observer = witness
+        self._observer = observer
         self._limits = limits or Limits()
         self._jitter = jitter
 

@@ -45,13 +45,13 @@ class Leader:
         self,
         resources: Resources,
         dispatches: Dispatches,
-        witness: ScriptObserver | None = None,
+        observer: ScriptObserver | None = None,
         *,
         managed: bool = True,
         narrow: Callable[[TaskStore], Narrow] | None = None,
         marks_late: bool = False,
     ) -> None:
-        """`dispatches` sends orders to agents. For `witness` see TaskStore.
+        """`dispatches` sends orders to agents. For `observer` see TaskStore.
 
         `managed` means that task-managers store the results, and not the agents themselves. `narrow` is called with the
         store, and returns the `narrow` argument of Placement. For `marks_late` see ReadyBatches.
@@ -69,7 +69,7 @@ class Leader:
         # Report a mistake in the settings now, and not only when this scheduler is elected.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
         self.resources = resources
-        self.store = resources.store(witness=witness)
+        self.store = resources.store(observer=observer)
         self._dispatches = dispatches
         self._leases = Leases(resources.redis(), resources.keys)
         self._pending_wakeup = WakeupSignal(resources.redis(blocking=True), resources.keys)

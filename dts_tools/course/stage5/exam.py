@@ -109,28 +109,28 @@ def check(trial: CheckRun) -> None:
     order = trial.dice.sample(faults, len(faults))
     # Create all tasks now: another thread must not take random values in between.
     tasks = [trial.task("t", "sleep 0.1; echo by $TASK_ATTEMPT") for _ in range(MOST)]
-    with _load(trial, tasks) as witness:
+    with _load(trial, tasks) as monitor:
         for name in order:
-            FAULTS[name](trial, witness.tasks)
+            FAULTS[name](trial, monitor.tasks)
             poll_until(trial.gave_up, REST)
             # Other programs may have restarted themselves, like an agent that has lost its lease.
             await_entries(trial, ready)
-            _judge(trial, witness)
+            _judge(trial, monitor)
     # An API that has refused everything since a fault would have no task to lose.
-    witness.tasks.append(submitted(trial, trial.task("last", "echo last")))
-    expectation = ended(trial, *witness.tasks)
+    monitor.tasks.append(submitted(trial, trial.task("last", "echo last")))
+    expectation = ended(trial, *monitor.tasks)
     there, seen = trial.wait_for(expectation, SETTLED_WITHIN)
-    witness.look()
-    _judge(trial, witness)
+    monitor.look()
+    _judge(trial, monitor)
     if not there:
         left = [line for line in seen.splitlines() if not line.endswith(" SUCCESS")]
         raise CheckFailed("lost", Expectation("SUCCESS", expectation.look), "\n".join(left[:5]), count=len(left))
-    trial.audience.held("lost", {"count": len(witness.tasks)})
+    trial.audience.held("lost", {"count": len(monitor.tasks)})
 
 
-def _judge(trial: CheckRun, witness: TaskMonitor) -> None:
-    if witness.broken:
-        raise witness.broken
+def _judge(trial: CheckRun, monitor: TaskMonitor) -> None:
+    if monitor.broken:
+        raise monitor.broken
     if left := trial.gave_up():
         raise CheckFailed("died", program=left[0].name)
 
@@ -138,22 +138,22 @@ def _judge(trial: CheckRun, witness: TaskMonitor) -> None:
 @contextmanager
 def _load(trial: CheckRun, tasks: Sequence[JournaledTask]) -> Iterator[TaskMonitor]:
     """During the block, a thread submits tasks and watches them."""
-    witness, over = TaskMonitor(trial), threading.Event()
+    monitor, over = TaskMonitor(trial), threading.Event()
 
     def go_on() -> None:
         for task in tasks:
-            if over.wait(EVERY) or witness.broken:
+            if over.wait(EVERY) or monitor.broken:
                 return
             with suppress(CheckFailed):
                 # A task that was not accepted need not run.
-                witness.tasks.append(submitted(trial, task))
+                monitor.tasks.append(submitted(trial, task))
             with suppress(RedisError):
-                witness.look()
+                monitor.look()
 
     thread = threading.Thread(target=go_on, daemon=True)
     thread.start()
     try:
-        yield witness
+        yield monitor
     finally:
         over.set()
         thread.join()

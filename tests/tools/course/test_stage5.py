@@ -76,21 +76,21 @@ def test_a_wrong_answer_gets_a_clue(right: str, message: str, clue: str) -> None
 
 def test_a_command_that_its_agent_ended_is_no_failed_one(redis_only: Servers, tmp_path: Path) -> None:
     trial = CheckRun(redis_only, {}, tmp_path)
-    witness = TaskMonitor(trial, [trial.task("long", "sleep 7")])
-    redis_only.redis.hset(witness.tasks[0].key, "status", "FAILED")
-    assert witness.look()
-    assert witness.broken
-    assert witness.broken.claim == "failed"
+    monitor = TaskMonitor(trial, [trial.task("long", "sleep 7")])
+    redis_only.redis.hset(monitor.tasks[0].key, "status", "FAILED")
+    assert monitor.look()
+    assert monitor.broken
+    assert monitor.broken.claim == "failed"
     redis_only.empty()
 
 
 def test_a_success_whose_command_never_ran_is_noticed(redis_only: Servers, tmp_path: Path) -> None:
     trial = CheckRun(redis_only, {}, tmp_path)
-    witness = TaskMonitor(trial, [trial.task("pay", "echo paid")])
-    redis_only.redis.hset(witness.tasks[0].key, "status", "SUCCESS")
-    assert witness.look()
-    assert witness.broken
-    assert witness.broken.claim == "never"
+    monitor = TaskMonitor(trial, [trial.task("pay", "echo paid")])
+    redis_only.redis.hset(monitor.tasks[0].key, "status", "SUCCESS")
+    assert monitor.look()
+    assert monitor.broken
+    assert monitor.broken.claim == "never"
     redis_only.empty()
 
 

@@ -69,10 +69,10 @@ class ReadingStore(TaskStore):
         keys: Keys | None = None,
         limits: Limits | None = None,
         *,
-        witness: ScriptObserver | None = None,
+        observer: ScriptObserver | None = None,
         archive: Archive | None = None,
     ) -> None:
-        super().__init__(redis, keys, limits, witness=witness)
+        super().__init__(redis, keys, limits, observer=observer)
         self._live = live = LiveStore(redis, self.keys)
         self.source = source = ArchiveSource(live, archive)
         self._task_reads = TaskReads(live, source)
@@ -191,10 +191,10 @@ class ArchivedStore(ReadingStore):
         keys: Keys | None = None,
         limits: Limits | None = None,
         *,
-        witness: ScriptObserver | None = None,
+        observer: ScriptObserver | None = None,
         archive: Archive,
     ) -> None:
-        super().__init__(redis, keys, limits, witness=witness, archive=archive)
+        super().__init__(redis, keys, limits, observer=observer, archive=archive)
         self.archive = archive
         self._restorer = Restorer(Link(self, archive, ""))
 
@@ -263,21 +263,23 @@ class ArchivedStore(ReadingStore):
         return {task_id: row.status for task_id, row in self.archive.tables.newest(missing).items()} if missing else {}
 
 
-def manager_store(resources: Resources, witness: ScriptObserver | None = None) -> TaskStore:
+def manager_store(resources: Resources, observer: ScriptObserver | None = None) -> TaskStore:
     """Return the store of a task-manager, with the archive if its settings name one. Raises BadSetting."""
     archive = open_archive(resources.settings)
     if archive is None:
-        return resources.store(witness=witness)
+        return resources.store(observer=observer)
     limits = limits_of(resources.settings)
-    return ArchivedStore(resources.redis(), resources.keys, limits, witness=witness, archive=resources.opened(archive))
+    return ArchivedStore(
+        resources.redis(), resources.keys, limits, observer=observer, archive=resources.opened(archive)
+    )
 
 
 @contextmanager
-def open_store(redis: Redis, settings: Settings, witness: ScriptObserver | None = None) -> Iterator[TaskStore]:
+def open_store(redis: Redis, settings: Settings, observer: ScriptObserver | None = None) -> Iterator[TaskStore]:
     """Yield the store with the archive of the settings, or a plain one if they name none. Raises BadSetting."""
     keys, limits, archive = Keys(settings.namespace), limits_of(settings), open_archive(settings)
     if archive is None:
-        yield TaskStore(redis, keys, limits, witness=witness)
+        yield TaskStore(redis, keys, limits, observer=observer)
         return
     with closing(archive):
-        yield ArchivedStore(redis, keys, limits, witness=witness, archive=archive)
+        yield ArchivedStore(redis, keys, limits, observer=observer, archive=archive)

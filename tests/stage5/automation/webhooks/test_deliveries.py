@@ -238,8 +238,8 @@ def test_all_is_forgotten_after_30_days_and_copies_displace_nothing(api: ApiClie
 @pytest.mark.usefixtures("api")
 def test_deliveries_are_counted_by_outcome(backend: Manager, make_api: MakeApi) -> None:
     registry, verbs = CollectorRegistry(), list[str]()
-    witness = HookMetrics(registry, lambda verb, _: verbs.append(verb))
-    measured = api_of(make_api, TaskStore(backend.redis, backend.keys, witness=witness), backend.file)
+    observer = HookMetrics(registry, lambda verb, _: verbs.append(verb))
+    measured = api_of(make_api, TaskStore(backend.redis, backend.keys, observer=observer), backend.file)
     for job in ("build", "build", "missing", "other"):
         push(measured, job=job)
     outcomes = ("started", "repeated", "refused", "failed")

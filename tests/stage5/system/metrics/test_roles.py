@@ -49,7 +49,7 @@ def own() -> CollectorRegistry:
 @pytest.fixture
 def witnessed(redis: Redis, own: CollectorRegistry) -> TaskDriver:
     """Tasks of a store whose answers are observed."""
-    store = TaskStore(redis, Keys(), witness=TaskLatencyMetrics(own, StoreMetrics(own)))
+    store = TaskStore(redis, Keys(), observer=TaskLatencyMetrics(own, StoreMetrics(own)))
     return TaskDriver(store, Leases(redis, store.keys))
 
 

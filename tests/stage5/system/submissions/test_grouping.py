@@ -50,7 +50,7 @@ class System:
         self.scripts: list[str] = []
         self.loses_answers = False
         self.released = threading.Event()
-        self.store = TaskStore(redis, Keys(), witness=lambda name, _: self.scripts.append(name))
+        self.store = TaskStore(redis, Keys(), observer=lambda name, _: self.scripts.append(name))
         self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
         served = methods(StoreService(self.store, IdGenerator(clock)))
         self.methods = {name: partial(self._serve, name, method) for name, method in served.items()}
