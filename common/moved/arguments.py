@@ -35,7 +35,7 @@ RENAMED_ARGUMENTS = {
         "log_answers": {"ends": "results"},
         "stored": {"ends": "results"},
     },
-    "stage1_mvp.agent.runner": {"TaskRunner.__init__": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.runner": {"TaskRunner.__init__": {"able": "ready", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
         "RunningAttempts.drop": {"runs": "attempts"},
         "RunningAttempts.ended": {"run": "attempt"},

@@ -193,9 +193,9 @@ class AgentProcess:
     def task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""
         settings = self.resources.settings
-        able = self.readiness.able
+        ready = self.readiness.ready
         return TaskRunner(
-            inbox, self.running_attempts, self.executors, settings, self.signals, able=able, watchdog=self._watchdog
+            inbox, self.running_attempts, self.executors, settings, self.signals, ready=ready, watchdog=self._watchdog
         )
 
     def reporting(self, report: Report) -> tuple[Spooler, Reporter]:

@@ -43,7 +43,7 @@ class Readiness(Service):
         self.sending: Check = lambda: ""
         """From stage 3 on, checks that the agent can send. If not, it keeps its tasks, because it can't return them."""
         self.return_waiting: Callable[[], None] = lambda: None
-        self.able = threading.Event()
+        self.ready = threading.Event()
         """Set while all `checks` pass."""
         self.checked = threading.Event()
         """Set once the first result of `checks` is in the lease."""
@@ -55,12 +55,12 @@ class Readiness(Service):
         results = [check() for check in self.checks]
         problems = [result for result in results if result]
         if problems:
-            self.able.clear()
+            self.ready.clear()
             reason: str | None = problems[0]
         elif None in results:
             return SOON
         else:
-            self.able.set()
+            self.ready.set()
             reason = self.registered()
         # This reason comes first, because it keeps the leader from evicting the agent.
         cant_send = self.sending()

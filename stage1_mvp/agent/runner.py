@@ -44,14 +44,14 @@ class TaskRunner(Service):
         settings: Settings,
         signals: Signals,
         *,
-        able: threading.Event | None = None,
+        ready: threading.Event | None = None,
         watchdog: Watchdog | None = None,
     ) -> None:
-        """If the event `able` is given, the runner takes tasks only while that event is set."""
+        """If the event `ready` is given, the runner takes tasks only while that event is set."""
         self._inbox = inbox
         self._running_attempts = running_attempts
         self._executors = executors
-        self._able = able
+        self._ready = ready
         self._settings = settings
         self._signals = signals
         self._watchdog = watchdog
@@ -64,8 +64,8 @@ class TaskRunner(Service):
         if self._signals.stop.is_set():
             # Idle until `close` is called, which happens after the services that were started later have closed.
             return TAKE_WITHIN
-        if self._able and not self._able.is_set():
-            self._able.wait(TAKE_WITHIN)
+        if self._ready and not self._ready.is_set():
+            self._ready.wait(TAKE_WITHIN)
             return 0
         if not free_slots:
             return 0
