@@ -84,7 +84,7 @@ class _BootRecords:
 
     def proofs(self, fenced: KillResult | None) -> dict[str, str]:
         if fenced:
-            machine().boots[fenced.boot] = "fence"
+            machine().boots[fenced.boot_id] = "fence"
         return {boot: proof for boot, proof in list(machine().boots.items())[-KEPT:] if proof}
 
     def open(self, _: object) -> None:

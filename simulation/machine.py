@@ -170,8 +170,8 @@ class SimulatedFence(FenceLink):
         self.boot, self._deadline = "", math.inf
         self._agent, self._looks_at = process(), math.inf
 
-    def send_boot(self, boot: str) -> None:
-        self.boot = boot
+    def send_boot_id(self, boot_id: str) -> None:
+        self.boot = boot_id
 
     def send_deadline(self, deadline: float) -> None:
         self._deadline = deadline

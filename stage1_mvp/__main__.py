@@ -47,7 +47,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     in_flight = agent_process.running_attempts.in_flight_keys
     spooler, reporter = agent_process.reporting(report)
     inbox = TaskInbox(
-        blocking_store, name, resources.boot, in_flight=in_flight, clock=resources.clock, reporter=reporter
+        blocking_store, name, resources.boot_id, in_flight=in_flight, clock=resources.clock, reporter=reporter
     )
     boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
@@ -64,7 +64,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
             store, name, WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup).wait
         ),
         boot_recovery,
-        RecoveryScan(store, name, resources.boot, boot_recovery.done),
+        RecoveryScan(store, name, resources.boot_id, boot_recovery.done),
         agent_process.task_runner(inbox),
         Intake(pushed_tasks(resources, resources.redis(blocking=True), name), store, name, resources.ids),
     )

@@ -76,7 +76,7 @@ class Equipment:
         self.keys = resources.keys
         self.ids = resources.ids
         self.agent = resources.member
-        self.boot = resources.boot
+        self.boot = resources.boot_id
         self.about = process.info
         self.workplace = process.workplace
         self.spool = process.spool

@@ -44,7 +44,7 @@ def compose_agent(
     store = resources.store()
     keys = resources.keys
     report = StoreReport(store, name)
-    return_waiting = partial(return_assigned, store, report, name, resources.boot)
+    return_waiting = partial(return_assigned, store, report, name, resources.boot_id)
     registration = AgentRegistration(
         resources.registry, name, info=agent_process.info, stop=signals.stop, return_waiting=return_waiting
     )
@@ -60,7 +60,7 @@ def compose_agent(
     )
     assigned = QueuedAssignments(
         name,
-        resources.boot,
+        resources.boot_id,
         queue,
         store,
         in_flight=agent_process.running_attempts.in_flight_keys,
@@ -74,7 +74,7 @@ def compose_agent(
         CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
         *agent_process.reporting(report),
         boot_recovery,
-        RecoveryScan(store, name, resources.boot, boot_recovery.done),
+        RecoveryScan(store, name, resources.boot_id, boot_recovery.done),
         registration,
         agent_process.task_runner(AssignedInbox(assigned, store.grants, report)),
     )

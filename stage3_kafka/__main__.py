@@ -40,7 +40,7 @@ def compose_agent(
     resources = Resources(settings, client, settings.agent)
     return bus_agent(
         AgentProcess(resources, signals, fence_link),
-        AssignedAttempts(resources.member, resources.boot),
+        AssignedAttempts(resources.member, resources.boot_id),
         StoreCheck(resources.redis(), resources.keys).start,
     )
 

@@ -48,7 +48,7 @@ def compose_agent(
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
     agent_process = AgentProcess(resources, signals, fence_link)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
-    assigned = AssignedAttempts(resources.member, resources.boot)
+    assigned = AssignedAttempts(resources.member, resources.boot_id)
     return bus_agent(agent_process, assigned, RemoteService(managers).start)
 
 

@@ -96,7 +96,7 @@ def compose_agent(
     resources = Resources(settings, client, settings.agent)
     metrics, first = process_metrics(resources, "agent")
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
-    users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot)
+    users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot_id)
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
     transfers = ManagerServer(resources.opened(managers.sibling()), settings.agent)
     support_http(agent_process, users)

@@ -26,7 +26,7 @@ RENAMED_MEMBERS = {
     },
     "common.executors.containment.process_trees": {
         "ProcessTree": {"rest": "mark_idle", "resume": "mark_busy"},
-        "ProcessTrees": {"enclose": "create_group"},
+        "ProcessTrees": {"boot": "boot_id", "enclose": "create_group"},
     },
     "common.features.queries.agents": {
         "AgentReader": {
@@ -38,12 +38,17 @@ RENAMED_MEMBERS = {
     },
     "common.features.workflows.expansion": {"Agent": {"shut": "cordon_reason"}},
     "common.messaging.memory": {"MemoryBroker": {"held": "in_flight"}},
-    "common.registries.memory": {"MemoryBroker": {"offices": "elections"}, "_View": {"look": "read_members"}},
+    "common.registries.memory": {
+        "MemberEntry": {"boot": "boot_id"},
+        "MemoryBroker": {"offices": "elections"},
+        "_View": {"look": "read_members"},
+    },
     "common.registries.polling": {"PollingRegistry": {"look_every": "poll_interval"}},
     "common.registries.redis_lease": {"_View": {"look": "read_members"}},
     "common.registries.watching": {"GroupView": {"look": "read_members"}},
     "common.registries.zookeeper.registry": {"_View": {"look": "read_members"}},
-    "common.store.assign": {"Assignment": {"limit": "max_in_flight"}},
+    "common.startup.resources": {"Resources": {"boot": "boot_id"}},
+    "common.store.assign": {"Assignment": {"boot": "boot_id", "limit": "max_in_flight"}},
     "common.store.base": {"BaseReader": {"with_agent": "in_flight_tasks"}},
     "common.store.keys": {
         "Keys": {
@@ -65,6 +70,9 @@ RENAMED_MEMBERS = {
             "wait_held": "wait_for_attempt",
         }
     },
+    "stage1_mvp.agent.safety.fence": {"KillResult": {"boot": "boot_id"}},
+    "stage1_mvp.agent.safety.fence_link": {"FenceLink": {"send_boot": "send_boot_id"}},
+    "stage1_mvp.agent.safety.lease": {"LeaseHolder": {"boot": "boot_id"}},
     "stage2_zk.scheduler.leader": {
         "Leader": {"duties": "create_services", "resting": "sleep_when_idle", "slowed": "slow_when_idle"}
     },

@@ -94,7 +94,7 @@ class Drainable(Protocol):
 
 
 @as_server
-def run(boot: Callable[[], Lifecycle], signals: Signals) -> None:
+def run(create_boot: Callable[[], Lifecycle], signals: Signals) -> None:
     """Run boots until `signals.stop` is set. A lost boot is ended and replaced by a new one."""
     # The modules stay until the end, so that the collector can skip them.
     gc.freeze()
@@ -103,7 +103,7 @@ def run(boot: Callable[[], Lifecycle], signals: Signals) -> None:
     over = threading.Event()
     forwarded = forward(signals.stop, over)
     while not signals.stop.is_set():
-        current = boot()
+        current = create_boot()
         if not current.begin(signals.stop.wait):
             break
         every = SIGNAL_CHECK_INTERVAL if forwarded and forward(current.lost, over) else LOST_CHECK_INTERVAL

@@ -53,7 +53,13 @@ class DocumentRegistry(MemoryRegistry):
 
     def _save(self, document: dict[str, Any], offset: float) -> None:
         document["members"] = [
-            {"group": group, "id": name, "boot": entry.boot, "info": entry.text.decode(), "until": entry.until + offset}
+            {
+                "group": group,
+                "id": name,
+                "boot": entry.boot_id,
+                "info": entry.text.decode(),
+                "until": entry.until + offset,
+            }
             for group, members in self._broker.groups.items()
             for name, entry in members.items()
         ]

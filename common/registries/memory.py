@@ -20,7 +20,7 @@ from common.registries.watching import GroupView
 class MemberEntry:
     """A member's info, and the time when it expires."""
 
-    boot: str
+    boot_id: str
     text: bytes
     until: float
 
@@ -64,8 +64,8 @@ class MemoryRegistry(PollingRegistry):
             last = self._broker.elections.get(office, ElectionState())
             return (last.candidate, last.epoch) if last.until > now else None
 
-    def _presence(self, group: str, member: str, boot: str, text: bytes) -> RegistryEntry:
-        return _Presence(self._broker, self._asked, self._session, (group, member, boot, text))
+    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
+        return _Presence(self._broker, self._asked, self._session, (group, member, boot_id, text))
 
     def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
         return _View(self._broker, self._asked, group, hint)
@@ -91,17 +91,17 @@ Asked = Callable[[], AbstractContextManager[float]]
 class _Presence:
     def __init__(self, broker: MemoryBroker, asked: Asked, session: float, who: tuple[str, str, str, bytes]) -> None:
         self._broker, self._asked, self._session = broker, asked, session
-        self._group, self._member, self._boot, self._text = who
+        self._group, self._member, self._boot_id, self._text = who
         self._registered_before = False
 
     def prove(self) -> float | None:
         with self._asked() as now:
             members = self._broker.groups.setdefault(self._group, {})
             there = members.get(self._member)
-            if self._registered_before and there and there.boot != self._boot:
+            if self._registered_before and there and there.boot_id != self._boot_id:
                 return None
             self._registered_before = True
-            members[self._member] = MemberEntry(self._boot, self._text, now + self._session)
+            members[self._member] = MemberEntry(self._boot_id, self._text, now + self._session)
         if there is None or there.until <= now or there.text != self._text:
             self._broker.tell()
         return now + self._session - clock_margin(self._session)
@@ -110,7 +110,7 @@ class _Presence:
         with self._asked():
             members = self._broker.groups.get(self._group, {})
             there = members.get(self._member)
-            if there and there.boot == self._boot:
+            if there and there.boot_id == self._boot_id:
                 del members[self._member]
         self._broker.tell()
 

@@ -81,7 +81,7 @@ class PollingRegistry(ABC):
         self._disconnect()
 
     @abstractmethod
-    def _presence(self, group: str, member: str, boot: str, text: bytes) -> RegistryEntry:
+    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
         """Create the entry of a boot with the info `text`. Sends no request yet."""
 
     @abstractmethod

@@ -45,8 +45,8 @@ class RedisLeaseRegistry(PollingRegistry):
         candidate, epoch = self._scripts.call("leader", "", [self._keys.election(office)], [])
         return (str(candidate), int(epoch)) if int(epoch) else None
 
-    def _presence(self, group: str, member: str, boot: str, text: bytes) -> RegistryEntry:
-        return _Presence(self._lease(member), self._keys.registry(group), boot, text)
+    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
+        return _Presence(self._lease(member), self._keys.registry(group), boot_id, text)
 
     def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
         keys = self._keys.registry(group)
@@ -81,19 +81,19 @@ class _Lease:
 
 
 class _Presence:
-    def __init__(self, lease: _Lease, keys: list[str], boot: str, text: bytes) -> None:
+    def __init__(self, lease: _Lease, keys: list[str], boot_id: str, text: bytes) -> None:
         self._lease, self._keys = lease, keys
-        self._boot, self._text = boot, text
+        self._boot_id, self._text = boot_id, text
         self._registered_before = False
 
     def prove(self) -> float | None:
         mode = "again" if self._registered_before else "new"
-        answer, until = self._lease.take("register", self._keys, [self._boot, self._text, mode])
+        answer, until = self._lease.take("register", self._keys, [self._boot_id, self._text, mode])
         self._registered_before = True
         return None if answer == Answer.FENCED else until
 
     def leave(self) -> None:
-        self._lease.give_back("unregister", self._keys, self._boot)
+        self._lease.give_back("unregister", self._keys, self._boot_id)
 
 
 class _View:

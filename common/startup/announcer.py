@@ -40,12 +40,12 @@ class FeatureAnnouncer(Service):
         lost: threading.Event,
         clock: Clock | None = None,
         *,
-        boot: str = "",
+        boot_id: str = "",
     ) -> None:
         """`lost` is set if a feature comes into use that this process lacks."""
         self._store, self._registry, self._process, self._lost = store, registry, process, lost
         self._clock, self._watch = clock or SystemClock(), ClockWatch(store)
-        self._boot = boot
+        self._boot_id = boot_id
         self._logged: list[str] = []
         self.features = set(FEATURES)
         """The features of this process. Add to them before `admit`."""
@@ -62,7 +62,7 @@ class FeatureAnnouncer(Service):
                 if not hold.complete:
                     raise BadSetting(f"data is missing in Redis: {hold.reason}")
                 log.warning("%s", hold.reason)
-            used = self._store.announce(self._process, self.features, None, VALID_FOR, boot=self._boot)
+            used = self._store.announce(self._process, self.features, None, VALID_FOR, boot_id=self._boot_id)
             if missing := used - self.features:
                 self.close()
                 if missing <= STAGE_5_FEATURES:
@@ -82,7 +82,7 @@ class FeatureAnnouncer(Service):
             silent = None
         asked = self._clock.monotonic()
         used, reading = self._store.announce_and_watch_clock(
-            self._process, self.features, silent, VALID_FOR, boot=self._boot
+            self._process, self.features, silent, VALID_FOR, boot_id=self._boot_id
         )
         self.used.update(used)
         if used - self.features:

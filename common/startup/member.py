@@ -37,7 +37,7 @@ class RegisteredProcess:
                 f"{role} {resources.member}",
                 self.lost,
                 resources.clock,
-                boot=resources.boot,
+                boot_id=resources.boot_id,
             )
             self._announcer.used = resources.used_features
             services = [resources.waker.tasks.wakes(self._announcer, 0, alone=8), resources.waker, *services]
@@ -57,7 +57,7 @@ class RegisteredProcess:
             if not resources.check_neighbours(pause, self.lost):
                 return False
             self._announcer.admit()
-        info = {"boot": resources.boot, "host": socket.gethostname(), "pid": os.getpid(), **self._info}
+        info = {"boot": resources.boot_id, "host": socket.gethostname(), "pid": os.getpid(), **self._info}
         if resources.settings.zookeeper:
             info["session"] = resources.settings.session
         registry.register(f"live-{self._role}s", resources.member, info)

@@ -46,7 +46,7 @@ class Resources:
         self.settings, self.member = settings, member
         self.clock, self.keys = SystemClock(), Keys(settings.namespace)
         self.ids = IdGenerator(self.clock)
-        self.boot = self.ids.new()
+        self.boot_id = self.ids.new()
         self.used_features: set[str] = set()
         """The features in use, as a scheduler or task-manager saw them last."""
         self.health: list[ServiceHealth] = []

@@ -33,7 +33,7 @@ class Assignment:
 
     task_id: str
     agent: str
-    boot: str
+    boot_id: str
     max_in_flight: int = 1_000_000
     """How many tasks the agent may hold, including this one."""
     why: str = ""
@@ -102,7 +102,7 @@ class AssignOperations(BaseWriter):
             agent = assignment.agent
             keys = [*self.keys.own(task_id), self.keys.agent(agent), self.keys.in_flight_tasks(agent)]
             why_id = encode_placement_reason_id(assignment.why)
-            return keys, [task_id, agent, assignment.boot, assignment.max_in_flight, assignment.why, why_id]
+            return keys, [task_id, agent, assignment.boot_id, assignment.max_in_flight, assignment.why, why_id]
 
         answers = self._batch(
             "assign",
@@ -174,13 +174,13 @@ class AssignOperations(BaseWriter):
             scores = self._redis.zmscore(self.keys.index(Status.SCHEDULED), task_ids)
         return [attempt for attempt, score in zip(attempts, scores, strict=True) if score is not None]
 
-    def evict(self, agent: str, boot: str, by: str, epoch: int) -> Answer:
+    def evict(self, agent: str, boot_id: str, by: str, epoch: int) -> Answer:
         """End a boot's lease for good, so that the boot can't run tasks any more.
 
         Only the leader calls this. Returns OK, SAME or FENCED.
         """
         keys = [self.keys.epoch, self.keys.agent(agent), self.keys.evicted]
-        return Answer(self._scripts.call("evict", by, keys, [encode_epoch(epoch), boot, EVICTED_FOR * 1000]))
+        return Answer(self._scripts.call("evict", by, keys, [encode_epoch(epoch), boot_id, EVICTED_FOR * 1000]))
 
     def drain(self, agent: str, by: str) -> Answer:
         """Give the agent no new tasks until `resume`. Its running tasks continue."""

@@ -21,7 +21,7 @@ from common.transports.redis.client import LONGEST_BLOCK
 class ClaimOperations(StartOperations):
     """Operations that combine two steps. Their scripts make the same checks as the scripts of the single steps."""
 
-    def claim(self, agent: str, boot: str, limit: int, *, wait: float = 0.0) -> list[Task] | None:
+    def claim(self, agent: str, boot_id: str, limit: int, *, wait: float = 0.0) -> list[Task] | None:
         """Take up to `limit` ready tasks for this boot and set them to RUNNING, as the agent of stage 1 does.
 
         Returns None if the boot has no valid lease. With `wait`, Redis first waits for the bell, for up to about `wait`
@@ -33,22 +33,22 @@ class ClaimOperations(StartOperations):
         wait_command: Sequence[str | float] = ()
         if wait:
             wait_command = ("BRPOP", self.keys.pending_wakeup, min(wait, LONGEST_BLOCK))
-        keys, args = self._encode_claim(agent, boot, limit)
+        keys, args = self._encode_claim(agent, boot_id, limit)
         reply = self._scripts.call("claim", agent, keys, args, after=wait_command)
-        return self._decode_claimed_tasks(reply, agent, boot)
+        return self._decode_claimed_tasks(reply, agent, boot_id)
 
     def exchange(
-        self, results: Sequence[FinishedAttempt], agent: str, boot: str, limit: int
+        self, results: Sequence[FinishedAttempt], agent: str, boot_id: str, limit: int
     ) -> tuple[list[tuple[Answer, Status | None]], list[Task] | None]:
         """Do `report` and then `claim` in one script (stage 1). Returns the answers of both. Use a blocking client."""
-        keys, args = join_inputs([*self._encode_report(results), self._encode_claim(agent, boot, limit)])
+        keys, args = join_inputs([*self._encode_report(results), self._encode_claim(agent, boot_id, limit)])
         reported, claimed = self._scripts.call("exchange", agent, keys, args)
         if self._observer:
             self._observer("report", reported)
-        return decode_reports(reported), self._decode_claimed_tasks(claimed, agent, boot)
+        return decode_reports(reported), self._decode_claimed_tasks(claimed, agent, boot_id)
 
     def report_and_start(
-        self, results: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot: str
+        self, results: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot_id: str
     ) -> Pipelined[tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]]:
         """Internal. Do `report` and then `start` in one script. Returns the answers of both.
 
@@ -56,7 +56,7 @@ class ClaimOperations(StartOperations):
         `needed`, which joined agents don't use.
         """
         report = self._encode_report(results)
-        start = [self._encode_start_header(agent, boot, VALUES_AT_ONCE), *map(self._encode_start, attempts)]
+        start = [self._encode_start_header(agent, boot_id, VALUES_AT_ONCE), *map(self._encode_start, attempts)]
         reported: list[Any] = []
         started: list[Any] = []
         if results and attempts:
@@ -74,8 +74,8 @@ class ClaimOperations(StartOperations):
         self.observe("start", started)
         grants = decode_grants(started)
         self._add_shared_values([grant.fields for grant in grants])
-        grants = self._complete_grants(attempts, grants, agent, boot)
-        return decode_reports(reported), self._decode_granted_tasks(attempts, grants, agent, boot)
+        grants = self._complete_grants(attempts, grants, agent, boot_id)
+        return decode_reports(reported), self._decode_granted_tasks(attempts, grants, agent, boot_id)
 
     def _build_call(self, script: str, by: str, inputs: Sequence[ScriptInput]) -> ScriptCall:
         keys, args = join_inputs(inputs)
@@ -84,7 +84,7 @@ class ClaimOperations(StartOperations):
     def _encode_report(self, results: Sequence[FinishedAttempt]) -> list[ScriptInput]:
         return [self._encode_report_header(), *map(self._encode_result, results)]
 
-    def _encode_claim(self, agent: str, boot: str, limit: int) -> ScriptInput:
+    def _encode_claim(self, agent: str, boot_id: str, limit: int) -> ScriptInput:
         keys = self.keys
         script_keys = [
             keys.pending,
@@ -93,9 +93,9 @@ class ClaimOperations(StartOperations):
             keys.task_prefix,
             keys.known_agents,
         ]
-        return script_keys, [agent, boot, min(limit, BATCH)]
+        return script_keys, [agent, boot_id, min(limit, BATCH)]
 
-    def _decode_claimed_tasks(self, reply: list[Any], agent: str, boot: str) -> list[Task] | None:
+    def _decode_claimed_tasks(self, reply: list[Any], agent: str, boot_id: str) -> list[Task] | None:
         """Convert the answer of `claim`; None if the boot has no lease. Invalid tasks are failed and left out."""
         answer, *flat_hashes = reply
         if answer == Answer.FENCED:
@@ -103,5 +103,5 @@ class ClaimOperations(StartOperations):
         hashes = list(map(fields_of, flat_hashes))
         self.add_ended(hashes)
         hashes_with_ids = [(fields["taskId"], fields) for fields in hashes]
-        tasks = self._decode_or_fail_tasks(hashes_with_ids, agent, boot)
+        tasks = self._decode_or_fail_tasks(hashes_with_ids, agent, boot_id)
         return [task for task in tasks if task]

@@ -21,33 +21,33 @@ class Leases:
         self._keys = keys
         self._scripts = Scripts(redis, keys)
 
-    def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool:
+    def take(self, agent: str, boot_id: str, seconds: float, info: Mapping[str, str | int]) -> bool:
         """Take a free lease. Also returns True if this boot holds it already. Never replaces another boot's lease.
 
         Raises DuplicateAgent if a direct agent asks for the name of a joined one.
         """
-        args: list[str | int] = [boot, int(seconds * 1000), "new"]
+        args: list[str | int] = [boot_id, int(seconds * 1000), "new"]
         for name, value in info.items():
             args += [name, value]
         return self._run_script("lease", agent, args)
 
-    def renew(self, agent: str, boot: str, seconds: float) -> bool:
+    def renew(self, agent: str, boot_id: str, seconds: float) -> bool:
         """Extend the lease to `seconds` from now.
 
         Returns False if the lease has expired or another boot has it. The caller must then stop all tasks.
         """
-        return self._run_script("lease", agent, [boot, int(seconds * 1000), "renew"])
+        return self._run_script("lease", agent, [boot_id, int(seconds * 1000), "renew"])
 
-    def release(self, agent: str, boot: str) -> None:
+    def release(self, agent: str, boot_id: str) -> None:
         """Release the lease at once, if this boot holds it."""
-        self._run_script("release", agent, [boot])
+        self._run_script("release", agent, [boot_id])
 
-    def set_unready(self, agent: str, boot: str, reason: str) -> None:
+    def set_unready(self, agent: str, boot_id: str, reason: str) -> None:
         """Store in the lease why this boot can't start tasks. An empty `reason` means that it can.
 
         Does nothing if the boot does not hold the lease.
         """
-        self._run_script("unready", agent, [boot, reason, encode_phrases([reason])])
+        self._run_script("unready", agent, [boot_id, reason, encode_phrases([reason])])
 
     def server(self) -> str:
         """Return the id of the Redis process. It changes with each restart and failover; '' if unknown."""

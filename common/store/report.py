@@ -77,7 +77,7 @@ class ReportOperations(BaseWriter):
         """
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             if numbers:
-                newest: dict[Any, str] = {agent: f"{boot} {number}" for agent, (boot, number) in numbers.items()}
+                newest: dict[Any, str] = {agent: f"{boot_id} {number}" for agent, (boot_id, number) in numbers.items()}
                 pipe.hset(self.keys.applied, mapping=newest)
             for answer, count in refused.items():
                 pipe.hincrby(self.keys.refused, answer, count)

@@ -70,21 +70,21 @@ class StartOperations(ReportOperations):
     add_run_variables: Callable[[Sequence[dict[str, str]]], None] | None = None
     """Internal. A function that adds the names of their runs to granted tasks. Task-managers of stage 5 set it."""
 
-    def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, Task | None]]:
+    def start(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[tuple[Answer, Task | None]]:
         """Ask the start gate whether these attempts may start: SCHEDULED or DISPATCHED -> RUNNING.
 
         The answers OK and SAME come with the task to run. A task whose data is invalid is FAILED at once, as with
         `claim`, and its answer is TERMINAL.
         """
-        grants = self.grants(attempts, agent, boot)
-        return self._decode_granted_tasks(attempts, grants, agent, boot)
+        grants = self.grants(attempts, agent, boot_id)
+        return self._decode_granted_tasks(attempts, grants, agent, boot_id)
 
     def _decode_granted_tasks(
-        self, attempts: Sequence[Attempt], grants: Sequence[Grant], agent: str, boot: str
+        self, attempts: Sequence[Attempt], grants: Sequence[Grant], agent: str, boot_id: str
     ) -> list[tuple[Answer, Task | None]]:
         """Return the answer of each grant, with its task in place of the fields."""
         hashes = [(attempt.task_id, grant.fields) for attempt, grant in zip(attempts, grants, strict=True)]
-        tasks = self._decode_or_fail_tasks(hashes, agent, boot)
+        tasks = self._decode_or_fail_tasks(hashes, agent, boot_id)
         answers: list[tuple[Answer, Task | None]] = []
         for grant, task in zip(grants, tasks, strict=True):
             if grant.fields and not task:
@@ -94,7 +94,7 @@ class StartOperations(ReportOperations):
                 answers.append((grant.answer, task))
         return answers
 
-    def grants(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Grant]:
+    def grants(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[Grant]:
         """Like `start`, but return the fields of each task's hash, so that they can be sent to an agent.
 
         codec.decode_task converts the fields to a Task.
@@ -104,11 +104,13 @@ class StartOperations(ReportOperations):
             # The limit is for the whole call. Once it is reached, 0 makes the gate answer FULL for later batches too.
             last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-BATCH:])
             max_bytes = 0 if last_batch_was_full else VALUES_AT_ONCE
-            grants += self._ask_gate(batch, agent, boot, max_bytes)
+            grants += self._ask_gate(batch, agent, boot_id, max_bytes)
         self.add_ended(grant.fields for grant in grants)
-        return self._complete_grants(attempts, grants, agent, boot)
+        return self._complete_grants(attempts, grants, agent, boot_id)
 
-    def _complete_grants(self, attempts: Sequence[Attempt], grants: list[Grant], agent: str, boot: str) -> list[Grant]:
+    def _complete_grants(
+        self, attempts: Sequence[Attempt], grants: list[Grant], agent: str, boot_id: str
+    ) -> list[Grant]:
         """Add the variables of runs and the values of secrets to the grants."""
         for attempt, grant in zip(attempts, grants, strict=True):
             if traceparent := grant.fields.get("traceparent"):
@@ -117,35 +119,37 @@ class StartOperations(ReportOperations):
             self.add_run_variables([grant.fields for grant in grants if grant.fields])
         if self.secret_gate and any(map(_needs_secret_gate, grants)):
             # The gate has granted the attempts to this agent and boot, whichever ones the given attempts name.
-            own_attempts = [Attempt(attempt.task_id, attempt.attempt, agent, boot) for attempt in attempts]
+            own_attempts = [Attempt(attempt.task_id, attempt.attempt, agent, boot_id) for attempt in attempts]
             return self.secret_gate(own_attempts, grants)
         return grants
 
-    def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
+    def confirm(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[Answer]:
         """Ask the start gate again for attempts that already run.
 
         Returns only the answers, without tasks or secrets.
         """
-        return [grant.answer for grant in self._ask_gate(attempts, agent, boot)]
+        return [grant.answer for grant in self._ask_gate(attempts, agent, boot_id)]
 
-    def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str, max_bytes: int | str = "") -> list[Grant]:
+    def _ask_gate(
+        self, attempts: Sequence[Attempt], agent: str, boot_id: str, max_bytes: int | str = ""
+    ) -> list[Grant]:
         """Run the script `start`. `max_bytes` limits the answer as VALUES_AT_ONCE describes.
 
         With '', the script applies no limit, and the grants have no fields.
         """
-        keys, args = self._encode_start_header(agent, boot, max_bytes)
+        keys, args = self._encode_start_header(agent, boot_id, max_bytes)
         replies = self._batch("start", agent, keys, args, map(self._encode_start, attempts))
         return decode_grants(replies)
 
-    def _encode_start_header(self, agent: str, boot: str, max_bytes: int | str) -> ScriptInput:
+    def _encode_start_header(self, agent: str, boot_id: str, max_bytes: int | str) -> ScriptInput:
         """Return the keys and arguments that all attempts in a call of the script `start` share."""
-        return [self.keys.agent(agent), self.keys.in_flight_tasks(agent)], [agent, boot, max_bytes]
+        return [self.keys.agent(agent), self.keys.in_flight_tasks(agent)], [agent, boot_id, max_bytes]
 
     def _encode_start(self, attempt: Attempt) -> ScriptInput:
         return self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]
 
     def _decode_or_fail_tasks(
-        self, hashes: Iterable[tuple[str, dict[str, str]]], agent: str, boot: str
+        self, hashes: Iterable[tuple[str, dict[str, str]]], agent: str, boot_id: str
     ) -> list[Task | None]:
         """Convert granted tasks, each given as its id and its fields, to Task objects.
 
@@ -162,7 +166,7 @@ class StartOperations(ReportOperations):
                 tasks.append(decode_task(fields))
             except CorruptTask as error:
                 tasks.append(None)
-                attempt = Attempt(task_id, int(fields["attempt"]), agent, boot)
+                attempt = Attempt(task_id, int(fields["attempt"]), agent, boot_id)
                 log.warning("given up: %s", error, extra={"task_id": task_id, "attempt": attempt.attempt})
                 corrupt.append(corrupt_task_result(attempt, error))
         if corrupt:

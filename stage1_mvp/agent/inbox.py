@@ -50,7 +50,7 @@ class TaskInbox:
         self,
         store: "CoreStore",
         agent: str,
-        boot: str,
+        boot_id: str,
         *,
         in_flight: Callable[[], set[Attempt]],
         clock: Clock,
@@ -58,7 +58,7 @@ class TaskInbox:
     ) -> None:
         self._store = store
         self._agent = agent
-        self._boot = boot
+        self._boot_id = boot_id
         self._in_flight = in_flight
         self._clock = clock
         self._reporter = reporter
@@ -94,11 +94,11 @@ class TaskInbox:
         # This claim carries no results and may block, so report them separately first.
         self._let_results_wait(waiting=False)
         wait = timeout if self._queue_empty else 0
-        granted = self._store.claim(self._agent, self._boot, limit, wait=wait)
+        granted = self._store.claim(self._agent, self._boot_id, limit, wait=wait)
         return self._accept_grant(granted, limit)
 
     def _report_and_claim(self, results: Sequence[FinishedAttempt], limit: int) -> list[Task]:
-        answers, granted = self._store.exchange(results, self._agent, self._boot, limit)
+        answers, granted = self._store.exchange(results, self._agent, self._boot_id, limit)
         log_answers(results, answers)
         return self._accept_grant(granted, limit)
 
@@ -128,7 +128,7 @@ class TaskInbox:
         # attempt of a task, the lost attempt is found after the earlier one has been reported.
         in_flight_ids = {attempt.task_id for attempt in self._in_flight()}
         tasks = self._store.in_flight_tasks(self._agent, limit=100_000, exclude=in_flight_ids)
-        running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot]
+        running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot_id]
         requeue_unknown(self._store, running, self._agent)
 
 

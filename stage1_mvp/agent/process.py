@@ -79,10 +79,10 @@ class AgentProcess:
         work_dir = settings.work_dir or settings.home / "work"
         if users and users.work_dir:
             work_dir = users.work_dir
-        self.workplace = WorkDirectory(work_dir / resources.member, resources.boot)
-        self.spool = Spool(settings.home / "spool" / resources.member, resources.boot)
+        self.workplace = WorkDirectory(work_dir / resources.member, resources.boot_id)
+        self.spool = Spool(settings.home / "spool" / resources.member, resources.boot_id)
         self.process_groups = AutoProcessGroups(
-            resources.boot,
+            resources.boot_id,
             fence_link.fence,
             TaskLimits(settings.task_memory, settings.task_processes),
             groups=settings.cgroups == "auto",
@@ -102,7 +102,7 @@ class AgentProcess:
         self._script_executors = [executor for executor in installed if isinstance(executor, PythonScriptExecutor)]
         self.executors = traced(executors, resources.member, resources.opened)
         self.info = registered_info(resources, list(self.executors), fence_link)
-        self.readiness = Readiness(self._backend.leases, resources.member, resources.boot, settings.slots)
+        self.readiness = Readiness(self._backend.leases, resources.member, resources.boot_id, settings.slots)
         self.readiness.checks.append(self._check_users_and_directory)
         self.fields = list(FIELDS)
         """The fields of tasks that this agent understands.
@@ -120,7 +120,7 @@ class AgentProcess:
             self.lease_fields["users"] = ",".join(users.names)
             if users.names:
                 self.info = {**self.info, "users": users.names}
-        fence_link.send_boot(resources.boot)
+        fence_link.send_boot_id(resources.boot_id)
         fence_link.on_disconnect(self._exit_without_fence)
 
     def _create_executor_context(self) -> ExecutorContext:
@@ -140,7 +140,7 @@ class AgentProcess:
                 idle=settings.reuse_idle,
                 task_memory=settings.task_memory,
             ),
-            boot=self.resources.boot,
+            boot=self.resources.boot_id,
             enclosures=self.process_groups,
             needed=self._backend.needed,
             needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
@@ -171,7 +171,7 @@ class AgentProcess:
         info = dict(lease_info(resources, list(self.executors), self.fence_link))
         info["fields"] = ",".join(self.fields)
         # A ChainMap is a live view, so a later change of `lease_fields` is part of the next request for the lease.
-        holder = LeaseHolder(resources.member, resources.boot, ChainMap(self.lease_fields, info), timing.seconds)
+        holder = LeaseHolder(resources.member, resources.boot_id, ChainMap(self.lease_fields, info), timing.seconds)
         self._lease = LeaseKeeper(
             self._backend.renewals,
             holder,
@@ -266,7 +266,7 @@ class AgentProcess:
         if self.running_attempts.wait_idle(0):
             # Notify the fence first, because searching all processes can take long on a busy machine.
             self.fence_link.report_idle()
-        kill_marked({"DTS_BOOT": self.resources.boot}, spare=os.getpid())
+        kill_marked({"DTS_BOOT": self.resources.boot_id}, spare=os.getpid())
         if self.running_attempts.wait_idle(self.resources.settings.lease):
             # No task can start any more: `running_attempts` cancels every attempt that is added from now on.
             self.fence_link.report_idle()
@@ -297,7 +297,7 @@ def registered_info(resources: Resources, types: Sequence[str], fence_link: Fenc
     settings = resources.settings
     started = datetime.fromtimestamp(resources.clock.time(), UTC)
     info: dict[str, object] = {
-        "boot": resources.boot,
+        "boot": resources.boot_id,
         **_process_info(resources, fence_link),
         "types": types,
         "startedAt": started.isoformat(timespec="milliseconds"),
@@ -322,7 +322,7 @@ def lease_info(resources: Resources, types: Sequence[str], fence_link: FenceLink
         "fields": ",".join(FIELDS),
     }
     if fence_link.ended:
-        info["before"] = fence_link.ended.boot
+        info["before"] = fence_link.ended.boot_id
         info["proof"] = json.dumps(fence_link.ended.proof.record())
     return info
 

@@ -33,10 +33,10 @@ class Readiness(Service):
 
     name = "readiness"
 
-    def __init__(self, leases: LeaseStore, agent: str, boot: str, slots: int) -> None:
+    def __init__(self, leases: LeaseStore, agent: str, boot_id: str, slots: int) -> None:
         self._leases = leases
         self._agent = agent
-        self._boot = boot
+        self._boot_id = boot_id
         self._slots = slots
         self.checks: list[Check] = []
         self.registered: Check = lambda: ""
@@ -68,7 +68,7 @@ class Readiness(Service):
         self._log_change(reason)
         # Store the reason at every step, because a lease that has expired is taken again without the reason.
         if reason or self._stored_reason:
-            self._leases.set_unready(self._agent, self._boot, reason or "")
+            self._leases.set_unready(self._agent, self._boot_id, reason or "")
             self._stored_reason = reason or ""
         self.checked.set()
         if reason and not cant_send:
@@ -80,7 +80,7 @@ class Readiness(Service):
     def _log_change(self, reason: str | None) -> None:
         if reason is None or reason == self._logged_reason:
             return
-        log_fields = {"agent": self._agent, "boot": self._boot}
+        log_fields = {"agent": self._agent, "boot": self._boot_id}
         if not reason:
             log.info("ready: %d slots", self._slots, extra=log_fields)
             report_ready("agent")

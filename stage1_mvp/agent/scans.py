@@ -33,17 +33,17 @@ class RecoveryScan(Service):
 
     name = "recover"
 
-    def __init__(self, store: CoreStore, agent: str, boot: str, inherited: threading.Event) -> None:
+    def __init__(self, store: CoreStore, agent: str, boot_id: str, inherited: threading.Event) -> None:
         self._store = store
         self._agent = agent
-        self._boot = boot
+        self._boot_id = boot_id
         self._inherited = inherited
 
     def step(self) -> float:
         if not self._inherited.is_set():
             return 0.05
         # This boot holds the lease, so the leases of this agent's earlier boots have ended.
-        lost_tasks = [task for task in self._store.in_flight_tasks(self._agent) if task.boot != self._boot]
+        lost_tasks = [task for task in self._store.in_flight_tasks(self._agent) if task.boot != self._boot_id]
         for task in lost_tasks:
             # End the task's processes before its next attempt can start.
             kill_marked(marker_variables(task), spare=os.getpid())

@@ -44,9 +44,9 @@ class AssignedAttempts:
     Each attempt is listed once, however many messages name it.
     """
 
-    def __init__(self, agent: str, boot: str) -> None:
+    def __init__(self, agent: str, boot_id: str) -> None:
         self.agent = agent
-        self.boot = boot
+        self.boot = boot_id
         self._changed = threading.Condition()
         self._waiting: OrderedDict[Attempt, None] = OrderedDict()
         self._requested: Sequence[Attempt] = ()
@@ -240,14 +240,14 @@ class QueuedAssignments(AssignedAttempts):
     def __init__(
         self,
         agent: str,
-        boot: str,
+        boot_id: str,
         queue: Queue[Dispatch],
         store: "TaskStore",
         *,
         in_flight: Callable[[], set[Attempt]],
         clock: Clock,
     ) -> None:
-        super().__init__(agent, boot)
+        super().__init__(agent, boot_id)
         self._queue = queue
         self._store = store
         self._in_flight = in_flight

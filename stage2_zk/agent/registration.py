@@ -113,6 +113,6 @@ class AgentRegistration(Service):
             self._registration = None
 
 
-def return_assigned(store: TaskReader, report: Report, agent: str, boot: str) -> None:
+def return_assigned(store: TaskReader, report: Report, agent: str, boot_id: str) -> None:
     """Give back all tasks that the store lists for this boot. The report ignores tasks that have started."""
-    report.returned([task for task in store.in_flight_tasks(agent) if task.boot == boot])
+    report.returned([task for task in store.in_flight_tasks(agent) if task.boot == boot_id])

@@ -85,7 +85,7 @@ class Assigner(Service):
             # Either this term or an agent's lease has ended. A command without tasks checks the epoch alone.
             self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])
         self._unsent = [
-            Attempt(assignment.task_id, attempt, assignment.agent, assignment.boot)
+            Attempt(assignment.task_id, attempt, assignment.agent, assignment.boot_id)
             for assignment, (answer, attempt) in zip(chosen, stored, strict=True)
             if answer.done
         ]
@@ -96,11 +96,11 @@ class Assigner(Service):
         """Send each agent one message with its new attempts."""
         if not self._unsent:
             return
-        attempts = sorted(self._unsent, key=_agent_and_boot)
+        attempts = sorted(self._unsent, key=_agent_and_boot_id)
         dispatches = []
-        for (agent, boot), its_attempts in groupby(attempts, key=_agent_and_boot):
+        for (agent, boot_id), its_attempts in groupby(attempts, key=_agent_and_boot_id):
             tasks = [(attempt.task_id, attempt.attempt) for attempt in its_attempts]
-            dispatches.append(Dispatch(agent, boot, tasks))
+            dispatches.append(Dispatch(agent, boot_id, tasks))
         self._dispatches.publish(dispatches)
         failpoint("assignment-sent")
         for agent, its_attempts in groupby(attempts, key=lambda attempt: attempt.agent):
@@ -114,5 +114,5 @@ class Assigner(Service):
             log.log(level, event, extra=task_fields(attempts, epoch=self._term.epoch, **more))
 
 
-def _agent_and_boot(attempt: Attempt) -> tuple[str, str]:
+def _agent_and_boot_id(attempt: Attempt) -> tuple[str, str]:
     return attempt.agent, attempt.boot

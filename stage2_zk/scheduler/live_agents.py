@@ -148,6 +148,6 @@ def _candidate(name: str, info: Info) -> Candidate:
         raise ValueError(f"slots {slots}, weight {weight}")
     labels = {str(label): str(value) for label, value in dict(info.get("labels", {})).items()}
     labels[AGENT_LABEL] = name
-    boot = str(info["boot"])
+    boot_id = str(info["boot"])
     types = frozenset(map(str, info.get("types", ())))
-    return Candidate(name, boot, slots, weight, labels, types)
+    return Candidate(name, boot_id, slots, weight, labels, types)

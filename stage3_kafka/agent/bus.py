@@ -116,14 +116,14 @@ class BusReport:
         status: Queue[StatusUpdate],
         logs: Queue[LogUpdate],
         agent: str,
-        boot: str,
+        boot_id: str,
         *,
         check: SendCheck | None = None,
     ) -> None:
         self._status = status
         self._logs = logs
         self._agent = agent
-        self._boot = boot
+        self._boot_id = boot_id
         self._lock = threading.Lock()
         self._number = 0
         self._running: set[tuple[str, int]] = set()
@@ -176,7 +176,7 @@ class BusReport:
             updates = list(chain.from_iterable(batch))
             with self._lock:
                 self._number += 1
-                messages.append(StatusUpdate(self._agent, self._boot, self._number, updates))
+                messages.append(StatusUpdate(self._agent, self._boot_id, self._number, updates))
         if messages:
             self._status.put(messages)
 

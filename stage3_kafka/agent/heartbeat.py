@@ -36,13 +36,13 @@ class ResourceUsage(NamedTuple):
 class LoadMeter:
     """Measures the load since the last call. Use it in one thread.
 
-    All tasks are descendants of the process `root`. If that process has other children too, pass the agent's `boot`.
+    All tasks are descendants of the process `root`. If that process has other children too, pass the agent's `boot_id`.
     Then only the processes of that boot count.
     """
 
-    def __init__(self, root: int, work_directory: Path | None = None, boot: str = "") -> None:
+    def __init__(self, root: int, work_directory: Path | None = None, boot_id: str = "") -> None:
         self._work_directory = work_directory
-        self._boot = boot
+        self._boot_id = boot_id
         self.disk_path = ""
         if work_directory:
             # The work directory itself changes with each boot.
@@ -95,7 +95,7 @@ class LoadMeter:
     def _belongs_to_task(self, pid: int) -> bool:
         if pid == os.getpid():
             return False
-        return not self._boot or has_variables(pid, {"DTS_BOOT": self._boot})
+        return not self._boot_id or has_variables(pid, {"DTS_BOOT": self._boot_id})
 
 
 def _list_descendants(root: int) -> list[int]:

@@ -37,9 +37,9 @@ def bus_agent(
     settings = resources.settings
     send_check = SendCheck(resources.clock)
     process.readiness.sending = send_check.problem
-    bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot, check=send_check)
+    bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot_id, check=send_check)
     report = metered(bus_report)
-    sent = resources.opened(SentResults(process.spool.directory, resources.boot, resources.clock))
+    sent = resources.opened(SentResults(process.spool.directory, resources.boot_id, resources.clock))
     bus_report.keep = sent.add
     recovery = BootRecovery(process.workplace, process.spool, report)
     resender = Resender(resources, sent, bus_report, inherited=recovery.unreported, hurry=signals.hurry)
@@ -55,8 +55,8 @@ def bus_agent(
     registration.follow(process.readiness, resources.clock)
     fence_link = process.fence_link
     # Without a fence, the root process may have children that are not tasks of this boot.
-    boot_filter = "" if fence_link.fence else resources.boot
-    meter = LoadMeter(fence_link.pid, process.workplace.path, boot=boot_filter)
+    boot_filter = "" if fence_link.fence else resources.boot_id
+    meter = LoadMeter(fence_link.pid, process.workplace.path, boot_id=boot_filter)
     state = AgentState(
         settings.slots, running_attempts, assigned, bus_report, listener, meter, unstored=resender.unstored
     )

@@ -45,7 +45,7 @@ class Resender(Service):
         self._hurry = hurry
         self._store = resources.store()
         self._agent = resources.member
-        self._boot = resources.boot
+        self._boot_id = resources.boot_id
         self._clock = resources.clock
         self._sent = sent
         self._report = report
@@ -70,7 +70,7 @@ class Resender(Service):
         keys = {(finished.task.task_id, finished.task.attempt) for finished in self._inherited()}
         # No scan misses a recent result of a live boot yet, and a busy agent has thousands of them.
         for key, result in self._sent.all().items():
-            if self._is_late(result) or result.finished.task.boot != self._boot:
+            if self._is_late(result) or result.finished.task.boot != self._boot_id:
                 keys.add(key)
         return keys
 
@@ -99,11 +99,11 @@ class Resender(Service):
 
     def _check_late(self, late: dict[Key, SentResult]) -> None:
         # Read the number before the tasks. Otherwise a result that is stored in between would count as lost.
-        boot, applied = self._store.last_applied().get(self._agent, ("", 0))
+        boot_id, applied = self._store.last_applied().get(self._agent, ("", 0))
         awaited = {(task.task_id, task.attempt) for task in self._store.in_flight_tasks(self._agent)}
         self._sent.remove(late.keys() - awaited)
         missing = [key for key in late if key in awaited]
-        lost = [key for key in missing if boot == self._boot and late[key].number <= applied]
+        lost = [key for key in missing if boot_id == self._boot_id and late[key].number <= applied]
         refused = [key for key in lost if late[key].losses >= MAX_LOSSES]
         if refused:
             log.error("results are given up, because the task-managers refuse them", extra=task_fields(refused))
@@ -120,7 +120,7 @@ class Resender(Service):
         number = self._report.sent
         if number == self._confirmed:
             return
-        if self._store.last_applied().get(self._agent) == (self._boot, number):
+        if self._store.last_applied().get(self._agent) == (self._boot_id, number):
             self._confirmed = number
         else:
             self._report.send_empty()

@@ -39,11 +39,11 @@ class SentResults:
     Their number is bounded: a task takes up a slot of its agent, as the leader counts them, until its result is stored.
     """
 
-    def __init__(self, directory: Path, boot: str, clock: Clock) -> None:
+    def __init__(self, directory: Path, boot_id: str, clock: Clock) -> None:
         self._clock = clock
         self._lock = threading.Lock()
         self._results: dict[Key, SentResult] = {}
-        self._files = [_File(Spool(directory, f"{boot}.{name}")) for name in "ab"]
+        self._files = [_File(Spool(directory, f"{boot_id}.{name}")) for name in "ab"]
         """The older file, and the newer one."""
         self._closed = False
         self.first_added = threading.Event()

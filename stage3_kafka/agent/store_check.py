@@ -30,7 +30,7 @@ class StoreCheck:
         self._keys = keys
         self._store = TaskStore(redis, keys)
 
-    def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
+    def start(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[tuple[Answer, dict[str, str]]]:
         """Return an answer and the fields of the task's hash for each attempt.
 
         The answer is OK if the attempt is assigned to this boot and has not started.

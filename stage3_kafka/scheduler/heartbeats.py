@@ -33,7 +33,7 @@ class HeartbeatReader(Service):
         self._store = store
         self._echo_name = f"~{leader}"
         self._clock = clock
-        self._boot = str(clock.monotonic())
+        self._boot_id = str(clock.monotonic())
         self._beats: Beats | None = None
         self._seen: Mapping[str, tuple[Heartbeat, float]] = {}
         """The newest heartbeat of each agent, and its age in seconds at the time `_read_at`."""
@@ -57,7 +57,7 @@ class HeartbeatReader(Service):
         if self._read_at >= self._echo_at:
             self._echo_at = self._read_at + ECHO_EVERY
             self._echoes += 1
-            self._bus.beat(_build_echo(self._echo_name, self._boot, self._echoes))
+            self._bus.beat(_build_echo(self._echo_name, self._boot_id, self._echoes))
         return POLL_INTERVAL
 
     def close(self) -> None:
@@ -72,9 +72,9 @@ class HeartbeatReader(Service):
         """Return those of these agents that report without the bus. Only stage 5 has such agents. Internal."""
         return set()
 
-    def age(self, agent: str, boot: str) -> float:
+    def age(self, agent: str, boot_id: str) -> float:
         """Return the seconds since the last heartbeat of this boot, or infinity if no heartbeat has arrived."""
-        if not self._has_heartbeat(agent, boot):
+        if not self._has_heartbeat(agent, boot_id):
             return float("inf")
         return self._age(agent)
 
@@ -97,10 +97,10 @@ class HeartbeatReader(Service):
     def told_all(self, beat: Heartbeat) -> bool:
         """Return whether all updates that the agent sent before this heartbeat are stored."""
         # Each boot numbers its updates from 1. `beat.told` is the last number sent, and `number` the last one stored.
-        boot, number = self._applied.get(beat.agent, ("", 0))
+        boot_id, number = self._applied.get(beat.agent, ("", 0))
         if beat.told == 0:
             return True
-        return boot == beat.boot and number >= beat.told
+        return boot_id == beat.boot and number >= beat.told
 
     def may_have(self, task: Task) -> bool:
         """Return whether the task's agent may have the task, or may have sent an update about it that is not stored
@@ -112,12 +112,12 @@ class HeartbeatReader(Service):
         attempt = (task.task_id, task.attempt)
         return attempt in beat.waiting or attempt in beat.held or not self.told_all(beat)
 
-    def _has_heartbeat(self, agent: str, boot: str) -> bool:
+    def _has_heartbeat(self, agent: str, boot_id: str) -> bool:
         seen = self._seen.get(agent)
         if not seen:
             return False
         beat, _age = seen
-        return beat.boot == boot
+        return beat.boot == boot_id
 
     def _age(self, agent: str) -> float:
         seen = self._seen.get(agent)
@@ -127,10 +127,10 @@ class HeartbeatReader(Service):
         return age_when_read + self._clock.monotonic() - self._read_at
 
 
-def _build_echo(name: str, boot: str, number: int) -> Heartbeat:
+def _build_echo(name: str, boot_id: str, number: int) -> Heartbeat:
     return Heartbeat(
         agent=name,
-        boot=boot,
+        boot=boot_id,
         number=number,
         told=0,
         running=0,

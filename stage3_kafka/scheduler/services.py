@@ -21,7 +21,7 @@ def bus_services(
     store = leader.store
     clock = leader.resources.clock
     # Each term needs its own sender name, so that the markers of an earlier term don't count.
-    blame = BlameCheck(resources.status_updates, store, heartbeats, f"{resources.boot}-{term.epoch}", clock)
+    blame = BlameCheck(resources.status_updates, store, heartbeats, f"{resources.boot_id}-{term.epoch}", clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
     heartbeat_idle_interval = 1.0 if resources.settings.kafka else 3.0
     silent = SilentAgentScan(store, term, heartbeats, agents=live.agents, clock=clock, may_blame=blame.may_blame)

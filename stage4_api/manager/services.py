@@ -32,7 +32,7 @@ def rpc_services(resources: Resources, methods: Methods) -> Sequence[Service]:
         private_networks=settings.private_networks,
     )
     address = settings.rpc_advertise or server.address
-    registration = ProviderRegistration(resources.registry, TASK_MANAGER, address, resources.member, resources.boot)
+    registration = ProviderRegistration(resources.registry, TASK_MANAGER, address, resources.member, resources.boot_id)
     # The services start in this order and stop in reverse, so callers find the task-manager only while it answers.
     return server, registration
 
@@ -54,11 +54,11 @@ class ProviderRegistration(Service):
 
     name = "provider"
 
-    def __init__(self, registry: Registry, service: str, address: str, manager: str, boot: str) -> None:
+    def __init__(self, registry: Registry, service: str, address: str, manager: str, boot_id: str) -> None:
         self._registry = registry
         self._service = service
         self._address = address
-        self._info = {"boot": boot, "manager": manager, "host": socket.gethostname(), "pid": os.getpid()}
+        self._info = {"boot": boot_id, "manager": manager, "host": socket.gethostname(), "pid": os.getpid()}
         self._registration: Registration | None = None
 
     def step(self) -> float:

@@ -77,7 +77,7 @@ class FailureReporter(Service):
             self.close()
             if failing:
                 services = [service.model_dump() for service in failing]
-                info = {"boot": resources.boot, "host": socket.gethostname(), "services": services}
+                info = {"boot": resources.boot_id, "host": socket.gethostname(), "services": services}
                 self._registration = resources.registry.register(GROUP, f"{self._role}:{resources.member}", info)
             self._reported = failing
         return max(0.5, min(FAILS_FOR, resources.settings.problem_after / 2))

@@ -66,7 +66,7 @@ GUARDS = (
     Guard(
         "tasks of an earlier boot are taken back",
         "stage1_mvp/agent/scans.py",
-        (("if task.boot != self._boot", "if False"),),
+        (("if task.boot != self._boot_id", "if False"),),
         _crashing("kill-output-read"),
     ),
     Guard(

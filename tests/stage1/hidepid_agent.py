@@ -49,7 +49,7 @@ def left_behind() -> int:
 
 
 def freeze(fence_link: FenceLink) -> None:
-    fence_link.send_boot("boot-1")
+    fence_link.send_boot_id("boot-1")
     fence_link.send_deadline(time.monotonic())
     os.kill(os.getpid(), signal.SIGSTOP)
 

@@ -146,7 +146,7 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         boot = AgentProcess(resources, Signals(), fence_link)
         # Without its fence, an agent ends its own process, which is that of the test here.
         fence_link.on_disconnect(lambda: None)
-        assert fence.recv(NAME) == resources.boot.encode()
+        assert fence.recv(NAME) == resources.boot_id.encode()
         boot.running_attempts.add([Task("runs", TaskSpec(content="x"), Status.RUNNING, attempt=1)])
         told: list[bytes] = []
         looked = threading.Event()

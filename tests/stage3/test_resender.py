@@ -27,7 +27,7 @@ class Agent(ManagerHarness):
     def __init__(self, harness: BusLeaderHarness, spool: Path) -> None:
         super().__init__(harness)
         resources = Resources(Settings.load({}), lambda: harness.redis, "agent-1")
-        resources.boot = "b"
+        resources.boot_id = "b"
         resources.clock = harness.clock
         self._next_boot = Spool(spool, "next")
         self.sent = SentResults(spool, "b", harness.clock)

@@ -44,7 +44,7 @@ def agent(settings: Settings, client: Callable[..., Redis]) -> Iterator[Equipmen
     """One boot of an agent that has a lease."""
     equipment = Equipment(settings, client, FenceLink())
     holder = equipment.holder
-    assert Leases(equipment.connected(), equipment.keys).take(holder.agent, holder.boot, 60, holder.info)
+    assert Leases(equipment.connected(), equipment.keys).take(holder.agent, holder.boot_id, 60, holder.info)
     yield equipment
     equipment.end_all()
     assert equipment.lost.is_set()

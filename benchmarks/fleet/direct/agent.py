@@ -48,8 +48,8 @@ class SimulatedDirectAgent(Service):
         self._resources = resources
         self._ledger = ledger
         self._runs: dict[tuple[str, int], Run] = {}
-        self._assigned = AssignedAttempts(self.name, resources.boot)
-        self._report = BusReport(bus.status(), bus.logs(), self.name, resources.boot)
+        self._assigned = AssignedAttempts(self.name, resources.boot_id)
+        self._report = BusReport(bus.status(), bus.logs(), self.name, resources.boot_id)
         managers = resources.opened(ManagerClient(resources.settings, resources.registry, resources.clock))
         self._inbox = AssignedInbox(self._assigned, RemoteService(managers).start, self._report)
         self._pace = PacePoller(PaceStore(resources.redis(), resources.keys), self.name, resources.clock)
@@ -65,7 +65,7 @@ class SimulatedDirectAgent(Service):
         timing = backend.timing()
         lease = LeaseKeeper(
             backend.renewals,
-            LeaseHolder(self.name, resources.boot, lease_info(resources, TYPES, FenceLink()), timing.seconds),
+            LeaseHolder(self.name, resources.boot_id, lease_info(resources, TYPES, FenceLink()), timing.seconds),
             resources.clock,
             answer_within=timing.answer_within,
             # The fleet counts lost leases in the log.

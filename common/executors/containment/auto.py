@@ -22,7 +22,7 @@ class AutoProcessGroups:
 
     def __init__(
         self,
-        boot: str,
+        boot_id: str,
         fence: int | None,
         limits: TaskLimits,
         *,
@@ -31,10 +31,10 @@ class AutoProcessGroups:
         subreaper: bool = True,
     ) -> None:
         self._limits = limits
-        self._trees = ProcessTrees(boot, fence if subreaper else None, adopted)
+        self._trees = ProcessTrees(boot_id, fence if subreaper else None, adopted)
         self._groups: ControlGroups | None = None
         if groups and fence is not None:
-            self._groups = ControlGroups(boot, fence, limits, adopted=adopted, subreaper=subreaper)
+            self._groups = ControlGroups(boot_id, fence, limits, adopted=adopted, subreaper=subreaper)
         self._use(self._trees)
 
     @property

@@ -70,7 +70,7 @@ class ControlGroups:
 
     def __init__(
         self,
-        boot: str,
+        boot_id: str,
         fence: int | None,
         limits: TaskLimits | None = None,
         *,
@@ -79,7 +79,7 @@ class ControlGroups:
     ) -> None:
         self._adopted = FenceOrphans(fence, adopted)
         self._subreaper = subreaper
-        self._boot, self._limits = boot, limits or NO_LIMITS
+        self._boot_id, self._limits = boot_id, limits or NO_LIMITS
         self._fence = fence
         self._own = {os.getpid(), *([fence] if fence else [])}
         self._lock, self._starting = threading.Lock(), threading.Lock()
@@ -115,7 +115,7 @@ class ControlGroups:
             root = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.kills())
             former = former_base(root, self._own)
             self._root = former.parent if former else root
-            self._base = self._root / f"{PREFIX}{self._boot}"
+            self._base = self._root / f"{PREFIX}{self._boot_id}"
             self._move_in(self._unknown_pids(root) if former else set())
         except StopIteration:
             raise NoControlGroups("this user can't create a control group that has cgroup.kill") from None

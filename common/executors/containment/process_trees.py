@@ -41,8 +41,8 @@ class ProcessTrees:
     `adopted` is an open file that lists the reaper's children, because /proc may hide its path (hidepid).
     """
 
-    def __init__(self, boot: str = "", reaper: int | None = None, adopted: int | None = None) -> None:
-        self.boot, self.reaper, self._adopted = boot, reaper, adopted
+    def __init__(self, boot_id: str = "", reaper: int | None = None, adopted: int | None = None) -> None:
+        self.boot_id, self.reaper, self._adopted = boot_id, reaper, adopted
         self.lock = threading.Lock()
         self.at_work: set[ProcessTree] = set()
 
@@ -73,7 +73,7 @@ class ProcessTrees:
         roots = [
             seen.pid
             for seen in adopted
-            if not mains & {seen.group, seen.session} and not has_variables(seen.pid, {"DTS_BOOT": self.boot})
+            if not mains & {seen.group, seen.session} and not has_variables(seen.pid, {"DTS_BOOT": self.boot_id})
         ]
         return set(with_descendants(roots + self._unseen(table), table))
 

@@ -86,7 +86,7 @@ class AgentReader(BaseReader):
         with redis_errors():
             found = self._redis.hgetall(self.keys.applied)
         parsed = {str(agent): str(text).partition(" ") for agent, text in found.items()}
-        return {agent: (boot, int(number)) for agent, (boot, _, number) in parsed.items() if number.isdecimal()}
+        return {agent: (boot_id, int(number)) for agent, (boot_id, _, number) in parsed.items() if number.isdecimal()}
 
     def refused(self) -> dict[str, int]:
         """Return how many updates of agents were refused, by answer."""

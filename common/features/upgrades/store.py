@@ -58,21 +58,21 @@ class Features(ClockOperations):
     """
 
     def announce(
-        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot: str = ""
+        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot_id: str = ""
     ) -> set[str]:
         """Store the features of a process for the next `seconds`. Returns the features that are in use.
 
         `silent` names the running processes that announce nothing, like those of 0.2.0. It is None if the caller does
         not know them.
         """
-        args = _announcement(features, silent, seconds, boot)
+        args = _announcement(features, silent, seconds, boot_id)
         return set(self._scripts.call("announce", process, self._feature_keys(), args))
 
     def announce_and_watch_clock(
-        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot: str = ""
+        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot_id: str = ""
     ) -> tuple[set[str], ClockReading]:
         """Like `announce`, but also check the store's clock for jumps, so that an idle system needs no extra call."""
-        args = [*_announcement(features, silent, seconds, boot), "1"]
+        args = [*_announcement(features, silent, seconds, boot_id), "1"]
         now, chores, *used = self._scripts.call("announce", process, self._feature_keys(), args)
         return set(used), ClockReading(int(now) / 1000, bool(chores))
 
@@ -122,8 +122,8 @@ class Features(ClockOperations):
         return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
 
 
-def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds: float, boot: str) -> list[str]:
-    announced = {"features": ",".join(features), "boot": boot, **({} if silent is None else {"silent": silent})}
+def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds: float, boot_id: str) -> list[str]:
+    announced = {"features": ",".join(features), "boot": boot_id, **({} if silent is None else {"silent": silent})}
     return [str(milliseconds(seconds)), json.dumps(announced)]
 
 

@@ -66,8 +66,8 @@ class ZooKeeperRegistry(PollingRegistry):
         self._link.session(within=ANSWER_WITHIN)
         return super().members(group)
 
-    def _presence(self, group: str, member: str, boot: str, text: bytes) -> RegistryEntry:
-        return _Presence(self._link, f"/{group}/{member}", boot, text, self._changed, clock=self._clock)
+    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
+        return _Presence(self._link, f"/{group}/{member}", boot_id, text, self._changed, clock=self._clock)
 
     def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
         return _View(self._link, f"/{group}", hint, self._clock)
@@ -86,9 +86,11 @@ class ZooKeeperRegistry(PollingRegistry):
 class _Presence:
     """The node of a boot. It replaces any other node at its path, except that of a later boot."""
 
-    def __init__(self, link: ZooKeeperClient, path: str, boot: str, text: bytes, watch: Watch, *, clock: Clock) -> None:
+    def __init__(
+        self, link: ZooKeeperClient, path: str, boot_id: str, text: bytes, watch: Watch, *, clock: Clock
+    ) -> None:
         self._link, self._path, self._watch, self._clock = link, path, watch, clock
-        self._boot, self._text = boot, text
+        self._boot_id, self._text = boot_id, text
         self._registered_before = False
 
     def prove(self) -> float | None:
@@ -118,7 +120,7 @@ class _Presence:
         return found.owner == session.id and found.text == self._text
 
     def _is_later(self, found: Node) -> bool:
-        return bool(decode(found.text).get("boot", self._boot) != self._boot)
+        return bool(decode(found.text).get("boot", self._boot_id) != self._boot_id)
 
     def _create_or_replace(self, found: Node | None) -> bool:
         """Create or replace the node. Returns False if it was changed meanwhile."""

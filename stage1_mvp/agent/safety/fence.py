@@ -54,7 +54,7 @@ GONE_WITHIN = 10.0
 class KillResult:
     """How the fence has ended the processes of a boot."""
 
-    boot: str
+    boot_id: str
     proof: TerminationProof
 
 
@@ -83,7 +83,7 @@ class Fence:
     def __init__(self) -> None:
         self.subreaper = become_subreaper()
         self.ended: KillResult | None = None
-        self._boot = ""
+        self._boot_id = ""
         self._stopping = False
         self._agent_pid = 0
         self.children: int | None = None
@@ -142,11 +142,11 @@ class Fence:
 
     def _record_kill(self, proof: TerminationProof) -> None:
         """Keep the proof for the next boot, which inherits `ended` when it is forked."""
-        if not self._boot:
+        if not self._boot_id:
             # The agent died before it sent its boot id, so it ran no tasks. `ended` still describes the previous boot.
             return
-        self.ended = KillResult(self._boot, proof)
-        self._boot = ""
+        self.ended = KillResult(self._boot_id, proof)
+        self._boot_id = ""
 
     def _fork_agent(self) -> socket.socket:
         """Fork an agent. In both processes, the call returns that process's end of the socket."""
@@ -182,7 +182,7 @@ class Fence:
                 if len(message) == DEADLINE.size:
                     (deadline,) = DEADLINE.unpack(message)  # later with each renewal of the lease
                 else:
-                    self._boot = message.decode()
+                    self._boot_id = message.decode()
             elif time.monotonic() >= deadline:
                 return _WatchResult(None, "the agent let its lease run out")
             elif (exit_code := self._reap_children()) is not None:

@@ -55,9 +55,9 @@ class FenceLink:
             return None
         return self._parent
 
-    def send_boot(self, boot: str) -> None:
+    def send_boot_id(self, boot_id: str) -> None:
         """Send the id of this process' boot."""
-        self._send(boot.encode())
+        self._send(boot_id.encode())
 
     def send_deadline(self, deadline: float) -> None:
         """Send the monotonic time after which no task may run here, because the lease is over."""

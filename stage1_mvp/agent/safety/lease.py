@@ -19,10 +19,10 @@ log = logging.getLogger("dts.lease")
 class LeaseStore(Protocol):
     """Where an agent keeps its lease. See common.store.leases.Leases, which keeps it in Redis."""
 
-    def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool: ...
-    def renew(self, agent: str, boot: str, seconds: float) -> bool: ...
-    def release(self, agent: str, boot: str) -> None: ...
-    def set_unready(self, agent: str, boot: str, reason: str) -> None: ...
+    def take(self, agent: str, boot_id: str, seconds: float, info: Mapping[str, str | int]) -> bool: ...
+    def renew(self, agent: str, boot_id: str, seconds: float) -> bool: ...
+    def release(self, agent: str, boot_id: str) -> None: ...
+    def set_unready(self, agent: str, boot_id: str, reason: str) -> None: ...
     def server(self) -> str: ...
 
 
@@ -63,7 +63,7 @@ class LeaseHolder:
     """The boot that holds a lease, and the information that it publishes."""
 
     agent: str
-    boot: str
+    boot_id: str
     info: Mapping[str, str | int]
     seconds: float
     """The duration of the lease."""
@@ -189,7 +189,7 @@ class LeaseKeeper(Service):
         if self._gave_up or self.killed():
             return
         try:
-            self._leases.release(self._holder.agent, self._holder.boot)
+            self._leases.release(self._holder.agent, self._holder.boot_id)
         except Unavailable as error:
             log.warning("could not release the lease, it will expire: %s", error)
 
@@ -198,7 +198,7 @@ class LeaseKeeper(Service):
         holder = self._holder
         sent_at = self._clock.monotonic()
         try:
-            taken = self._leases.take(holder.agent, holder.boot, holder.seconds, holder.info)
+            taken = self._leases.take(holder.agent, holder.boot_id, holder.seconds, holder.info)
         except Unavailable as error:
             return _Obstacle(str(error), store_unavailable=True)
         if not taken:
@@ -217,14 +217,14 @@ class LeaseKeeper(Service):
     def _renew_or_retake(self, now: float) -> bool:
         """Renew the lease, or take an expired lease again if that is safe. Returns whether this boot holds it."""
         holder = self._holder
-        if self._leases.renew(holder.agent, holder.boot, holder.seconds):
+        if self._leases.renew(holder.agent, holder.boot_id, holder.seconds):
             return True
         # While this boot is registered, no scheduler gives its tasks to another agent.
         stays_registered = self._registered_until() > now + self._timing().answer_within
         may_retake = stays_registered or self._survives()
         if not may_retake:
             return False
-        taken = self._leases.take(holder.agent, holder.boot, holder.seconds, holder.info)
+        taken = self._leases.take(holder.agent, holder.boot_id, holder.seconds, holder.info)
         if taken:
             log.warning("the lease had expired, and was taken again")
         return taken
@@ -257,5 +257,5 @@ class LeaseKeeper(Service):
 
     def _give_up(self, why: str) -> None:
         self._gave_up = True
-        log.error("lease lost: %s", why, extra={"agent": self._holder.agent, "boot": self._holder.boot})
+        log.error("lease lost: %s", why, extra={"agent": self._holder.agent, "boot": self._holder.boot_id})
         self._on_lost()

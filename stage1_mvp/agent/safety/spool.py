@@ -40,9 +40,9 @@ class Spool:
     memory.
     """
 
-    def __init__(self, directory: Path, boot: str) -> None:
+    def __init__(self, directory: Path, boot_id: str) -> None:
         self.directory = directory
-        self._path = directory / boot
+        self._path = directory / boot_id
         self._file: int | None = None
         self._size = 0
         self._all_stored = True

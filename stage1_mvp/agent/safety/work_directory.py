@@ -25,10 +25,10 @@ class WorkDirectory:
     Two clusters can share a machine, a directory and an agent id without touching each other's tasks.
     """
 
-    def __init__(self, parent: Path, boot: str) -> None:
+    def __init__(self, parent: Path, boot_id: str) -> None:
         self._parent = parent
-        self._boot = boot
-        self.path = parent / boot
+        self._boot_id = boot_id
+        self.path = parent / boot_id
         self._lock: int | None = None
         self._cgroups: Sequence[Path] = ()
 
@@ -104,7 +104,7 @@ class WorkDirectory:
     def _directories_of_other_boots(self) -> Iterator[Path]:
         with contextlib.suppress(OSError), os.scandir(self._parent) as entries:
             for entry in entries:
-                if entry.name != self._boot and entry.is_dir(follow_symlinks=False):
+                if entry.name != self._boot_id and entry.is_dir(follow_symlinks=False):
                     yield Path(entry)
 
 

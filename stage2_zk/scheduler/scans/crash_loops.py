@@ -37,15 +37,15 @@ class CrashLoopScan(Service):
         self._term = term
         self._agents = agents
         self._clock = clock
-        self._boots: dict[str, str] = {}
+        self._boot_ids: dict[str, str] = {}
         self._restarts: defaultdict[str, deque[float]] = defaultdict(deque)
 
     def step(self) -> float:
         now = self._clock.monotonic()
         for agent in self._agents():
-            last_boot = self._boots.get(agent.agent, agent.boot)
-            self._boots[agent.agent] = agent.boot
-            if agent.boot == last_boot:
+            last_boot_id = self._boot_ids.get(agent.agent, agent.boot)
+            self._boot_ids[agent.agent] = agent.boot
+            if agent.boot == last_boot_id:
                 continue
             lease = self._store.leases([agent.agent])[agent.agent]
             if "lapsedAt" not in lease:

@@ -84,7 +84,7 @@ class LostAgentScan(Service):
         live = {agent.agent: agent.boot for agent in agents}
         # The list stays the same object until an agent changes.
         if agents is not self._live or self._clock.monotonic() >= self._read_known_at:
-            self._healthy = {agent: boot for agent, boot in self._healthy.items() if live.get(agent) == boot}
+            self._healthy = {agent: boot_id for agent, boot_id in self._healthy.items() if live.get(agent) == boot_id}
             self._doubtful = [agent for agent in self._list_known_agents() if agent not in self._healthy]
             self._live = agents
             self._read_known_at = self._clock.monotonic() + KNOWN_EVERY

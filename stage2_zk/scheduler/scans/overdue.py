@@ -76,28 +76,30 @@ class OverdueTaskScan(Service):
         return overdue
 
     def _evict(self, overdue: list[Task]) -> None:
-        for agent, boot in sorted({(task.agent, task.boot) for task in overdue}):
-            if self._may_report_yet(agent, boot):
+        for agent, boot_id in sorted({(task.agent, task.boot) for task in overdue}):
+            if self._may_report_yet(agent, boot_id):
                 continue
-            answer = self._store.evict(agent, boot, self._term.leader, self._term.epoch)
+            answer = self._store.evict(agent, boot_id, self._term.leader, self._term.epoch)
             self._term.check([answer])
             if answer is Answer.OK:
-                tasks = [(task.task_id, task.attempt) for task in overdue if (task.agent, task.boot) == (agent, boot)]
-                log_fields = task_fields(tasks, boot=boot, epoch=self._term.epoch)
+                tasks = [
+                    (task.task_id, task.attempt) for task in overdue if (task.agent, task.boot) == (agent, boot_id)
+                ]
+                log_fields = task_fields(tasks, boot=boot_id, epoch=self._term.epoch)
                 log.warning("%s is evicted: it did not stop tasks at their time limit", agent, extra=log_fields)
 
-    def _may_report_yet(self, agent: str, boot: str) -> bool:
+    def _may_report_yet(self, agent: str, boot_id: str) -> bool:
         """Return whether this boot has attempts with `onAgentLost: wait`, and is cut off or has only just come back.
 
         The overdue tasks of such a boot may have ended in time, without a report so far. Evicting the boot would stop
         its long tasks, which were meant to outlast the outage.
         """
         tasks = self._store.in_flight_tasks(agent)
-        may_outlast_outage = any(task.wait_until and task.boot == boot for task in tasks)
+        may_outlast_outage = any(task.wait_until and task.boot == boot_id for task in tasks)
         if not may_outlast_outage:
             return False
         lease = self._store.leases([agent])[agent]
-        if lease.get("boot") != boot:
+        if lease.get("boot") != boot_id:
             return True
         back_since = to_seconds(lease["startedAt"])
         return self._store.now() < back_since + self._extra_time

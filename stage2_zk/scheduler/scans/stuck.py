@@ -80,9 +80,9 @@ class StuckTaskScan(Service):
         if not tasks:
             return
         dispatches = []
-        for (agent, boot), its_tasks in groupby(sorted(tasks, key=_agent_and_boot), key=_agent_and_boot):
+        for (agent, boot_id), its_tasks in groupby(sorted(tasks, key=_agent_and_boot_id), key=_agent_and_boot_id):
             pairs = [(task.task_id, task.attempt) for task in its_tasks]
-            dispatches.append(Dispatch(agent, boot, pairs))
+            dispatches.append(Dispatch(agent, boot_id, pairs))
         self._dispatches.publish(dispatches)
         log_fields = task_fields(((task.task_id, task.attempt) for task in tasks), epoch=self._term.epoch)
         log.info("sent again: not started within %g s", self._resend_after, extra=log_fields)
@@ -120,5 +120,5 @@ class StuckTaskScan(Service):
         return running < slots
 
 
-def _agent_and_boot(task: Task) -> tuple[str, str]:
+def _agent_and_boot_id(task: Task) -> tuple[str, str]:
     return task.agent, task.boot

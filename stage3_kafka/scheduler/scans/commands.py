@@ -57,9 +57,9 @@ class CommandSender(Service):
                 self._sent_at[attempt] = now
                 due.append(task)
         messages: list[Order] = []
-        for (agent, boot), its_tasks in groupby(sorted(due, key=_agent_and_boot), key=_agent_and_boot):
+        for (agent, boot_id), its_tasks in groupby(sorted(due, key=_agent_and_boot), key=_agent_and_boot):
             attempts = [(task.task_id, task.attempt) for task in its_tasks]
-            messages.append(Cancel(agent, boot, attempts))
+            messages.append(Cancel(agent, boot_id, attempts))
         return messages
 
     def _collect_drains(self, now: float) -> list[Order]:

@@ -52,20 +52,20 @@ class SilentAgentScan(Service):
         silent = {(agent.agent, agent.boot) for agent in self._may_blame(suspects)}
         # The second wait counts from the first check, so a new agent has time for its first heartbeat.
         self._silent_since = {agent_boot: self._silent_since.get(agent_boot, now) for agent_boot in silent}
-        for (agent, boot), since in self._silent_since.items():
+        for (agent, boot_id), since in self._silent_since.items():
             if now - since <= EVICT_AFTER:
                 continue
-            answer = self._store.evict(agent, boot, self._term.leader, self._term.epoch)
+            answer = self._store.evict(agent, boot_id, self._term.leader, self._term.epoch)
             self._term.check([answer])
             if answer is Answer.OK:
-                log.warning("%s is evicted: it sends no heartbeats", agent, extra={"boot": boot})
-                self._quarantine_if_never_heard(agent, boot)
+                log.warning("%s is evicted: it sends no heartbeats", agent, extra={"boot": boot_id})
+                self._quarantine_if_never_heard(agent, boot_id)
         return EVERY
 
-    def _quarantine_if_never_heard(self, agent: str, boot: str) -> None:
+    def _quarantine_if_never_heard(self, agent: str, boot_id: str) -> None:
         """An agent on another bus looks idle after each restart, so it would get the same tasks for ever."""
-        has_restarted = self._last_evicted.get(agent, boot) != boot
-        self._last_evicted[agent] = boot
-        if has_restarted and math.isinf(self._heartbeats.age(agent, boot)):
+        has_restarted = self._last_evicted.get(agent, boot_id) != boot_id
+        self._last_evicted[agent] = boot_id
+        if has_restarted and math.isinf(self._heartbeats.age(agent, boot_id)):
             self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
             log.warning("%s gets no tasks: it is silent after a restart, too. Check its DTS_KAFKA", agent)

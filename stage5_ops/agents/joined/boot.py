@@ -59,7 +59,7 @@ def compose(
 ) -> AgentProcess:
     """Create one boot. If the agent is revoked, it calls `on_revoked`, kills its tasks, and sets both signals."""
     resources = Resources(settings, _no_redis, settings.agent)
-    agent, boot, clock = resources.member, resources.boot, resources.clock
+    agent, boot, clock = resources.member, resources.boot_id, resources.clock
 
     def revoked() -> None:
         on_revoked()

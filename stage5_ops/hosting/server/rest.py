@@ -41,7 +41,7 @@ class Rest:
         tasks.keys.remove(keys.index(Status.RUNNING))
         # The audit log stands for all that people change.
         tasks.changes += [keys.audit, keys.used_features, keys.joined("boots"), keys.drained, keys.hold, *keys.indexes]
-        self._boots[resources.boot] = resources
+        self._boots[resources.boot_id] = resources
         return resources
 
     def after_clock_jump(self) -> None:

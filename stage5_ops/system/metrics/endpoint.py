@@ -39,7 +39,7 @@ def process_metrics(resources: Resources, role: str) -> tuple[CollectorRegistry,
     """Return the metrics of a process, and the services that serve them and report failures. Raises BadSetting."""
     metrics = create_registry(role, resources.member)
     endpoint = MetricsEndpoint(
-        metrics, resources.settings, resources.registry, resources.clock, (role, resources.member, resources.boot)
+        metrics, resources.settings, resources.registry, resources.clock, (role, resources.member, resources.boot_id)
     )
     return metrics, (LogMetrics(metrics), endpoint, FailureReporter(resources, role))
 

@@ -96,7 +96,7 @@ def scheduler(create: Create) -> Iterator[RegisteredProcess]:
 @pytest.mark.usefixtures("scheduler")
 def test_another_installation_is_refused_even_if_it_had_a_process_of_the_same_name(create: Create) -> None:
     second = create(DTS_NAMESPACE="second:")
-    second.store().announce("scheduler host", [], None, 60, boot="killed")
+    second.store().announce("scheduler host", [], None, 60, boot_id="killed")
     with pytest.raises(BadSetting, match=r"scheduler host on .* own path, like DTS_ZOOKEEPER=\S+/dts-2"):
         Pauses().until_admitted(second)
     assert [check.verdict for check in broker_checks(second.settings, second.store(), second.registry)] == ["bad"]
@@ -128,7 +128,7 @@ def test_after_a_start_during_an_outage_only_our_own_process_registers(
         second = begin_during_outage(create(DTS_NAMESPACE="second:"), zookeeper)
         stack.callback(second.end)
         until(second.lost.is_set)
-        assert schedulers()["host"]["boot"] == scheduler.resources.boot
+        assert schedulers()["host"]["boot"] == scheduler.resources.boot_id
         ours = create()
         ours.member = "further"
         stack.callback(begin_during_outage(ours, zookeeper).end)

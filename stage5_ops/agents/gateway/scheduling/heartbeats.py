@@ -21,9 +21,9 @@ class HeartbeatsWithJoined(HeartbeatReader):
         # An agent that was a direct one before it joined may still have reports on the bus.
         return self._roster.joined(agents) - self._store.last_applied().keys()
 
-    def age(self, agent: str, boot: str) -> float:
+    def age(self, agent: str, boot_id: str) -> float:
         """A joined agent is never evicted for silence: if it does not renew, its lease ends by itself."""
-        return 0.0 if agent in self._roster.view.boots else super().age(agent, boot)
+        return 0.0 if agent in self._roster.view.boots else super().age(agent, boot_id)
 
     def busy(self, one: Candidate) -> float:
         view = self._roster.view

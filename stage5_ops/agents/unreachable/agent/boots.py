@@ -67,7 +67,7 @@ class BootRecords:
         `fenced` is what the fence did last. May block for seconds.
         """
         found: dict[str, str] = {}
-        by_fence = fenced.boot if fenced and fenced.proof.certain else ""
+        by_fence = fenced.boot_id if fenced and fenced.proof.certain else ""
         try:
             paths = sorted(self._directory.glob("*.json"), key=lambda path: (path.stat().st_mtime_ns, path))
             for path in paths[:-KEPT]:

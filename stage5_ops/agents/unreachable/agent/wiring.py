@@ -45,7 +45,7 @@ def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start
         guard.added,
         guard.ended,
     )
-    records = BootRecords(settings.home / "boots" / resources.member, resources.boot, machine_identity())
+    records = BootRecords(settings.home / "boots" / resources.member, resources.boot_id, machine_identity())
     process.fields.append(WAIT)
     process.lease_fields["grace"] = str(settings.grace)
     # Again for each try, because the boot before may be ending just now.
@@ -53,7 +53,7 @@ def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start
     process.before_retry()
     recorder = _Recorder(process, records, guard)
     process.before_exit = recorder.note_end
-    reconnection = Reconnection(guard, confirm, resources.member, resources.boot)
+    reconnection = Reconnection(guard, confirm, resources.member, resources.boot_id)
     grants = UnusedGrants(guard.start, assigned, process.running_attempts.in_flight_keys, resources.clock)
     return WaitSupport(grants.start, guard.on_deadline, [recorder, guard, reconnection], grants.reporting)
 
