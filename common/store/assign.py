@@ -91,7 +91,7 @@ class AssignOperations(BaseWriter):
             tasks.append(decode_brief(task_id, texts or no_fields))
         return tasks
 
-    def assign(self, assignments: Sequence[Assignment], by: str, epoch: int) -> list[tuple[Answer, int]]:
+    def assign(self, assignments: Sequence[Assignment], actor: str, epoch: int) -> list[tuple[Answer, int]]:
         """Give tasks to agents: PENDING -> SCHEDULED. Only the leader calls this.
 
         Returns the answer and the number of the current attempt for each task.
@@ -106,14 +106,14 @@ class AssignOperations(BaseWriter):
 
         answers = self._batch(
             "assign",
-            by,
+            actor,
             [self.keys.epoch, self.keys.pending, self.keys.drained, self.keys.quarantined, self.keys.known_agents],
             [encode_epoch(epoch)],
             map(encode, assignments),
         )
         return [(ANSWERS[answer], int(attempt)) for answer, attempt in answers]
 
-    def defer(self, waiting: Sequence[Deferral], by: str, epoch: int) -> Answer:
+    def defer(self, waiting: Sequence[Deferral], actor: str, epoch: int) -> Answer:
         """Store why these ready tasks wait. Only the leader calls this. Returns OK or FENCED.
 
         A task with `aside` leaves the queue for that many seconds, and `promote` puts it back afterwards.
@@ -124,9 +124,9 @@ class AssignOperations(BaseWriter):
             keys.append(self.keys.task(deferral.task_id))
             why_ids = encode_phrases(values_of(deferral.why))
             args += [deferral.task_id, int(deferral.aside * 1000), deferral.why, why_ids]
-        return Answer(self._scripts.call("defer", by, keys, args))
+        return Answer(self._scripts.call("defer", actor, keys, args))
 
-    def park(self, waiting: Sequence[Deferral], by: str, epoch: int) -> tuple[Answer, list[str]]:
+    def park(self, waiting: Sequence[Deferral], actor: str, epoch: int) -> tuple[Answer, list[str]]:
         """Move ready tasks from the queue to the lines of their digests, until `wake`. Only the leader calls this.
 
         Returns OK or FENCED, and those lines. A digest has several lines if large runs of stage 5 take turns. Internal.
@@ -137,7 +137,7 @@ class AssignOperations(BaseWriter):
             return [self.keys.task(deferral.task_id)], [deferral.task_id, deferral.digest, encode_reason(deferral.why)]
 
         shared = [self.keys.epoch, self.keys.pending]
-        replies = self._batch("park", by, shared, [encode_epoch(epoch)], map(encode, waiting))
+        replies = self._batch("park", actor, shared, [encode_epoch(epoch)], map(encode, waiting))
         if [Answer.FENCED] in replies:
             return Answer.FENCED, []
         all_lines = set()
@@ -145,25 +145,25 @@ class AssignOperations(BaseWriter):
             all_lines.update(lines)
         return Answer.OK, sorted(all_lines)
 
-    def wake(self, wakes: Sequence[Wake], by: str, epoch: int) -> list[Woken]:
+    def wake(self, wakes: Sequence[Wake], actor: str, epoch: int) -> list[Woken]:
         """Put the first parked tasks of these lines into the queue, if they are not there yet. Only for the leader."""
         items = ((list[str](), [line, wanted, encode_wait_reason(why)]) for line, wanted, why in wakes)
-        answers = self._batch("wake", by, [self.keys.epoch], [encode_epoch(epoch)], items)
+        answers = self._batch("wake", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
         return [Woken(Answer(answer), joined, behind) for answer, joined, behind in answers]
 
-    def abandon(self, tasks: Sequence[tuple[str, str]], by: str, epoch: int) -> list[Answer]:
+    def abandon(self, tasks: Sequence[tuple[str, str]], actor: str, epoch: int) -> list[Answer]:
         """Fail tasks that only a lost agent could run: PENDING -> FAILED. Only the leader calls this.
 
         `tasks` are pairs of a task id and the id of that agent.
         """
         items = ((self.keys.own(task_id), [task_id, agent]) for task_id, agent in tasks)
         shared = [self.keys.epoch, self.keys.pending, self.keys.delayed]
-        return decode_answers(self._batch("abandon", by, shared, [encode_epoch(epoch)], items))
+        return decode_answers(self._batch("abandon", actor, shared, [encode_epoch(epoch)], items))
 
-    def dispatched(self, attempts: Sequence[Attempt], by: str, epoch: int) -> list[Answer]:
+    def dispatched(self, attempts: Sequence[Attempt], actor: str, epoch: int) -> list[Answer]:
         """Record that the orders for these attempts were sent: SCHEDULED -> DISPATCHED. Only the leader calls this."""
         items = ((self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]) for attempt in attempts)
-        return decode_answers(self._batch("dispatched", by, [self.keys.epoch], [encode_epoch(epoch)], items))
+        return decode_answers(self._batch("dispatched", actor, [self.keys.epoch], [encode_epoch(epoch)], items))
 
     def still_scheduled(self, attempts: Sequence[Attempt]) -> list[Attempt]:
         """Return the attempts whose tasks are still SCHEDULED. This check costs much less than `dispatched`."""
@@ -174,26 +174,26 @@ class AssignOperations(BaseWriter):
             scores = self._redis.zmscore(self.keys.index(Status.SCHEDULED), task_ids)
         return [attempt for attempt, score in zip(attempts, scores, strict=True) if score is not None]
 
-    def evict(self, agent: str, boot_id: str, by: str, epoch: int) -> Answer:
+    def evict(self, agent: str, boot_id: str, actor: str, epoch: int) -> Answer:
         """End a boot's lease for good, so that the boot can't run tasks any more.
 
         Only the leader calls this. Returns OK, SAME or FENCED.
         """
         keys = [self.keys.epoch, self.keys.agent(agent), self.keys.evicted]
-        return Answer(self._scripts.call("evict", by, keys, [encode_epoch(epoch), boot_id, EVICTED_FOR * 1000]))
+        return Answer(self._scripts.call("evict", actor, keys, [encode_epoch(epoch), boot_id, EVICTED_FOR * 1000]))
 
-    def drain(self, agent: str, by: str) -> Answer:
+    def drain(self, agent: str, actor: str) -> Answer:
         """Give the agent no new tasks until `resume`. Its running tasks continue."""
-        return self._block_agent(agent, by, "drain")
+        return self._block_agent(agent, actor, "drain")
 
-    def resume(self, agent: str, by: str) -> Answer:
+    def resume(self, agent: str, actor: str) -> Answer:
         """Give the agent new tasks again, after a drain or a quarantine."""
-        return self._block_agent(agent, by, "resume")
+        return self._block_agent(agent, actor, "resume")
 
-    def quarantine(self, agent: str, seconds: float, by: str) -> Answer:
+    def quarantine(self, agent: str, seconds: float, actor: str) -> Answer:
         """Give the agent no new tasks for the next `seconds`."""
-        return self._block_agent(agent, by, "quarantine", int(seconds * 1000))
+        return self._block_agent(agent, actor, "quarantine", int(seconds * 1000))
 
-    def _block_agent(self, agent: str, by: str, action: str, *args: int) -> Answer:
+    def _block_agent(self, agent: str, actor: str, action: str, *args: int) -> Answer:
         keys = [self.keys.drained, self.keys.quarantined]
-        return Answer(self._scripts.call("block_agent", by, keys, [agent, action, *args]))
+        return Answer(self._scripts.call("block_agent", actor, keys, [agent, action, *args]))

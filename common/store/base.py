@@ -243,7 +243,7 @@ class BaseWriter(BaseReader):
     def _batch(
         self,
         name: str,
-        by: str,
+        actor: str,
         shared_keys: list[str],
         shared_args: list[Any],
         items: Iterable[ScriptInput],
@@ -256,7 +256,7 @@ class BaseWriter(BaseReader):
         calls = _Prefetcher(join_inputs([shared, *batch]) for batch in batches(items, BATCH))
         answers: list[Any] = []
         for keys, args in calls:
-            replies = self._scripts.call(name, by, keys, args, meanwhile=calls.prepare)
+            replies = self._scripts.call(name, actor, keys, args, meanwhile=calls.prepare)
             if self._observer:
                 self._observer(name, replies)
             answers += replies

@@ -77,9 +77,9 @@ class ClaimOperations(StartOperations):
         grants = self._complete_grants(attempts, grants, agent, boot_id)
         return decode_reports(reported), self._decode_granted_tasks(attempts, grants, agent, boot_id)
 
-    def _build_call(self, script: str, by: str, inputs: Sequence[ScriptInput]) -> ScriptCall:
+    def _build_call(self, script: str, actor: str, inputs: Sequence[ScriptInput]) -> ScriptCall:
         keys, args = join_inputs(inputs)
-        return ScriptCall(self._scripts, script, by, keys, args)
+        return ScriptCall(self._scripts, script, actor, keys, args)
 
     def _encode_report(self, results: Sequence[FinishedAttempt]) -> list[ScriptInput]:
         return [self._encode_report_header(), *map(self._encode_result, results)]

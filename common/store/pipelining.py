@@ -48,7 +48,7 @@ def run_alone(operation: Pipelined[T]) -> T:
     try:
         call = next(operation)
         while True:
-            answer = call.scripts.call(call.name, call.by, call.keys, call.args)
+            answer = call.scripts.call(call.name, call.actor, call.keys, call.args)
             call = operation.send(answer)
     except StopIteration as end:
         result: T = end.value

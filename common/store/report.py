@@ -27,7 +27,7 @@ class ReportOperations(BaseWriter):
     """Only the current attempt of a task can report; the scripts refuse all others."""
 
     def report(
-        self, results: Sequence[FinishedAttempt], by: str, *, ungated: bool = False
+        self, results: Sequence[FinishedAttempt], actor: str, *, ungated: bool = False
     ) -> list[tuple[Answer, Status | None]]:
         """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
 
@@ -36,15 +36,15 @@ class ReportOperations(BaseWriter):
         """
         keys, args = self._encode_report_header()
         items = (self._encode_result(finished, ungated=ungated) for finished in results)
-        return decode_reports(self._batch("report", by, keys, args, items))
+        return decode_reports(self._batch("report", actor, keys, args, items))
 
-    def log(self, chunks: Sequence[LogChunk], by: str) -> list[Answer]:
+    def log(self, chunks: Sequence[LogChunk], actor: str) -> list[Answer]:
         """Append output of attempts. Parts that are already stored are ignored."""
         heads = (self._encode_head(chunk) for chunk in chunks if not chunk.tail)
         tails = (self._encode_tail(chunk, chunk.tail) for chunk in chunks if chunk.tail)
         # The head of a log is written first, because the store accepts a live tail only once the head is full.
-        head_answers = iter(self._batch("log", by, [], [], heads))
-        tail_answers = iter(self._batch("write_tail", by, [], [], tails))
+        head_answers = iter(self._batch("log", actor, [], [], heads))
+        tail_answers = iter(self._batch("write_tail", actor, [], [], tails))
         answers = []
         for chunk in chunks:
             if chunk.tail:
@@ -53,10 +53,10 @@ class ReportOperations(BaseWriter):
                 answers.append(next(head_answers))
         return decode_answers(answers)
 
-    def write_tails(self, chunks: Sequence[LogChunk], by: str) -> Pipelined[None]:
+    def write_tails(self, chunks: Sequence[LogChunk], actor: str) -> Pipelined[None]:
         """Like `log`, for one batch of live tails."""
         keys, args = join_inputs(self._encode_tail(chunk, chunk.tail) for chunk in chunks if chunk.tail)
-        yield ScriptCall(self._scripts, "write_tail", by, keys, args)
+        yield ScriptCall(self._scripts, "write_tail", actor, keys, args)
 
     def _encode_head(self, chunk: LogChunk) -> ScriptInput:
         task = chunk.task

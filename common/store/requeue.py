@@ -12,7 +12,7 @@ class RequeueOperations(BaseWriter):
     """For the leading scheduler, and for agents that give up their own tasks."""
 
     def requeue(
-        self, tasks: Sequence[Task], reason: str, by: str, epoch: int = 0
+        self, tasks: Sequence[Task], reason: str, actor: str, epoch: int = 0
     ) -> list[tuple[Answer, Status | None]]:
         """Take tasks back from their agents, if the tasks are still as the caller saw them.
 
@@ -33,14 +33,14 @@ class RequeueOperations(BaseWriter):
             )
 
         shared = [keys.epoch, keys.pending, keys.pending_wakeup, keys.dead, keys.cancelling]
-        replies = self._batch("requeue", by, shared, [encode_epoch(epoch), self._limits.lost], map(encode, tasks))
+        replies = self._batch("requeue", actor, shared, [encode_epoch(epoch), self._limits.lost], map(encode, tasks))
         answers = []
         for answer, status in replies:
             new_status = Status(status) if status else None
             answers.append((Answer(answer), new_status))
         return answers
 
-    def hand_back(self, attempts: Sequence[Task | Attempt], by: str) -> list[tuple[Task, Answer, Status | None]]:
+    def hand_back(self, attempts: Sequence[Task | Attempt], actor: str) -> list[tuple[Task, Answer, Status | None]]:
         """Make tasks PENDING again that their agent has returned without starting them.
 
         Returns each task with its answer and its new status. Tasks that have changed meanwhile are left out.
@@ -51,5 +51,5 @@ class RequeueOperations(BaseWriter):
         tasks = decode_valid_tasks(self._hashes([attempt.task_id for attempt in attempts]))
         not_started = IN_PROGRESS - {Status.RUNNING}
         unchanged = [task for task in tasks if Attempt.of(task) in returned and task.status in not_started]
-        answers = self.requeue(unchanged, "HANDED_BACK", by)
+        answers = self.requeue(unchanged, "HANDED_BACK", actor)
         return [(task, answer, status) for task, (answer, status) in zip(unchanged, answers, strict=True)]

@@ -26,50 +26,50 @@ class _KeysToDelete(NamedTuple):
 class ScanOperations(ClockOperations):
     """The operations that periodic scans call."""
 
-    def promote(self, by: str, limit: int = BATCH) -> int:
+    def promote(self, actor: str, limit: int = BATCH) -> int:
         """Move delayed tasks and retries that are due to the queue of ready tasks.
 
         A task whose needed tasks have ended is also made ready here, or is skipped. Returns how many tasks were due, or
         `limit` if there is more to do.
         """
         keys = [*self._queues(), self.keys.expiring, self.keys.ended]
-        return int(self._scripts.call("promote", by, keys, [limit]))
+        return int(self._scripts.call("promote", actor, keys, [limit]))
 
-    def expire(self, by: str, limit: int = BATCH) -> tuple[int, int]:
+    def expire(self, actor: str, limit: int = BATCH) -> tuple[int, int]:
         """Fail up to `limit` tasks that missed their start deadline: PENDING -> FAILED.
 
         Returns how many failed, and how many were checked. Tasks that are with an agent are checked again later.
         """
         keys = [self.keys.expiring, self.keys.pending, self.keys.delayed, self.keys.task_prefix]
-        failed, checked = self._scripts.call("expire", by, keys, [limit])
+        failed, checked = self._scripts.call("expire", actor, keys, [limit])
         return int(failed), int(checked)
 
-    def enqueue(self, by: str, first: int = 0, limit: int = BATCH) -> tuple[int, int]:
+    def enqueue(self, actor: str, first: int = 0, limit: int = BATCH) -> tuple[int, int]:
         """Put PENDING tasks that are in no queue back into their queue.
 
         Checks `limit` tasks of the PENDING index, from rank `first` on. Returns how many tasks were put back, and how
         many were checked.
         """
-        put_back, checked = self._scripts.call("enqueue", by, self._queues(), [first, limit])
+        put_back, checked = self._scripts.call("enqueue", actor, self._queues(), [first, limit])
         return int(put_back), int(checked)
 
-    def tidy(self, agent: str, task_ids: Sequence[str], by: str) -> int:
+    def tidy(self, agent: str, task_ids: Sequence[str], actor: str) -> int:
         """Remove each given task from the agent's list unless it is assigned to that agent. Returns how many were
         removed.
         """
         if not task_ids:
             return 0
         keys = [self.keys.in_flight_tasks(agent), *map(self.keys.task, task_ids)]
-        return int(self._scripts.call("prune_agent_tasks", by, keys, [agent, *task_ids]))
+        return int(self._scripts.call("prune_agent_tasks", actor, keys, [agent, *task_ids]))
 
-    def free_places(self, limit: str, task_ids: Sequence[str], by: str) -> int:
+    def free_places(self, limit: str, task_ids: Sequence[str], actor: str) -> int:
         """Free the slots of `limit` that these tasks hold although no agent has them. Returns how many were freed."""
         if not task_ids:
             return 0
         keys = [self.keys.limit(limit), *map(self.keys.task, task_ids)]
-        return int(self._scripts.call("release_limit", by, keys, list(task_ids)))
+        return int(self._scripts.call("release_limit", actor, keys, list(task_ids)))
 
-    def purge(self, by: str, limit: int = BATCH) -> int:
+    def purge(self, actor: str, limit: int = BATCH) -> int:
         """Delete up to `limit` ended tasks of each status that are older than the retention. Returns how many.
 
         After a restore, the system is on hold until `dts server resume`. It keeps its tasks in that time, so that an
@@ -80,9 +80,9 @@ class ScanOperations(ClockOperations):
                 return 0
         now = int(self.retention_time())
         before = int((now - self._limits.retention) * 1000)
-        return sum(self._purge(by, status, before, limit) for status in Status if status.final)
+        return sum(self._purge(actor, status, before, limit) for status in Status if status.final)
 
-    def _purge(self, by: str, status: Status, before: int, limit: int) -> int:
+    def _purge(self, actor: str, status: Status, before: int, limit: int) -> int:
         """Delete up to `limit` tasks that got this status before the time `before` (ms). Returns how many."""
         with redis_errors():
             ids = self._redis.zrange(self.keys.index(status), "-inf", f"({before}", byscore=True, offset=0, num=limit)
@@ -91,18 +91,18 @@ class ScanOperations(ClockOperations):
         args: list[str | int] = []
         for part in self._list_keys_to_delete([str(task_id) for task_id in ids]):
             if keys and len(keys) + len(part.keys) > MAX_KEYS_PER_CALL:
-                deleted += self._unlink(by, keys, [before, status, *args])
+                deleted += self._unlink(actor, keys, [before, status, *args])
                 keys = []
                 args = []
             keys += part.keys
             args += [part.task_id, len(part.keys), int(part.is_last)]
-        deleted += self._unlink(by, keys, [before, status, *args])
+        deleted += self._unlink(actor, keys, [before, status, *args])
         return deleted
 
-    def _unlink(self, by: str, keys: Sequence[str], args: Sequence[str | int]) -> int:
+    def _unlink(self, actor: str, keys: Sequence[str], args: Sequence[str | int]) -> int:
         if not keys:
             return 0
-        return int(self._scripts.call("purge", by, [self.keys.all, self.keys.expiring, *keys], args))
+        return int(self._scripts.call("purge", actor, [self.keys.all, self.keys.expiring, *keys], args))
 
     def _list_keys_to_delete(self, task_ids: list[str]) -> Iterator[_KeysToDelete]:
         """Yield the keys of each task, in parts of about MAX_KEYS_PER_CALL keys at most.

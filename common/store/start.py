@@ -200,7 +200,7 @@ class StartOperations(ReportOperations):
                 # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
                 fields["kwargs"] = "gone from the store; retry the workflow"
 
-    def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], by: str) -> list[Answer]:
+    def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], actor: str) -> list[Answer]:
         """Store the starts of attempts that did not use the start gate: SCHEDULED or DISPATCHED -> RUNNING.
 
         Each attempt comes with the number of seconds since its start.
@@ -211,7 +211,7 @@ class StartOperations(ReportOperations):
             return self.keys.own(task.task_id), args
 
         items = (encode(task, seconds) for task, seconds in attempts)
-        return decode_answers(self._batch("begun", by, [], [], items))
+        return decode_answers(self._batch("begun", actor, [], [], items))
 
 
 def _needs_secret_gate(grant: Grant) -> bool:

@@ -26,7 +26,7 @@ class SubmitOperations(BaseWriter):
     def submit(
         self,
         submissions: Iterable[Submission],
-        by: str,
+        actor: str,
         ids: IdGenerator,
         *,
         quotas: bool = True,
@@ -70,7 +70,7 @@ class SubmitOperations(BaseWriter):
         shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         bounds = [self._limits.pending, int(quotas), self.run_budget]
         submitted = []
-        for answer, task_id, *refusal in self._batch("submit", by, shared, bounds, encode_all()):
+        for answer, task_id, *refusal in self._batch("submit", actor, shared, bounds, encode_all()):
             reason = quota_reason(*refusal) if refusal else ""
             submitted.append(Submitted(task_id, Answer(answer), reason))
         return submitted
@@ -92,7 +92,7 @@ class SubmitOperations(BaseWriter):
         """
         return str(self._scripts.call("swap_receipt", "", [self.keys.receipt(name)], [expected, new, RECEIPTS_KEPT]))
 
-    def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+    def cancel(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         """Cancel tasks.
 
         A waiting task is CANCELLED at once. For a running task, the answer REQUESTED means that its agent will stop it.
@@ -100,9 +100,9 @@ class SubmitOperations(BaseWriter):
         items = ((self.keys.own(task_id), [task_id]) for task_id in task_ids)
         # Only a task's hash names its agent, so the script gets the prefixes of the agents' keys and channels.
         shared = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
-        return decode_answers(self._batch("cancel", by, shared, [self.keys.control_prefix], items))
+        return decode_answers(self._batch("cancel", actor, shared, [self.keys.control_prefix], items))
 
-    def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+    def retry(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         """Run tasks again with all their retries: FAILED or CANCELLED -> PENDING (F-API-04).
 
         The old result stays in the history. Of several tasks, those that don't fit into the queue get the answer FULL.
@@ -118,7 +118,7 @@ class SubmitOperations(BaseWriter):
 
         def call_script(ids: Sequence[str]) -> list[str]:
             items = ((self.keys.own(task_id), [task_id]) for task_id in ids)
-            return self._batch("retry", by, shared, [int(is_trusted), max_waiting], items)
+            return self._batch("retry", actor, shared, [int(is_trusted), max_waiting], items)
 
         return self._retried(task_ids, call_script)
 

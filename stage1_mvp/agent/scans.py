@@ -97,10 +97,10 @@ class PromotionScan(Service):
             log.warning("%d waiting tasks were in no queue; they are in it again", requeued)
 
 
-def _promote_all(store: CoreStore, by: str) -> None:
+def _promote_all(store: CoreStore, actor: str) -> None:
     """Run the script `promote` until it has no more work. Each call handles at most BATCH tasks."""
     while True:
-        promoted = store.promote(by)
+        promoted = store.promote(actor)
         if promoted != BATCH:
             return
 
@@ -149,14 +149,14 @@ class DependencyScan(Service):
 
     name = "judge"
 
-    def __init__(self, store: CoreStore, by: str, wait_for_wakeup: Callable[[float], bool]) -> None:
+    def __init__(self, store: CoreStore, actor: str, wait_for_wakeup: Callable[[float], bool]) -> None:
         self._store = store
-        self._by = by
+        self._actor = actor
         self._wait_for_wakeup = wait_for_wakeup
 
     def step(self) -> float:
         timeout = LONG_WAIT if self.interrupt else LISTEN
         needed_task_ended = self._wait_for_wakeup(timeout)
         if needed_task_ended:
-            _promote_all(self._store, self._by)
+            _promote_all(self._store, self._actor)
         return 0

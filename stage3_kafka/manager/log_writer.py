@@ -17,7 +17,7 @@ class LogWriter(Service):
     def __init__(self, queue: Queue[LogUpdate], store: TaskStore, manager: str) -> None:
         self._queue = queue
         self._store = store
-        self._by = manager
+        self._actor = manager
         self._unwritten: Sequence[Message[LogUpdate]] = ()
         self.interrupt = interrupt_of(queue)
 
@@ -28,7 +28,7 @@ class LogWriter(Service):
             # Messages with output can be large, so fewer are taken at once.
             self._unwritten = self._queue.take(MESSAGES // 10, timeout)
         if self._unwritten:
-            self._store.log([message.body.chunk for message in self._unwritten], self._by)
+            self._store.log([message.body.chunk for message in self._unwritten], self._actor)
             self._unwritten = ()
         self._queue.ack()
         return 0

@@ -39,7 +39,7 @@ class Manager(Service):
         """`gated` means that agents use the start gate. Results of attempts that were not granted are then refused."""
         self._queue = queue
         self._store = store
-        self._by = manager
+        self._actor = manager
         self._gated = gated
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
         self._acks = AckTimer(clock)
@@ -106,18 +106,18 @@ class Manager(Service):
 
     def _store_starts(self, starts: Sequence[StartedAttempt], refused: Counter[Answer]) -> None:
         tasks = [start.task for start in starts]
-        answers = self._store.begun([(start.task, start.seconds) for start in starts], self._by)
+        answers = self._store.begun([(start.task, start.seconds) for start in starts], self._actor)
         self._count_refusals(refused, tasks, answers)
         running = [task for task, answer in zip(tasks, answers, strict=True) if answer is Answer.OK]
         log_by_outcome(log, "applied", [("RUNNING", task.task_id, task.attempt) for task in running])
 
     def _store_returns(self, returned: Sequence[Task | Attempt]) -> None:
-        results = self._store.hand_back(returned, self._by)
+        results = self._store.hand_back(returned, self._actor)
         outcomes = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in results if answer.done]
         log_by_outcome(log, "handed back", outcomes)
 
     def _store_results(self, results: Sequence[FinishedAttempt], refused: Counter[Answer]) -> None:
-        replies = self._store.report(results, self._by, ungated=not self._gated)
+        replies = self._store.report(results, self._actor, ungated=not self._gated)
         self._count_refusals(refused, [finished.task for finished in results], [answer for answer, _ in replies])
         log_by_outcome(log, "applied", stored(results, replies))
 

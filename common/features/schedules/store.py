@@ -145,7 +145,14 @@ class ScheduleOperations(ResultReader):
         return float(seconds + micros / 1_000_000)
 
     def put_schedule(  # released with five positional parameters
-        self, schedule_id: str, schedule: Schedule, decision: Decision, by: str, revision: str = "", *, source: str = ""
+        self,
+        schedule_id: str,
+        schedule: Schedule,
+        decision: Decision,
+        actor: str,
+        revision: str = "",
+        *,
+        source: str = "",
     ) -> tuple[Answer, str]:
         """Create or replace a schedule with the times in `decision`. Returns the answer and the schedule's revision.
 
@@ -156,10 +163,10 @@ class ScheduleOperations(ResultReader):
         `source` is stored even if the answer is SAME. An empty `source` keeps the stored one.
         """
         args = self.schedule_args(schedule_id, schedule, decision, revision, source)
-        answer, now = self._scripts.call("schedule", by, self.schedule_keys(schedule_id), args)
+        answer, now = self._scripts.call("schedule", actor, self.schedule_keys(schedule_id), args)
         return Answer(answer), now
 
-    def put_schedules(self, writes: Sequence[ScheduleWrite], by: str) -> list[Answer]:
+    def put_schedules(self, writes: Sequence[ScheduleWrite], actor: str) -> list[Answer]:
         """Like `put_schedule` for each schedule, but in one script, so that a durable Redis syncs its disk only once.
 
         The script stops at the first schedule that is not stored. That schedule's answer is the last in the list.
@@ -168,7 +175,7 @@ class ScheduleOperations(ResultReader):
         for write in writes:
             keys += self.schedule_keys(write.schedule_id)
             args += self.schedule_args(write.schedule_id, write.schedule, write.decision, write.revision, write.source)
-        return [Answer(answer) for answer in self._scripts.call("schedule_many", by, keys, args)] if writes else []
+        return [Answer(answer) for answer in self._scripts.call("schedule_many", actor, keys, args)] if writes else []
 
     def schedule_keys(self, schedule_id: str) -> list[str]:
         """Return the Redis keys that scripts/lib/schedules.lua needs to store this schedule."""
@@ -187,7 +194,7 @@ class ScheduleOperations(ResultReader):
             str(int(caller.get().trusted)),
         ]
 
-    def delete_schedules(self, schedule_ids: Sequence[str], by: str, revision: str = "") -> list[Answer]:
+    def delete_schedules(self, schedule_ids: Sequence[str], actor: str, revision: str = "") -> list[Answer]:
         """Delete schedules. Their tasks stay.
 
         The answer for each schedule is OK, NOT_FOUND, CONFLICT if it does not have the given `revision`, or FENCED if a
@@ -197,7 +204,7 @@ class ScheduleOperations(ResultReader):
         for schedule_id in schedule_ids:
             keys += [self.keys.schedule(schedule_id), self.keys.schedule_history(schedule_id)]
         args = [value for schedule_id in schedule_ids for value in (schedule_id, revision)]
-        return [Answer(answer) for answer in self._scripts.call("unschedule", by, keys, args)]
+        return [Answer(answer) for answer in self._scripts.call("unschedule", actor, keys, args)]
 
     def schedule_ids(self) -> list[str]:
         """Return the ids of all schedules, sorted by the leader's next check."""
@@ -223,7 +230,9 @@ class ScheduleOperations(ResultReader):
         present = format_time(int(now))
         return [schedule_id for schedule_id, (last,) in zip(schedule_ids, found, strict=True) if (last or "") > present]
 
-    def rewind_schedule(self, due: DueSchedule, decision: Decision, ran: Sequence[int], by: str, epoch: int) -> Answer:
+    def rewind_schedule(
+        self, due: DueSchedule, decision: Decision, ran: Sequence[int], actor: str, epoch: int
+    ) -> Answer:
         """Give a schedule the times in `decision`.
 
         The times in `ran` have run already, and don't run again. Internal.
@@ -232,14 +241,14 @@ class ScheduleOperations(ResultReader):
         used = [keys.epoch, keys.schedules, keys.schedule(name), keys.schedule_history(name)]
         times = map(_stamp, (due.state.last, decision.last, decision.next))
         args = [encode_epoch(epoch), name, due.revision, *times, _ms(decision.looks_at), _words(map(PendingRun, ran))]
-        return Answer(self._scripts.call("rewind", by, used, args))
+        return Answer(self._scripts.call("rewind", actor, used, args))
 
-    def cancel_runs(self, run_ids: Sequence[str], by: str) -> None:
+    def cancel_runs(self, run_ids: Sequence[str], actor: str) -> None:
         """Cancel runs, which are tasks or workflows."""
-        answers = self.cancel_together(run_ids, by)
+        answers = self.cancel_together(run_ids, actor)
         for run_id, answer in zip(run_ids, answers, strict=True):
             if answer is Answer.NOT_FOUND:
-                self.cancel_workflow(run_id, by)
+                self.cancel_workflow(run_id, actor)
 
     def schedule_outcomes(self) -> dict[str, int]:
         """Return how many scheduled times were fired, skipped and missed, over all schedules."""
@@ -247,18 +256,18 @@ class ScheduleOperations(ResultReader):
             found = self._redis.hgetall(self.keys.schedule_outcomes)
         return {name: int(found.get(name) or 0) for name in OUTCOMES}
 
-    def due_schedules(self, by: str, limit: int = BATCH) -> tuple[float, float | None, list[DueSchedule]]:
+    def due_schedules(self, actor: str, limit: int = BATCH) -> tuple[float, float | None, list[DueSchedule]]:
         """Return the store's time, the time of the next check, and the schedules to check now.
 
         Times are seconds since 1970. The time of the next check is None if no check is planned.
         """
         keys = [self.keys.schedules, self.keys.schedule_prefix, self.keys.task_prefix, self.keys.workflow_prefix]
-        now, first, *found = self._scripts.call("due", by, keys, [limit])
+        now, first, *found = self._scripts.call("due", actor, keys, [limit])
         again = None if first in ("", "inf") else float(first) / 1000
         return float(now) / 1000, again, [decode_due(*row) for row in found]
 
     def act_on_schedules(
-        self, acts: Sequence[ScheduleChange], by: str, epoch: int = 0, *, repair: str = ""
+        self, acts: Sequence[ScheduleChange], actor: str, epoch: int = 0, *, repair: str = ""
     ) -> list[ScheduleChangeResult]:
         """Store the outcomes of scheduled times, and start the due runs. A leading scheduler passes its epoch.
 
@@ -269,7 +278,7 @@ class ScheduleOperations(ResultReader):
         shared += [keys.epoch, keys.schedules, keys.task_prefix, keys.schedule_outcomes]
         shared += [keys.workflows, keys.workflow_prefix]
         args: list[str | int] = [encode_epoch(epoch), self._limits.pending, repair]
-        answers = self._batch("fire", by, shared, args, map(self._act, acts))
+        answers = self._batch("fire", actor, shared, args, map(self._act, acts))
         return [
             ScheduleChangeResult(
                 Answer(answer),

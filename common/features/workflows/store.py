@@ -169,7 +169,7 @@ class StoredWorkflow(StoredRun):
 class WorkflowOperations(TaskWriter):
     """The operations on workflows. Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe."""
 
-    def put_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+    def put_workflow(self, workflow_id: str, workflow: Workflow, actor: str) -> Submitted:
         """Create a workflow with all its tasks, or nothing.
 
         SAME means that the same workflow exists already. CONFLICT means that a different workflow, or a task, has the
@@ -187,7 +187,9 @@ class WorkflowOperations(TaskWriter):
             return Submitted(workflow_id, Answer.SAME)
         shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         shared += [keys.workflows, keys.task_prefix, keys.workflow_prefix]
-        answer, found, *why = self._scripts.call("workflow", by, shared, [self.pending_bound, self.run_budget, *args])
+        answer, found, *why = self._scripts.call(
+            "workflow", actor, shared, [self.pending_bound, self.run_budget, *args]
+        )
         return Submitted(found, within_budget(answer, self.run_budget), *map(quota_reason, why))
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:
@@ -320,7 +322,7 @@ class WorkflowOperations(TaskWriter):
         stored = self.workflows([workflow_id])[0] if workflow_id else None
         return workflow_status(self.members(stored)) if stored else None
 
-    def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
+    def cancel_workflow(self, workflow_id: str, actor: str, spared: str = "always") -> Answer:
         """Cancel the tasks of a workflow that have not ended, except the tasks whose `when` is `spared`.
 
         An empty `spared` spares no task, not even in child runs. Returns OK; REQUESTED if some tasks still run and
@@ -340,22 +342,22 @@ class WorkflowOperations(TaskWriter):
         # A step that has ended can have descendants that have not.
         ended = [task for task in tasks if stored.ancestry and task.status.final and task.when != spared]
         reached = left + [task_id_of(workflow_id, task.name) for task in ended]
-        answers = self.cancel_together(reached, by) if reached else []
+        answers = self.cancel_together(reached, actor) if reached else []
         self.note_cancelled(workflow_id, cancelled=True)
         if not spared and left:
             # Read again, because a step could start its child run until it was cancelled.
             children = [task.child for task in self.members(stored) if task.child and not task.status.final]
-            answers += [self.cancel_workflow(child, by, spared) for child in children]
+            answers += [self.cancel_workflow(child, actor, spared) for child in children]
         return next((answer for answer in (Answer.REQUESTED, Answer.OK) if answer in answers), Answer.SAME)
 
-    def cancel_together(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+    def cancel_together(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         """Like `cancel`, but in one script call, however many tasks there are."""
         keys = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
-        return decode_answers(self._scripts.call("cancel", by, keys, [self.keys.control_prefix, *task_ids]))
+        return decode_answers(self._scripts.call("cancel", actor, keys, [self.keys.control_prefix, *task_ids]))
 
     def retry_together(
-        self, task_ids: Sequence[str], by: str, *, step_round: int = 0, bound: int = 0, repair: str = ""
+        self, task_ids: Sequence[str], actor: str, *, step_round: int = 0, bound: int = 0, repair: str = ""
     ) -> list[Answer]:
         """Like `retry`, but in one script call, however many tasks there are.
 
@@ -373,7 +375,7 @@ class WorkflowOperations(TaskWriter):
             str(step_round or ""),
             *([repair] if repair else []),
         ]
-        return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, args))
+        return self._retried(task_ids, lambda _: self._scripts.call("retry", actor, keys, args))
 
     def bring_back(self, task_ids: Sequence[str]) -> bool:
         """Copy the given tasks from the archive into Redis. Returns False if their ids are in use. Internal."""

@@ -55,7 +55,7 @@ class ScriptCall(NamedTuple):
 
     scripts: "Scripts"
     name: str
-    by: str
+    actor: str
     keys: Sequence[str]
     args: Sequence[str | int | float | bytes]
 
@@ -89,14 +89,14 @@ class Scripts:
     def call(
         self,
         name: str,
-        by: str,
+        actor: str,
         keys: Sequence[str],
         args: Sequence[str | int | float | bytes],
         after: Sequence[str | float] = (),
         *,
         meanwhile: Callable[[], object] | None = None,
     ) -> Any:
-        """Run the script `name` and return its answer. `by` is the caller's name, for histories.
+        """Run the script `name` and return its answer. `actor` is the caller's name, for histories.
 
         Raises Unavailable if the script did not run. Raises Unanswered if it may have run, or if its change may still
         be lost.
@@ -105,9 +105,9 @@ class Scripts:
         while the script runs, also more than once.
         """
         script = self._get_script(name)
-        # Every script's keys begin with the status indexes, and its arguments with the final statuses and `by`.
+        # Every script's keys begin with the status indexes, and its arguments with the final statuses and `actor`.
         all_keys = [*self._indexes, *keys]
-        all_args = [_FINAL, by, *args]
+        all_args = [_FINAL, actor, *args]
         with redis_errors():
             try:
                 return self._send(name, script, (all_keys, all_args), after, meanwhile)
@@ -140,7 +140,7 @@ class Scripts:
 
     def _build_command(self, call: ScriptCall) -> list[Any]:
         keys = [*self._indexes, *call.keys]
-        return ["EVALSHA", self._get_script(call.name).sha, len(keys), *keys, _FINAL, call.by, *call.args]
+        return ["EVALSHA", self._get_script(call.name).sha, len(keys), *keys, _FINAL, call.actor, *call.args]
 
     def _answer_or_error(self, call: ScriptCall, refusal: ResponseError | None = None) -> Any:
         """Run a script, and return its answer or its error.
@@ -149,7 +149,7 @@ class Scripts:
         """
         try:
             if refusal is None or isinstance(refusal, NoScriptError):
-                return self.call(call.name, call.by, call.keys, call.args)
+                return self.call(call.name, call.actor, call.keys, call.args)
             self._add_source_locations(call.name, refusal)
             with redis_errors():
                 raise refusal

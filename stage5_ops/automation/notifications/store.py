@@ -308,7 +308,7 @@ class NotificationStore:
 
 
 def _run(call: ScriptCall) -> Any:
-    return call.scripts.call(call.name, call.by, call.keys, call.args)
+    return call.scripts.call(call.name, call.actor, call.keys, call.args)
 
 
 def _deliver_call(scripts: Scripts, limit: int, seconds: float, by: str, project: str) -> ScriptCall:

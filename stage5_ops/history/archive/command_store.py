@@ -32,13 +32,13 @@ def command_store(plain: TaskStore, settings: Settings, warn: Callable[[str], ob
 class _WithoutArchive(ReadingStore):
     """Raises an error instead of answering that a task does not exist."""
 
-    def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+    def cancel(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         self.progress(task_ids)
-        return super().cancel(task_ids, by)
+        return super().cancel(task_ids, actor)
 
-    def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+    def retry(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         self.progress(task_ids)
-        return super().retry(task_ids, by)
+        return super().retry(task_ids, actor)
 
 
 def _check_id(store: ArchivedStore) -> None:

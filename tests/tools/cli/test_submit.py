@@ -277,8 +277,8 @@ class LossyService(TaskStore):
 
     lost = 1
 
-    def submit(self, submissions: Sequence[Submission], by: str, ids: IdGenerator) -> list[Submitted]:
-        answers = super().submit(submissions, by, ids)
+    def submit(self, submissions: Sequence[Submission], actor: str, ids: IdGenerator) -> list[Submitted]:
+        answers = super().submit(submissions, actor, ids)
         self.lost -= 1
         if self.lost >= 0:
             raise Unanswered("Redis is away")

@@ -85,13 +85,13 @@ class ReadingStore(TaskStore):
     def submit(
         self,
         submissions: Iterable[Submission],
-        by: str,
+        actor: str,
         ids: IdGenerator,
         *,
         quotas: bool = True,
         callers: Mapping[str, Caller] | None = None,
     ) -> list[Submitted]:
-        store = partial(super().submit, by=by, ids=ids, quotas=quotas, callers=callers)
+        store = partial(super().submit, actor=actor, ids=ids, quotas=quotas, callers=callers)
         if not isinstance(submissions, Sequence):
             # Only commands that work on Redis itself send a stream.
             return store(submissions)
@@ -104,10 +104,10 @@ class ReadingStore(TaskStore):
             for task in submissions
         ]
 
-    def put_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+    def put_workflow(self, workflow_id: str, workflow: Workflow, actor: str) -> Submitted:
         if not workflow.job_run and self._taken_ids.foreign({workflow_id: workflow.project}, workflows=True):
             return Submitted(workflow_id, Answer.CONFLICT)
-        return super().put_workflow(workflow_id, workflow, by)
+        return super().put_workflow(workflow_id, workflow, actor)
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
         return self._task_reads.get_many(task_ids)
@@ -198,10 +198,10 @@ class ArchivedStore(ReadingStore):
         self.archive = archive
         self._restorer = Restorer(Link(self, archive, ""))
 
-    def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+    def cancel(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         # First, so that an error means that nothing was cancelled.
         statuses = self._archived_statuses(task_ids)
-        answers = super().cancel(task_ids, by)
+        answers = super().cancel(task_ids, actor)
         ended = {
             task_id: Answer.SAME if status == Status.CANCELLED else Answer.TERMINAL
             for task_id, status in statuses.items()
