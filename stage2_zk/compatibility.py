@@ -90,11 +90,11 @@ class Told:
 
     def settle(self, granted: Iterable[Pair]) -> None:
         """Note which of the taken attempts were started."""
-        self._assigned.answered(map(self._to_attempt, granted))
+        self._assigned.record_reply(map(self._to_attempt, granted))
 
     def again(self) -> None:
         """Let the taken attempts wait again."""
-        self._assigned.unanswered()
+        self._assigned.put_back_requested()
 
     def drop(self, attempts: Iterable[Pair] | None = None) -> list[Pair]:
         """Remove the given attempts, or all attempts if none are given. Returns the attempts that were waiting."""

@@ -73,12 +73,12 @@ class Lease:
     def _left(self) -> float:
         """Return for how many more seconds a renewal may be sent."""
         timing = self._timing()
-        return self._renewed_at + timing.seconds - timing.margin - timing.answer_within - time.monotonic()
+        return self._renewed_at + timing.seconds - timing.margin - timing.request_timeout - time.monotonic()
 
     def _time_limit(self) -> float:
         timing = self._timing()
         usual = timing.seconds / (10 if self._several_servers() else 5)
-        return max(timing.answer_within, min(self._left(), max(SLOW_ANSWER, usual)))
+        return max(timing.request_timeout, min(self._left(), max(SLOW_ANSWER, usual)))
 
     def _pause(self) -> float:
         longest = NEXT_SERVER_AFTER if self._several_servers() else self.terms["renewEvery"] / 2

@@ -78,19 +78,19 @@ def unless_cancelled(cancelled: Cancellation, request: Callable[[], T]) -> T:
 
     If an attempt outlasted the lease, the fence would kill the agent's `wait` tasks too.
     """
-    answer: Future[T] = Future()
+    reply: Future[T] = Future()
 
     def ask() -> None:
         try:
-            answer.set_result(request())
+            reply.set_result(request())
         except BaseException as error:  # noqa: BLE001 - raised in the caller's thread
-            answer.set_exception(error)
+            reply.set_exception(error)
 
     threading.Thread(target=ask, name="request", daemon=True).start()
-    while not wait([answer], CHECK_EVERY).done:
+    while not wait([reply], CHECK_EVERY).done:
         if cancelled.is_set():
             raise Unavailable("the attempt was cancelled")
-    return answer.result()
+    return reply.result()
 
 
 class NeedsWriter:

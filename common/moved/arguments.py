@@ -32,6 +32,7 @@ RENAMED_ARGUMENTS = {
         "Election.__init__": {"office": "election"},
         "leader_of": {"office": "election"},
     },
+    "common.rpc.transport": {"CallHandler.__init__": {"answer": "handler"}, "connection": {"answer": "handler"}},
     "common.startup.resources": {"Resources.store": {"witness": "observer"}},
     "common.store.assign": {
         "AssignOperations.abandon": {"by": "actor"},
@@ -100,8 +101,8 @@ RENAMED_ARGUMENTS = {
     },
     "stage1_mvp.agent.reporter": {
         "Spooler.__init__": {"runs": "running_attempts"},
-        "log_answers": {"ends": "results"},
-        "stored": {"ends": "results"},
+        "log_report_outcomes": {"answers": "outcomes", "ends": "results"},
+        "stored": {"answers": "store_outcomes", "ends": "results"},
     },
     "stage1_mvp.agent.runner": {"TaskRunner.__init__": {"able": "ready", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
@@ -113,7 +114,11 @@ RENAMED_ARGUMENTS = {
         "FenceLink.__init__": {"line": "fence_socket"},
         "FenceLink.send_boot_id": {"boot": "boot_id"},
     },
-    "stage1_mvp.agent.safety.lease": {"LeaseHolder.__init__": {"boot": "boot_id"}},
+    "stage1_mvp.agent.safety.lease": {
+        "LeaseHolder.__init__": {"boot": "boot_id"},
+        "LeaseKeeper.__init__": {"answer_within": "request_timeout"},
+        "LeaseTiming.__init__": {"answer_within": "request_timeout"},
+    },
     "stage1_mvp.agent.safety.spool": {"Spool.__init__": {"boot": "boot_id"}, "Spool.keep": {"ends": "results"}},
     "stage1_mvp.agent.safety.work_directory": {
         "WorkDirectory.__init__": {"boot": "boot_id"},

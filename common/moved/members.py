@@ -72,7 +72,11 @@ RENAMED_MEMBERS = {
     },
     "stage1_mvp.agent.safety.fence": {"KillResult": {"boot": "boot_id"}},
     "stage1_mvp.agent.safety.fence_link": {"FenceLink": {"send_boot": "send_boot_id"}},
-    "stage1_mvp.agent.safety.lease": {"LeaseHolder": {"boot": "boot_id"}},
+    "stage1_mvp.agent.safety.lease": {
+        "LeaseHolder": {"boot": "boot_id"},
+        "LeaseTiming": {"answer_within": "request_timeout"},
+    },
+    "stage2_zk.agent.inbox": {"AssignedAttempts": {"answered": "record_reply", "unanswered": "put_back_requested"}},
     "stage2_zk.scheduler.leader": {
         "Leader": {"duties": "create_services", "resting": "sleep_when_idle", "slowed": "slow_when_idle"}
     },

@@ -824,6 +824,7 @@ RENAMED = {
         "LIVE_EVERY": "stage1_mvp.agent.batching:LIVE_EVERY",
         "Reporter": "stage1_mvp.agent.batching:Reporter",
         "SLOW": "stage1_mvp.agent.batching:SLOW",
+        "log_answers": "log_report_outcomes",
     },
     "stage1_mvp.agent.runner": {
         "Agent": "stage1_mvp.compatibility:Agent",

@@ -93,17 +93,17 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
 class CallHandler:
     """Answers calls: the root of a ValueConnection."""
 
-    def __init__(self, answer: Handler) -> None:
-        self.answer = answer
+    def __init__(self, handler: Handler) -> None:
+        self.answer = handler
 
     def on_disconnect(self, _: Any) -> None:
         """Do nothing: a connection has no state."""
 
 
-def connection(sock: socket.socket, patience: float, answer: Handler | None = None) -> ValueConnection:
+def connection(sock: socket.socket, patience: float, handler: Handler | None = None) -> ValueConnection:
     """Create a connection from a socket. It is closed if a message is interrupted for `patience` seconds."""
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    root = CallHandler(answer or _refuse)
+    root = CallHandler(handler or _refuse)
     # With `bind_threads`, which the variable RPYC_BIND_THREADS would switch on, messages have another format.
     config = {"logger": None, "bind_threads": False}
     return ValueConnection(root, _BoundedChannel(_TimeoutStream(sock, patience)), config)

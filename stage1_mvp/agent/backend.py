@@ -40,10 +40,10 @@ class RedisBackend:
 
         seconds = resources.settings.lease
         keys = resources.keys
-        self._timing = LeaseTiming(seconds, answer_within=max(0.2, seconds / 10), renew_after=seconds / 5)
+        self._timing = LeaseTiming(seconds, request_timeout=max(0.2, seconds / 10), renew_after=seconds / 5)
         self.leases = Leases(resources.redis(), keys)
         # No repeats: the LeaseKeeper must know how long a request can take, and tries again itself.
-        renewal_client = resources.redis(repeats=0, answer_within=self._timing.answer_within)
+        renewal_client = resources.redis(repeats=0, answer_within=self._timing.request_timeout)
         self.renewals = Leases(renewal_client, keys)
         self._needed = NeededResults(resources.redis(), keys)
 

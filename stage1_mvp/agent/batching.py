@@ -128,9 +128,9 @@ class Reporter(Service):
             if not results or not _fit_in_one_command(results):
                 self._delivered = False
                 return None
-            answer = self._sender.send(results, send)
+            reply = self._sender.send(results, send)
             self._delivered = True
-            return answer
+            return reply
         finally:
             self._report_lock.release()
 

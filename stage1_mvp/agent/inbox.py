@@ -16,7 +16,7 @@ from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.store import BATCH
 from stage1_mvp.agent.batching import Reporter
-from stage1_mvp.agent.reporter import log_answers
+from stage1_mvp.agent.reporter import log_report_outcomes
 
 if TYPE_CHECKING:
     from common.store.core import CoreStore
@@ -98,8 +98,8 @@ class TaskInbox:
         return self._accept_grant(granted, limit)
 
     def _report_and_claim(self, results: Sequence[FinishedAttempt], limit: int) -> list[Task]:
-        answers, granted = self._store.exchange(results, self._agent, self._boot_id, limit)
-        log_answers(results, answers)
+        outcomes, granted = self._store.exchange(results, self._agent, self._boot_id, limit)
+        log_report_outcomes(results, outcomes)
         return self._accept_grant(granted, limit)
 
     def _accept_grant(self, granted: list[Task] | None, limit: int) -> list[Task]:
@@ -138,8 +138,8 @@ def requeue_unknown(store: "CoreStore", tasks: Sequence[Task], agent: str) -> No
     Each task gets a new attempt, because the granted attempt may have run already: when Redis crashes, it loses the
     last second of writes, which may include the result.
     """
-    answers = store.requeue(tasks, "STUCK", agent)
-    for task, (answer, new_status) in zip(tasks, answers, strict=True):
+    outcomes = store.requeue(tasks, "STUCK", agent)
+    for task, (answer, new_status) in zip(tasks, outcomes, strict=True):
         if answer is Answer.OK:
             log.warning(
                 "requeued, because the answer that granted it was lost: now %s",

@@ -176,7 +176,7 @@ class AgentProcess:
             self._backend.renewals,
             holder,
             resources.clock,
-            answer_within=timing.answer_within,
+            request_timeout=timing.request_timeout,
             lost=self.end_tasks,
             on_deadline=on_deadline or self.fence_link.send_deadline,
             also=registered_until,

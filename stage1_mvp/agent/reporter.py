@@ -127,12 +127,12 @@ class ResultSender:
     ) -> T:
         """Report these results by calling `send`, and return its answer."""
         failpoint("end-spooled")
-        answer = send([finished for _, finished in results])
+        reply = send([finished for _, finished in results])
         failpoint("end-reported")
         attempts = [attempt for attempt, _ in results]
         self._outbox.remove_results(attempts)
         self._running_attempts.drop(attempts)
-        return answer
+        return reply
 
 
 class StoreReport:
@@ -167,15 +167,15 @@ class StoreReport:
                 short_results.append(finished)
         if long_logs:
             self.logs(long_logs)
-        answers = self._store.report(short_results, self._agent)
-        log_answers(short_results, answers)
+        outcomes = self._store.report(short_results, self._agent)
+        log_report_outcomes(short_results, outcomes)
 
 
-def log_answers(results: Sequence[FinishedAttempt], answers: Sequence[tuple[Answer, Status | None]]) -> None:
+def log_report_outcomes(results: Sequence[FinishedAttempt], outcomes: Sequence[tuple[Answer, Status | None]]) -> None:
     """Log the store's answer to each of these results."""
     if log.isEnabledFor(logging.INFO):
-        log_by_outcome(log, "reported", stored(results, answers))
-    for finished, (answer, status) in zip(results, answers, strict=True):
+        log_by_outcome(log, "reported", stored(results, outcomes))
+    for finished, (answer, status) in zip(results, outcomes, strict=True):
         if answer not in (Answer.OK, Answer.SAME):
             # Another attempt has begun, or the task was cancelled. This result does not count.
             log_fields = task_fields([(finished.task.task_id, finished.task.attempt)])
@@ -183,11 +183,11 @@ def log_answers(results: Sequence[FinishedAttempt], answers: Sequence[tuple[Answ
 
 
 def stored(
-    results: Iterable[FinishedAttempt], answers: Iterable[tuple[Answer, Status | None]]
+    results: Iterable[FinishedAttempt], store_outcomes: Iterable[tuple[Answer, Status | None]]
 ) -> list[tuple[str, str, int]]:
     """Return (outcome, task id, attempt) of each stored result, for log_by_outcome."""
     outcomes = []
-    for finished, (answer, status) in zip(results, answers, strict=True):
+    for finished, (answer, status) in zip(results, store_outcomes, strict=True):
         if answer is not Answer.OK:
             continue
         outcome: str = finished.result.status

@@ -47,8 +47,8 @@ class RecoveryScan(Service):
         for task in lost_tasks:
             # End the task's processes before its next attempt can start.
             kill_marked(marker_variables(task), spare=os.getpid())
-        answers = self._store.requeue(lost_tasks, Reason.AGENT_LOST, self._agent)
-        for task, (answer, new_status) in zip(lost_tasks, answers, strict=True):
+        outcomes = self._store.requeue(lost_tasks, Reason.AGENT_LOST, self._agent)
+        for task, (answer, new_status) in zip(lost_tasks, outcomes, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "taken back from an earlier boot: now %s",

@@ -81,7 +81,7 @@ class AssignedAttempts:
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
         """Return up to `limit` attempts, oldest first, for which the caller now asks for permission to start.
 
-        If no attempt waits, this blocks for up to `timeout` seconds. Call `answered` or `unanswered` before you take
+        If no attempt waits, this blocks for up to `timeout` seconds. Call `record_reply` or `put_back_requested` before you take
         more.
         """
         with self._changed:
@@ -96,7 +96,7 @@ class AssignedAttempts:
             self._requested = oldest
             return oldest
 
-    def answered(self, started: Iterable[Attempt], postponed: Sequence[Attempt] = ()) -> None:
+    def record_reply(self, started: Iterable[Attempt], postponed: Sequence[Attempt] = ()) -> None:
         """Record the answer for the attempts that `take` has returned.
 
         The attempts in `started` may start. Those in `postponed` wait again, at the front. All others are forgotten.
@@ -107,9 +107,9 @@ class AssignedAttempts:
             self._requested = ()
             _remember(self._started, started)
 
-    def unanswered(self) -> None:
+    def put_back_requested(self) -> None:
         """Let the taken attempts wait again, because no answer came."""
-        self.answered((), self._requested)
+        self.record_reply((), self._requested)
 
     def give_back(self) -> list[Attempt]:
         """Remove and return all waiting attempts, so that the agent can give them back.
@@ -201,7 +201,7 @@ class AssignedInbox:
         except Exception:
             # Ask again later. If the attempts were granted and only the answer was lost, the next call grants them
             # again.
-            self._assigned.unanswered()
+            self._assigned.put_back_requested()
             raise
         granted: list[Task] = []
         failed: list[FinishedAttempt] = []
@@ -222,7 +222,7 @@ class AssignedInbox:
                 failed.append(corrupt_task_result(attempt, error))
         # Attempts with invalid data count too: they were granted, and must not be requested again.
         started = (attempt for attempt, (answer, _) in zip(requested, answers, strict=True) if answer.done)
-        self._assigned.answered(started, postponed)
+        self._assigned.record_reply(started, postponed)
         if failed:
             self._report.finished(failed)
         return granted

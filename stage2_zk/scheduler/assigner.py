@@ -80,7 +80,7 @@ class Assigner(Service):
             self._on_assigned()
         failpoint("assignment-stored")
         answers = [answer for answer, _ in stored]
-        self._placement.note_answers(chosen, answers)
+        self._placement.record_refusals(chosen, answers)
         if Answer.FENCED in answers:
             # Either this term or an agent's lease has ended. A command without tasks checks the epoch alone.
             self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])

@@ -161,7 +161,7 @@ class Placement:
             deferrals += self._explain_no_capacity(without_slot[:MAX_EXPLAINED])
         return assignments, deferrals
 
-    def note_answers(self, chosen: Sequence[Assignment], answers: Sequence[Answer]) -> None:
+    def record_refusals(self, chosen: Sequence[Assignment], answers: Sequence[Answer]) -> None:
         """Note which assignments of the last `choose` the store has refused, for example because of a limit."""
         for assignment, answer in zip(chosen, answers, strict=True):
             if answer is Answer.OK:

@@ -18,8 +18,8 @@ def renewing_often(backend: RedisBackend) -> LeaseTiming:
     """Replaces `RedisBackend.timing`, so that an agent soon notices that its long lease is lost."""
     usual = _timing(backend)
     # The client keeps its usual time limit. So a longer `answer_within` only makes the agent stop renewing earlier.
-    answer_within = usual.answer_within + float(os.environ.get(RESERVE, "0"))
-    return replace(usual, renew_after=min(usual.renew_after, 0.5), answer_within=answer_within)
+    answer_within = usual.request_timeout + float(os.environ.get(RESERVE, "0"))
+    return replace(usual, renew_after=min(usual.renew_after, 0.5), request_timeout=answer_within)
 
 
 def main() -> None:

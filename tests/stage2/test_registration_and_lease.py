@@ -55,7 +55,7 @@ class KeeperHarness:
             self.leases,  # type: ignore[arg-type]
             LeaseHolder("agent-1", "b", {}, T),
             self.clock,
-            answer_within=0.5,
+            request_timeout=0.5,
             lost=self.give_up,
             on_deadline=self.promise,
             also=lambda: self.registry_until,

@@ -299,9 +299,9 @@ def test_a_boot_repeats_its_request_only_without_an_answer() -> None:
     assigned.add([("a", 1), ("b", 1), ("a", 1)])
     assert list(assigned.take(1)) == [first]
     assigned.add([("a", 1)])
-    assigned.unanswered()
+    assigned.put_back_requested()
     assert list(assigned.take(5)) == [first, second]
-    assigned.answered([first])
+    assigned.record_reply([first])
     assigned.add([("a", 1), ("b", 1)])
     assert assigned.waiting() == {second}
     assigned.remove([("c", 1)])

@@ -67,7 +67,7 @@ class SimulatedDirectAgent(Service):
             backend.renewals,
             LeaseHolder(self.name, resources.boot_id, lease_info(resources, TYPES, FenceLink()), timing.seconds),
             resources.clock,
-            answer_within=timing.answer_within,
+            request_timeout=timing.request_timeout,
             # The fleet counts lost leases in the log.
             lost=lambda: None,
             on_deadline=lambda _: None,

@@ -46,7 +46,7 @@ def read_replicas(admin: KafkaAdminClient, prefixes: tuple[str, ...], reports: s
                 unreplicated.add(name)
     live = {number for number, broker in registered.items() if not broker.get("is_fenced")}
     # Without a majority of controllers, Kafka fences nobody, and lists dead brokers as in sync.
-    live -= {number for number in live & assigned if not _answers(admin, number)}
+    live -= {number for number in live & assigned if not _is_responding(admin, number)}
     return Replicas(
         brokers=len(live),
         lost=_names(assigned - live, registered),
@@ -69,7 +69,7 @@ def _minimum_in_sync(admin: KafkaAdminClient, topic: str) -> int:
     return int(settings[MINIMUM]["value"]) if MINIMUM in settings else 1
 
 
-def _answers(admin: KafkaAdminClient, broker: int) -> bool:
+def _is_responding(admin: KafkaAdminClient, broker: int) -> bool:
     try:
         # Every user may send this request to a chosen broker, and the filter keeps the answer short.
         admin.list_groups([broker], states_filter=["Dead"])

@@ -96,7 +96,7 @@ class ZooKeeperClient:
     def read(self, path: str, watch: Watch = None) -> Node | None:
         """Read a node from the ensemble's leader, so that an isolated server can't return old data."""
         synced, got = self.zk.sync_async(path), self.zk.get_async(path, watch=watch)
-        self._answer(synced)
+        self._await_reply(synced)
         return self._node(got)
 
     def nodes(self, paths: Sequence[str], watch: Watch = None) -> list[Node | None]:
@@ -112,9 +112,9 @@ class ZooKeeperClient:
         while True:
             synced = self.zk.sync_async(path)
             got = self.zk.get_children_async(path, watch=watch)
-            self._answer(synced)
+            self._await_reply(synced)
             try:
-                return list(self._answer(got))
+                return list(self._await_reply(got))
             except NoNodeError:
                 self._ensure(path)
 
@@ -123,7 +123,7 @@ class ZooKeeperClient:
         self.before_create()
         while True:
             try:
-                self._answer(self.zk.create_async(path, text, ephemeral=True, sequence=sequence))
+                self._await_reply(self.zk.create_async(path, text, ephemeral=True, sequence=sequence))
                 return
             except NoNodeError:
                 self._ensure(path.rpartition("/")[0] or "/")
@@ -131,10 +131,10 @@ class ZooKeeperClient:
     def _ensure(self, path: str) -> None:
         """Create a persistent node and its missing parents. kazoo creates none above the chroot."""
         try:
-            self._answer(self.zk.ensure_path_async(path))
+            self._await_reply(self.zk.ensure_path_async(path))
         except NoNodeError:
             self._ensure_outside(self.zk.chroot.rpartition("/")[0])
-            self._answer(self.zk.ensure_path_async(path))
+            self._await_reply(self.zk.ensure_path_async(path))
 
     def _ensure_outside(self, path: str) -> None:
         """Begins with the deepest node, because our user may have no permission near the root."""
@@ -142,10 +142,10 @@ class ZooKeeperClient:
             return
         with suppress(NodeExistsError):
             try:
-                self._answer(self.zk.create_outside(path))
+                self._await_reply(self.zk.create_outside(path))
             except NoNodeError:
                 self._ensure_outside(path.rpartition("/")[0])
-                self._answer(self.zk.create_outside(path))
+                self._await_reply(self.zk.create_outside(path))
 
     def replace(self, path: str, text: bytes) -> None:
         """Replace a node by an ephemeral one, in one transaction. Raises NoNodeError if it does not exist."""
@@ -153,7 +153,7 @@ class ZooKeeperClient:
         act = self.zk.transaction()
         act.delete(path)
         act.create(path, text, ephemeral=True)
-        failed = [result for result in self._answer(act.commit_async()) if isinstance(result, Exception)]
+        failed = [result for result in self._await_reply(act.commit_async()) if isinstance(result, Exception)]
         if any(isinstance(error, NotEmptyError) for error in failed):
             for child in self.children(path):
                 self.delete(f"{path}/{child}")
@@ -168,12 +168,12 @@ class ZooKeeperClient:
     def write(self, path: str, text: bytes) -> None:
         """Change the data of a node, if it exists."""
         with suppress(NoNodeError):
-            self._answer(self.zk.set_async(path, text))
+            self._await_reply(self.zk.set_async(path, text))
 
     def delete(self, path: str) -> None:
         """Delete a node and its children, if it exists."""
         try:
-            self._answer(self.zk.delete_async(path))
+            self._await_reply(self.zk.delete_async(path))
         except NoNodeError:
             return
         except NotEmptyError:
@@ -183,12 +183,12 @@ class ZooKeeperClient:
 
     def _node(self, got: Any) -> Node | None:
         try:
-            text, stat = self._answer(got)
+            text, stat = self._await_reply(got)
         except NoNodeError:
             return None
         return Node(text or b"", stat.ephemeralOwner, stat.czxid)
 
-    def _answer(self, pending: Any) -> Any:
+    def _await_reply(self, pending: Any) -> Any:
         """Wait for the result of a request. Errors about nodes are kazoo's own; all others become errors of dts.
 
         Raises Unanswered if the request may still be carried out. It will then run before all later requests.

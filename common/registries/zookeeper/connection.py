@@ -89,7 +89,7 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
 
     def _submit(self, request: Any, timeout: float, xid: int | None = None) -> None:
         super()._submit(request, timeout, xid)
-        self.handler.expect_answer()
+        self.handler.expect_reply()
 
     def _read(self, length: int, timeout: float) -> Any:
         data = super()._read(length, timeout)
@@ -102,8 +102,8 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         answer = super()._read_socket(read_timeout)
         while answer != CLOSE_RESPONSE and hasattr(self._socket, "pending") and self._socket.pending():
             answer = super()._read_socket(read_timeout)
-        if self.client.awaits_answers:
-            self.handler.expect_answer()
+        if self.client.has_pending_requests:
+            self.handler.expect_reply()
         return answer
 
     def _invoke(self, timeout: float, request: Any, xid: int | None = None) -> Any:
@@ -121,7 +121,7 @@ class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
     answer_due = math.inf
     """The monotonic time by which the server must send something."""
 
-    def expect_answer(self) -> None:
+    def expect_reply(self) -> None:
         self.answer_due = min(self.answer_due, time.monotonic() + self.silence_limit)
 
     def select(self, readers: list[Any], writers: list[Any], errors: list[Any], timeout: float) -> Any:
@@ -180,7 +180,7 @@ class Kazoo(KazooClient):  # type: ignore[misc]
         return self.granted or self._session_timeout / 1000
 
     @property
-    def awaits_answers(self) -> bool:
+    def has_pending_requests(self) -> bool:
         return bool(self._pending)
 
     @property

@@ -43,7 +43,7 @@ class LeaseTiming:
     """The duration of a lease, and the time limits and pauses of its requests, in seconds."""
 
     seconds: float
-    answer_within: float
+    request_timeout: float
     """The time limit of a request."""
     renew_after: float
     """The pause after a renewal, whether it succeeded or not."""
@@ -82,7 +82,7 @@ class LeaseKeeper(Service):
 
     `on_deadline` is called with each new deadline: the monotonic time after which no task of this boot may run. The
     deadline is the lease's duration minus a margin, counted from the moment before the request was sent. So it passes
-    before other processes see the lease expire. A request takes at most `answer_within` seconds.
+    before other processes see the lease expire. A request takes at most `request_timeout` seconds.
 
     `also` returns the monotonic time until which something else, such as a registration, proves that this boot is
     alive. Schedulers check both the lease and the registration. So if only the lease expires, tasks keep running, and
@@ -99,7 +99,7 @@ class LeaseKeeper(Service):
         holder: LeaseHolder,
         clock: Clock,
         *,
-        answer_within: float,
+        request_timeout: float,
         lost: Callable[[], None],
         on_deadline: Callable[[float], None],
         also: Callable[[], float] = lambda: 0.0,
@@ -108,7 +108,7 @@ class LeaseKeeper(Service):
         self._leases = leases
         self._holder = holder
         self.survivor: Survivor | None = None
-        self._timing = timing or (lambda: LeaseTiming(holder.seconds, answer_within, holder.seconds / 5))
+        self._timing = timing or (lambda: LeaseTiming(holder.seconds, request_timeout, holder.seconds / 5))
         self._clock = clock
         self._on_lost = lost
         self._on_deadline = on_deadline
@@ -157,9 +157,9 @@ class LeaseKeeper(Service):
             return 1.0
         sent_at = self._clock.monotonic()
         deadline = self._announce_deadline()
-        latest_answer_at = sent_at + self._timing().answer_within
+        latest_reply_at = sent_at + self._timing().request_timeout
         # Give up before a request that could still be waiting at the deadline, so that the tasks end in time.
-        too_late = latest_answer_at > deadline
+        too_late = latest_reply_at > deadline
         if too_late and not self._survives():
             self._give_up("it could not be renewed in time")
             return 1.0
@@ -210,7 +210,7 @@ class LeaseKeeper(Service):
     def _pause_before_retry(self, deadline: float) -> float:
         """Return the seconds to wait after a failed renewal, so that the next answer can arrive before `deadline`."""
         timing = self._timing()
-        last_chance = deadline - timing.answer_within
+        last_chance = deadline - timing.request_timeout
         seconds_left = max(0.0, last_chance - self._clock.monotonic())
         return min(timing.renew_after, seconds_left)
 
@@ -220,7 +220,7 @@ class LeaseKeeper(Service):
         if self._leases.renew(holder.agent, holder.boot_id, holder.seconds):
             return True
         # While this boot is registered, no scheduler gives its tasks to another agent.
-        stays_registered = self._registered_until() > now + self._timing().answer_within
+        stays_registered = self._registered_until() > now + self._timing().request_timeout
         may_retake = stays_registered or self._survives()
         if not may_retake:
             return False

@@ -124,12 +124,12 @@ class GatewayLeases:
         """Return the time limit of a renewal: generous, but over before the fence's deadline."""
         timing = self.timing()
         usual = timing.seconds / (10 if self._several_servers else 5)
-        return max(timing.answer_within, min(self._until_last_try(timing), max(SLOW_ANSWER, usual)))
+        return max(timing.request_timeout, min(self._until_last_try(timing), max(SLOW_ANSWER, usual)))
 
     def _until_last_try(self, timing: LeaseTiming) -> float:
         """Return for how many more seconds a renewal can begin, and be answered before the fence's deadline."""
         deadline = (self._renewed_at or 0.0) + timing.seconds - timing.margin
-        return deadline - timing.answer_within - self._clock.monotonic()
+        return deadline - timing.request_timeout - self._clock.monotonic()
 
 
 def lease_request(

@@ -242,7 +242,7 @@ def test_retry_after_never_costs_the_lease(agent: Member) -> None:
         agent.leases,
         holder,
         agent.clock,
-        answer_within=6,
+        request_timeout=6,
         lost=pytest.fail,
         on_deadline=lambda _: None,
         timing=agent.leases.timing,
