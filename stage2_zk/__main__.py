@@ -29,7 +29,7 @@ from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage1_mvp.agent.scans import RecoveryScan
 from stage2_zk.agent.inbox import AssignedInbox, QueuedAssignments
-from stage2_zk.agent.registration import AgentRegistration, return_assigned
+from stage2_zk.agent.registration import AgentRegistration, release_assigned
 from stage2_zk.scheduler.leader import Leader, scheduler_process
 from stage2_zk.scheduler.scans.rebalance import RebalanceScan
 
@@ -44,9 +44,9 @@ def compose_agent(
     store = resources.store()
     keys = resources.keys
     report = StoreReport(store, name)
-    return_waiting = partial(return_assigned, store, report, name, resources.boot_id)
+    release_unstarted = partial(release_assigned, store, report, name, resources.boot_id)
     registration = AgentRegistration(
-        resources.registry, name, info=agent_process.info, stop=signals.stop, return_waiting=return_waiting
+        resources.registry, name, info=agent_process.info, stop=signals.stop, release_unstarted=release_unstarted
     )
     registration.follow(agent_process.readiness, resources.clock)
     queue = RedisListQueue(

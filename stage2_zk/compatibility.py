@@ -24,7 +24,7 @@ from common.store.tasks import TaskStore
 from common.strategies.lookup import check_strategy, load_strategies
 from stage1_mvp.agent.reporter import StoreReport
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, QueuedAssignments
-from stage2_zk.agent.registration import return_assigned
+from stage2_zk.agent.registration import release_assigned
 from stage2_zk.scheduler.scans.due import DueTaskScans
 from stage2_zk.scheduler.scans.redis_failover import RedisFailoverScan
 from stage2_zk.scheduler.scheduler import Scheduler
@@ -72,7 +72,7 @@ class Told:
 
     def assigned_to(self, agent: str, boot: str) -> AssignedAttempts:
         """Set the boot that these attempts are assigned to."""
-        waiting = self._assigned.give_back()
+        waiting = self._assigned.release_waiting()
         self._assigned = AssignedAttempts(agent, boot)
         self.note(map(_to_pair, waiting))
         return self._assigned
@@ -151,7 +151,7 @@ class HandBack:
     """Returns the tasks that a boot has not started. Use `return_assigned` instead."""
 
     def __init__(self, store: TaskStore, agent: str, boot: str) -> None:
-        self._return = partial(return_assigned, store, StoreReport(store, agent), agent, boot)
+        self._return = partial(release_assigned, store, StoreReport(store, agent), agent, boot)
 
     def __call__(self) -> None:
         self._return()

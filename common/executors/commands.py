@@ -149,7 +149,7 @@ class CommandRunner:
         progress = None
         try:
             needs, warnings = self.write_needs(task, cancelled)
-            progress = self._progress_directories.take(self._owner)
+            progress = self._progress_directories.acquire(self._owner)
             progress_file = f"{progress.path}/{FILE}"
             self._context.progress.open(task, progress_file, self._context.user)
             directory = self._directories.create(task, files)
@@ -176,7 +176,7 @@ class CommandRunner:
             reusable = _proves_no_process_is_left(result) and not self._context.sandbox
             self._close_progress(task, progress, reusable=reusable)
             if reusable:
-                self._directories.give_back(directory, files)
+                self._directories.release(directory, files)
             else:
                 remove_directory(directory)
             if needs:
@@ -189,7 +189,7 @@ class CommandRunner:
         used = not directory.untouched()
         self._context.progress.close(task, used=used)
         if reusable and not used:
-            self._progress_directories.give_back(directory)
+            self._progress_directories.release(directory)
         else:
             directory.remove()
 

@@ -67,7 +67,7 @@ class AttemptDirectories:
             self._fill(directory, files)
         return directory
 
-    def give_back(self, directory: str | Path, files: Iterable[str]) -> None:
+    def release(self, directory: str | Path, files: Iterable[str]) -> None:
         """Delete an attempt's directory. If it has only these files of `make`, it is kept for the next attempt.
 
         Call it only if no process of the attempt is left.

@@ -43,7 +43,7 @@ class DirectoryPool:
         self._work_dir = work_dir.absolute()
         self._free: defaultdict[Owner | None, list[Directory]] = defaultdict(list)
 
-    def take(self, owner: Owner | None) -> Directory:
+    def acquire(self, owner: Owner | None) -> Directory:
         """Return an empty directory that only this user can enter; None is the agent's. Raises OSError."""
         while True:
             try:
@@ -54,7 +54,7 @@ class DirectoryPool:
                 return directory
             directory.remove()
 
-    def give_back(self, directory: Directory) -> None:
+    def release(self, directory: Directory) -> None:
         """Keep an untouched directory. Call it only if no process of its attempt is left."""
         self._free[directory.owner].append(directory)
 

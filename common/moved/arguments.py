@@ -65,15 +65,15 @@ RENAMED_ARGUMENTS = {
         "ReportOperations.report": {"by": "actor", "ends": "results"},
     },
     "common.store.requeue": {
-        "RequeueOperations.hand_back": {"by": "actor"},
+        "RequeueOperations.release_unstarted": {"by": "actor"},
         "RequeueOperations.requeue": {"by": "actor"},
     },
     "common.store.scans": {
         "ScanOperations.enqueue": {"by": "actor"},
         "ScanOperations.expire": {"by": "actor"},
-        "ScanOperations.free_places": {"by": "actor"},
         "ScanOperations.promote": {"by": "actor"},
         "ScanOperations.purge": {"by": "actor"},
+        "ScanOperations.release_limit_slots": {"by": "actor"},
         "ScanOperations.tidy": {"by": "actor"},
     },
     "common.store.scripts": {"Scripts.call": {"by": "actor"}},
@@ -133,7 +133,10 @@ RENAMED_ARGUMENTS = {
         "AssignedAttempts.__init__": {"boot": "boot_id"},
         "QueuedAssignments.__init__": {"boot": "boot_id", "held": "in_flight"},
     },
-    "stage2_zk.agent.registration": {"return_assigned": {"boot": "boot_id"}},
+    "stage2_zk.agent.registration": {
+        "AgentRegistration.__init__": {"return_waiting": "release_unstarted"},
+        "release_assigned": {"boot": "boot_id"},
+    },
     "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup", "choices": "placement"}},
     "stage2_zk.scheduler.leader": {
         "Leader.__init__": {"witness": "observer"},

@@ -18,7 +18,12 @@ RENAMED_MEMBERS = {
     "common.executors.containment.auto": {"AutoProcessGroups": {"enclose": "create_group"}},
     "common.executors.containment.control_groups": {
         "ControlGroup": {"rest": "mark_idle", "resume": "mark_busy"},
-        "ControlGroups": {"enclose": "create_group", "rest": "mark_idle", "resume": "mark_busy"},
+        "ControlGroups": {
+            "enclose": "create_group",
+            "rest": "mark_idle",
+            "resume": "mark_busy",
+            "take_back": "release_slot",
+        },
     },
     "common.executors.containment.process_group": {
         "ProcessGroup": {"rest": "mark_idle", "resume": "mark_busy"},
@@ -28,6 +33,7 @@ RENAMED_MEMBERS = {
         "ProcessTree": {"rest": "mark_idle", "resume": "mark_busy"},
         "ProcessTrees": {"boot": "boot_id", "enclose": "create_group"},
     },
+    "common.executors.directory": {"AttemptDirectories": {"give_back": "release"}},
     "common.features.queries.agents": {
         "AgentReader": {
             "held": "count_in_flight",
@@ -60,6 +66,8 @@ RENAMED_MEMBERS = {
             "schedules_bell": "schedules_wakeup",
         }
     },
+    "common.store.requeue": {"RequeueOperations": {"hand_back": "release_unstarted"}},
+    "common.store.scans": {"ScanOperations": {"free_places": "release_limit_slots"}},
     "dts_tools.doctor.keyspace": {"KeyKind": {"OFFICE": "ELECTION"}},
     "stage1_mvp.agent.process": {"AgentProcess": {"enclosures": "process_groups", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
@@ -76,12 +84,19 @@ RENAMED_MEMBERS = {
         "LeaseHolder": {"boot": "boot_id"},
         "LeaseTiming": {"answer_within": "request_timeout"},
     },
-    "stage2_zk.agent.inbox": {"AssignedAttempts": {"answered": "record_reply", "unanswered": "put_back_requested"}},
+    "stage2_zk.agent.inbox": {
+        "AssignedAttempts": {
+            "answered": "record_reply",
+            "give_back": "release_waiting",
+            "unanswered": "put_back_requested",
+        }
+    },
     "stage2_zk.scheduler.leader": {
         "Leader": {"duties": "create_services", "resting": "sleep_when_idle", "slowed": "slow_when_idle"}
     },
     "stage2_zk.scheduler.placement": {"Placement": {"look": "refresh", "room": "capacity"}},
     "stage2_zk.scheduler.prefetch": {"PrefetchCredits": {"window": "update_limit"}},
+    "stage3_kafka.agent.bus": {"ControlMessageListener": {"return_waiting": "release_unstarted"}},
     "stage3_kafka.agent.heartbeat": {"AgentState": {"runs": "running_attempts"}},
     "stage4_api.api.routes": {"Context": {"resting": "hold_waiting_slot"}},
 }

@@ -863,7 +863,11 @@ RENAMED = {
         "HeardInbox": "stage3_kafka.compatibility:HeardInbox",
         "Told": "stage2_zk.compatibility:Told",
     },
-    "stage2_zk.agent.registration": {"HandBack": "stage2_zk.compatibility:HandBack", "Presence": "AgentRegistration"},
+    "stage2_zk.agent.registration": {
+        "HandBack": "stage2_zk.compatibility:HandBack",
+        "Presence": "AgentRegistration",
+        "return_assigned": "release_assigned",
+    },
     "stage2_zk.compatibility": {"Due": "WaitingTaskScans", "LOOK_EVERY": "POLL_INTERVAL", "Resting": "SkipWhenIdle"},
     "stage2_zk.scheduler.assigner": {
         "FEW": "stage2_zk.scheduler.batching:FEW",

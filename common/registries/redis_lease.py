@@ -76,7 +76,7 @@ class _Lease:
         answer = self._scripts.call(script, self._by, keys, [int(self._session * 1000), *args])
         return answer, sent + self._session - clock_margin(self._session)
 
-    def give_back(self, script: str, keys: list[str], token: str) -> None:
+    def release(self, script: str, keys: list[str], token: str) -> None:
         self._scripts.call(script, self._by, keys, [token])
 
 
@@ -93,7 +93,7 @@ class _Presence:
         return None if answer == Answer.FENCED else until
 
     def leave(self) -> None:
-        self._lease.give_back("unregister", self._keys, self._boot_id)
+        self._lease.release("unregister", self._keys, self._boot_id)
 
 
 class _View:
@@ -148,5 +148,5 @@ class _Candidacy:
         return Leadership(int(epoch), until) if int(epoch) else None
 
     def resign(self) -> None:
-        self._lease.give_back("resign", self._keys, self._token)
+        self._lease.release("resign", self._keys, self._token)
         self._token = unique_token()

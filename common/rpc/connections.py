@@ -185,7 +185,7 @@ class ConnectionPool:
             healthy = True
             raise
         finally:
-            self._give_back(line) if healthy else line.close()
+            self._release_connection(line) if healthy else line.close()
 
     def _borrow_connection(self, address: str) -> Connected:
         while True:
@@ -198,7 +198,7 @@ class ConnectionPool:
                 return line
             line.close()
 
-    def _give_back(self, line: Connected) -> None:
+    def _release_connection(self, line: Connected) -> None:
         with self._lock:
             provider = self._known[line.address]
             provider.doubt, provider.doubted_until = FIRST_DOUBT, 0.0

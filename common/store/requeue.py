@@ -40,7 +40,9 @@ class RequeueOperations(BaseWriter):
             answers.append((Answer(answer), new_status))
         return answers
 
-    def hand_back(self, attempts: Sequence[Task | Attempt], actor: str) -> list[tuple[Task, Answer, Status | None]]:
+    def release_unstarted(
+        self, attempts: Sequence[Task | Attempt], actor: str
+    ) -> list[tuple[Task, Answer, Status | None]]:
         """Make tasks PENDING again that their agent has returned without starting them.
 
         Returns each task with its answer and its new status. Tasks that have changed meanwhile are left out.

@@ -62,7 +62,7 @@ class ScanOperations(ClockOperations):
         keys = [self.keys.in_flight_tasks(agent), *map(self.keys.task, task_ids)]
         return int(self._scripts.call("prune_agent_tasks", actor, keys, [agent, *task_ids]))
 
-    def free_places(self, limit: str, task_ids: Sequence[str], actor: str) -> int:
+    def release_limit_slots(self, limit: str, task_ids: Sequence[str], actor: str) -> int:
         """Free the slots of `limit` that these tasks hold although no agent has them. Returns how many were freed."""
         if not task_ids:
             return 0

@@ -44,7 +44,7 @@ class LimitCheck:
         more = ", …" if strays[5:] else ""
         finding = Finding(LIMITS, key, f"has {', '.join(strays[:5])}{more}, not with an agent")
         if self._repair:
-            self._tally.repaired(finding, f"{self._store.free_places(name, strays, BY)} taken out of {key}")
+            self._tally.repaired(finding, f"{self._store.release_limit_slots(name, strays, BY)} taken out of {key}")
         else:
             self._tally.add(finding)
 

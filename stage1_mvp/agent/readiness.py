@@ -28,7 +28,7 @@ class Readiness(Service):
 
     Add the `checks` of a stage before the service starts. The event `checked` is set when they have run. From stage 2
     on, the agent then registers, and the further check `registered` passes when it has done so. While the agent is not
-    ready, each step calls `return_waiting`, which gives back the tasks that wait for this agent.
+    ready, each step calls `release_waiting_tasks`, which gives back the tasks that wait for this agent.
     """
 
     name = "readiness"
@@ -42,7 +42,7 @@ class Readiness(Service):
         self.registered: Check = lambda: ""
         self.sending: Check = lambda: ""
         """From stage 3 on, checks that the agent can send. If not, it keeps its tasks, because it can't return them."""
-        self.return_waiting: Callable[[], None] = lambda: None
+        self.release_waiting_tasks: Callable[[], None] = lambda: None
         self.ready = threading.Event()
         """Set while all `checks` pass."""
         self.checked = threading.Event()
@@ -72,7 +72,7 @@ class Readiness(Service):
             self._stored_reason = reason or ""
         self.checked.set()
         if reason and not cant_send:
-            self.return_waiting()
+            self.release_waiting_tasks()
         if reason is None:
             return SOON
         return next_tick(EVERY)

@@ -146,7 +146,7 @@ class StoreReport:
         """Do nothing: the store has recorded the start when it allowed the attempt to start."""
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
-        for task, answer, new_status in self._store.hand_back(attempts, self._agent):
+        for task, answer, new_status in self._store.release_unstarted(attempts, self._agent):
             if answer is Answer.OK:
                 log.info("returned: now %s", new_status, extra={"task_id": task.task_id, "attempt": task.attempt})
 

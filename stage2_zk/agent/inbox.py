@@ -52,7 +52,7 @@ class AssignedAttempts:
         self._requested: Sequence[Attempt] = ()
         """The attempts that `take` has returned, and whose request for permission is not answered yet."""
         self._started: OrderedDict[Attempt, None] = OrderedDict()
-        self._returned: OrderedDict[Attempt, None] = OrderedDict()
+        self._released: OrderedDict[Attempt, None] = OrderedDict()
         self._taken_at = time.monotonic()
         self.interrupt: Callable[[], None] | None = self._wake
         """Ends the wait of `take`."""
@@ -66,17 +66,17 @@ class AssignedAttempts:
         Attempts that the agent has given back are not added either. This method returns them, so that the caller can
         report them again: the leader may not know yet that they were given back.
         """
-        already_returned: list[Attempt] = []
+        already_released: list[Attempt] = []
         with self._changed:
             requested = set(self._requested)
             for attempt in self._to_attempts(tasks):
-                if attempt in self._returned:
-                    already_returned.append(attempt)
+                if attempt in self._released:
+                    already_released.append(attempt)
                 elif attempt not in self._started and attempt not in requested:
                     self._waiting[attempt] = None
             if self._waiting:
                 self._changed.notify()
-        return already_returned
+        return already_released
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
         """Return up to `limit` attempts, oldest first, for which the caller now asks for permission to start.
@@ -111,7 +111,7 @@ class AssignedAttempts:
         """Let the taken attempts wait again, because no answer came."""
         self.record_reply((), self._requested)
 
-    def give_back(self) -> list[Attempt]:
+    def release_waiting(self) -> list[Attempt]:
         """Remove and return all waiting attempts, so that the agent can give them back.
 
         None of them will start here.
@@ -119,10 +119,10 @@ class AssignedAttempts:
         with self._changed:
             removed = list(self._waiting)
             self._waiting.clear()
-            _remember(self._returned, removed)
+            _remember(self._released, removed)
             return removed
 
-    def give_up(self, attempts: Iterable[Attempt]) -> list[Attempt]:
+    def release_unknown(self, attempts: Iterable[Attempt]) -> list[Attempt]:
         """Internal. Return the given attempts that neither wait nor were started, and make sure that they never start
         here.
         """
@@ -132,7 +132,7 @@ class AssignedAttempts:
                 is_in_use = attempt in self._waiting or attempt in self._requested or attempt in self._started
                 if not is_in_use:
                     unused.append(attempt)
-            _remember(self._returned, unused)
+            _remember(self._released, unused)
             return unused
 
     def remove(self, tasks: Iterable[tuple[str, int]]) -> None:

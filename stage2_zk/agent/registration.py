@@ -40,15 +40,15 @@ class AgentRegistration(Service):
         *,
         info: Info,
         stop: threading.Event,
-        return_waiting: Callable[[], None],
+        release_unstarted: Callable[[], None],
         listening: threading.Event | None = None,
     ) -> None:
-        """`return_waiting` gives back the tasks that have not started. The agent registers after `listening` is set."""
+        """`release_unstarted` gives back the tasks that have not started. The agent registers after `listening` is set."""
         self._registry = registry
         self._agent = agent
         self._info = info
         self._stop = stop
-        self._return_waiting = return_waiting
+        self._release_unstarted = release_unstarted
         self._listening = listening
         self._registration: Registration | None = None
         self._preconditions = [listening] if listening else []
@@ -61,7 +61,7 @@ class AgentRegistration(Service):
     def step(self) -> float:
         if self._stop.is_set():
             # Return the tasks first, because leaving takes a while if the registry is unreachable.
-            self._return_waiting()
+            self._release_unstarted()
             self._leave()
             return RETURN_EVERY
         for event in self._preconditions:
@@ -99,7 +99,7 @@ class AgentRegistration(Service):
 
         self._preconditions.append(readiness.checked)
         readiness.registered = check_registration
-        readiness.return_waiting = self._return_waiting
+        readiness.release_waiting_tasks = self._release_unstarted
 
     def proved_until(self) -> float:
         """Return the monotonic time until which schedulers certainly see this boot as live."""
@@ -113,6 +113,6 @@ class AgentRegistration(Service):
             self._registration = None
 
 
-def return_assigned(store: TaskReader, report: Report, agent: str, boot_id: str) -> None:
+def release_assigned(store: TaskReader, report: Report, agent: str, boot_id: str) -> None:
     """Give back all tasks that the store lists for this boot. The report ignores tasks that have started."""
     report.returned([task for task in store.in_flight_tasks(agent) if task.boot == boot_id])

@@ -76,9 +76,9 @@ class ControlMessageListener(Service):
     def close(self) -> None:
         self._inbox.close()
 
-    def return_waiting(self) -> None:
+    def release_unstarted(self) -> None:
         """Give back the attempts that have not started, so that other agents can run them."""
-        waiting = self._assigned.give_back()
+        waiting = self._assigned.release_waiting()
         if waiting:
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
             self._report.returned(waiting)
@@ -101,7 +101,7 @@ class ControlMessageListener(Service):
                     self._running_attempts.cancel(task_id, attempt)
             case Drain():
                 self.draining.set()
-                self.return_waiting()
+                self.release_unstarted()
             case _:
                 log.warning("unknown order: %s", order.kind)
 

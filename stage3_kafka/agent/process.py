@@ -49,7 +49,7 @@ def bus_agent(
         resources.member,
         info=process.info,
         stop=signals.stop,
-        return_waiting=listener.return_waiting,
+        release_unstarted=listener.release_unstarted,
         listening=listener.listening,
     )
     registration.follow(process.readiness, resources.clock)

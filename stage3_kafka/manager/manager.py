@@ -112,7 +112,7 @@ class Manager(Service):
         log_by_outcome(log, "applied", [("RUNNING", task.task_id, task.attempt) for task in running])
 
     def _store_returns(self, returned: Sequence[Task | Attempt]) -> None:
-        results = self._store.hand_back(returned, self._actor)
+        results = self._store.release_unstarted(returned, self._actor)
         outcomes = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in results if answer.done]
         log_by_outcome(log, "handed back", outcomes)
 

@@ -153,7 +153,7 @@ def test_an_agent_that_can_not_join_names_the_setting(harness: LeaderHarness, li
     if listening:
         inbox.set()
     presence = AgentRegistration(
-        harness.registry, "0.3.0", info={}, stop=threading.Event(), return_waiting=list, listening=inbox
+        harness.registry, "0.3.0", info={}, stop=threading.Event(), release_unstarted=list, listening=inbox
     )
     presence.follow(readiness, harness.clock)
     readiness.step()

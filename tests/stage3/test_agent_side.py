@@ -305,7 +305,7 @@ def test_a_boot_repeats_its_request_only_without_an_answer() -> None:
     assigned.add([("a", 1), ("b", 1)])
     assert assigned.waiting() == {second}
     assigned.remove([("c", 1)])
-    assert assigned.give_back() == [second]
+    assert assigned.release_waiting() == [second]
 
 
 def test_the_task_is_read_from_the_store_and_not_from_the_message(

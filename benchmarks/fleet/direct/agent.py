@@ -59,7 +59,7 @@ class SimulatedDirectAgent(Service):
         resources = self._resources
         info = registered_info(resources, TYPES, FenceLink())
         registration = AgentRegistration(
-            resources.registry, self.name, info=info, stop=ForwardingEvent(), return_waiting=lambda: None
+            resources.registry, self.name, info=info, stop=ForwardingEvent(), release_unstarted=lambda: None
         )
         backend = RedisBackend(resources)
         timing = backend.timing()

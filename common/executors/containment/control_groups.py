@@ -209,7 +209,7 @@ class ControlGroups:
         log.warning("pid %d forks faster than its processes can be moved into their group", main)
         return False
 
-    def take_back(self, slot: CgroupSlot, *, empty: bool = False) -> bool:
+    def release_slot(self, slot: CgroupSlot, *, empty: bool = False) -> bool:
         """Reuse a slot if it is empty. Returns whether it is certain that no process of its attempt is left.
 
         `empty` means that the caller already knows that the slot is empty.
@@ -384,7 +384,7 @@ class ControlGroup:
         # Perhaps somebody else killed the whole group.
         self._slot.killed |= code == -signal.SIGKILL
         none_escaped = self._escapes.close()
-        return self._groups.take_back(self._slot, empty=self._ended) and self._inside and none_escaped
+        return self._groups.release_slot(self._slot, empty=self._ended) and self._inside and none_escaped
 
 
 def _is_child(pid: int) -> bool:

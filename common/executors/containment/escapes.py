@@ -88,7 +88,7 @@ class FenceOrphans:
             pids = [pid for pid, process in all_processes().items() if process.parent == parent]
         return set(pids) - {os.getpid()}
 
-    def take_tag(self) -> int:
+    def acquire_tag(self) -> int:
         """Return a tag that no attempt and no orphan has."""
         with self._lock:
             if not self._free_tags:
@@ -99,7 +99,7 @@ class FenceOrphans:
             self._used_tags.add(tag)
             return tag
 
-    def return_tag(self, tag: int) -> None:
+    def release_tag(self, tag: int) -> None:
         with self._lock:
             self._used_tags.discard(tag)
 
@@ -124,7 +124,7 @@ class Escapes:
         self._orphans = orphans
         self._group = group
         self._mark = mark
-        self.tag = orphans.take_tag()
+        self.tag = orphans.acquire_tag()
         self.begin()
 
     def begin(self) -> None:
@@ -174,7 +174,7 @@ class Escapes:
                 ", ".join(map(str, survivors)),
                 extra={"task_id": self._mark.get("TASK_ID"), "attempt": self._mark.get("TASK_ATTEMPT")},
             )
-        self._orphans.return_tag(self.tag)
+        self._orphans.release_tag(self.tag)
         return not survivors
 
     def _find(self, main: int) -> _Found:

@@ -44,7 +44,7 @@ class ArtifactsExecutor:
             result = self.executor.run(task, cancelled, output)
             return _dropped(result, _UNSET) if relies_on(task.spec, VARIABLE) and isinstance(result, Result) else result
         try:
-            directory = self.directories.take(self.owner_of(task))
+            directory = self.directories.acquire(self.owner_of(task))
         except OSError as error:
             return machine_failure(error)
         spec = task.spec.model_copy(update={"env": {**task.spec.env, VARIABLE: directory.path}})
@@ -61,7 +61,7 @@ class ArtifactsExecutor:
             return result
         finally:
             if reusable:
-                self.directories.give_back(directory)
+                self.directories.release(directory)
             else:
                 directory.remove()
 

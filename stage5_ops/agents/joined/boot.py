@@ -86,7 +86,7 @@ def compose(
     assigned = AssignedAttempts(agent, boot)
     state_sync = DesiredStateSync(assigned, process.running_attempts, report, signals.stop)
     poller = DesiredStatePoller(polling, boot, state_sync.follow, clock)
-    state_sync.hang_up, process.readiness.return_waiting = poller.hang_up, state_sync.return_waiting
+    state_sync.hang_up, process.readiness.release_waiting_tasks = poller.hang_up, state_sync.release_unstarted
     leases.heartbeat = partial(
         _heartbeat, process, assigned, state_sync, LoadMeter(fence_link.pid, process.workplace.path)
     )

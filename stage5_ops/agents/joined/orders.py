@@ -81,13 +81,13 @@ class DesiredStateSync(Service):
         if self._stop.is_set():
             self.on_stop()
         if self.draining or self._stop.is_set():
-            self.return_waiting()
+            self.release_unstarted()
             return REST
         return REST if self._cancel else next_tick(self._idle_interval)
 
-    def return_waiting(self) -> None:
+    def release_unstarted(self) -> None:
         """Return the attempts that have not started."""
-        if waiting := self._assigned.give_back():
+        if waiting := self._assigned.release_waiting():
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
             self._report.returned(waiting)
 

@@ -140,7 +140,7 @@ def test_only_an_untouched_directory_is_used_again(
     directory = directories.make(task_of("x"), {"script": "text"})
     number = directory.stat().st_ino
     subprocess.run(changes, shell=True, cwd=directory, check=True)
-    directories.give_back(directory, ["script"])
+    directories.release(directory, ["script"])
     assert not directory.exists()
     assert len(directories._free) == reused
     following = directories.make(task_of("x"), {})
@@ -150,9 +150,9 @@ def test_only_an_untouched_directory_is_used_again(
 
 def test_a_directory_in_use_is_not_replaced_by_a_free_one(tmp_path: Path) -> None:
     directories, task = AttemptDirectories(tmp_path), task_of("x")
-    directories.give_back(directories.make(task_of("x"), {}), [])
+    directories.release(directories.make(task_of("x"), {}), [])
     first = directories.make(task, {})
-    directories.give_back(directories.make(task_of("x"), {}), [])
+    directories.release(directories.make(task_of("x"), {}), [])
     second = directories.make(task, {})
     assert first != second
     assert first.exists()

@@ -97,7 +97,7 @@ class JoinedAttempts:
         returned = [Attempt(attempt.task_id, attempt.attempt, who.agent, request.boot) for attempt in request.returned]
         return protocol.ReportAnswer(
             ends=self._record(ends, results, who.agent) if ends else [],
-            returned=self._hand_back(returned, who.agent) if returned else [],
+            returned=self._release(returned, who.agent) if returned else [],
         )
 
     def _read_results(self, ends: Sequence[protocol.End], agent: str) -> Pipelined[list[FinishedAttempt]]:
@@ -130,8 +130,8 @@ class JoinedAttempts:
             fitting[at] = replace(ends[at], log=_fitted(ends[at].log, have, most + MARK_WITHIN))
         return fitting
 
-    def _hand_back(self, attempts: Sequence[Attempt], agent: str) -> list[str]:
-        back = self._store.hand_back(attempts, agent)
+    def _release(self, attempts: Sequence[Attempt], agent: str) -> list[str]:
+        back = self._store.release_unstarted(attempts, agent)
         done = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in back if answer.done]
         log_by_outcome(log, "handed back", done)
         taken = {entry[1:] for entry in done}

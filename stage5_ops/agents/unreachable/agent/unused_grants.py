@@ -64,7 +64,7 @@ class UnusedGrants(Service):
         if not due:
             return next_tick(EVERY)
         in_flight = self._in_flight()
-        if unused := self._assigned.give_up(attempt for attempt in due if attempt not in in_flight):
+        if unused := self._assigned.release_unknown(attempt for attempt in due if attempt not in in_flight):
             # Those that are not granted go back first, so that no late request gets them. A result ends the others.
             self._report.returned(unused)
             self._report.finished(

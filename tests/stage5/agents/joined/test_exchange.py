@@ -114,7 +114,7 @@ def test_nothing_starts_without_the_lease(agent: Busy) -> None:
 
 def test_a_result_is_stored_if_the_agent_is_drained_before_its_next_start(agent: Busy) -> None:
     agent.end()
-    agent.assigned.give_back()
+    agent.assigned.release_waiting()
     agent.reporter.step()
     assert agent.task("a").status is Status.SUCCESS
 

@@ -179,7 +179,7 @@ def test_an_attempt_that_was_taken_back_does_not_wait_any_more(agent: Joined) ->
     attempt, (poller, _) = agent.assign("a"), polling(agent)
     poller.step()
     assert agent.assigned.waiting() == {attempt}
-    agent.store.hand_back([attempt], "test")
+    agent.store.release_unstarted([attempt], "test")
     poller.step()
     assert not agent.assigned.waiting()
 

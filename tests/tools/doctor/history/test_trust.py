@@ -153,7 +153,7 @@ def submit_as_operator(store: Store, **tasks: dict[str, Any]) -> None:
 def test_a_run_that_gets_an_approval_after_an_assignment_is_correct(store: Store) -> None:
     run = store.start(store.put("plain", task={"content": "x"}))
     store.assign(run)
-    store.store.hand_back([Attempt(run, 1, "agent-1", BOOT)], "agent-1")
+    store.store.release_unstarted([Attempt(run, 1, "agent-1", BOOT)], "agent-1")
     change(store, "plain", task={"content": "x"}, approval={"role": "operator"})
     for approver, role in ((BOB, "admin"), (CAT, "")):
         store.assign(run)

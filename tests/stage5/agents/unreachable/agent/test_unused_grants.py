@@ -90,7 +90,7 @@ def test_the_grant_is_lost_and_the_next_request_is_refused(agent: Agent) -> None
 
 def test_the_grant_is_lost_and_the_agent_is_drained(agent: Agent) -> None:
     agent.miss_the_grant()
-    agent.assigned.give_back()
+    agent.assigned.release_waiting()
     assert agent.status_after(PATIENCE) == "PENDING"
 
 
@@ -118,7 +118,7 @@ def test_an_order_that_is_repeated_in_time_starts_the_same_attempt(agent: Agent)
 
 def test_an_attempt_does_not_start_while_its_report_is_on_its_way(agent: Agent) -> None:
     agent.ask_without_a_lease()
-    assert agent.assigned.give_up([agent.attempt]) == [agent.attempt]
+    assert agent.assigned.release_unknown([agent.attempt]) == [agent.attempt]
     agent.order()
     assert not agent.starts()
 
