@@ -38,7 +38,7 @@ from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.system.problems.finding.finder import ProblemFinder
-from stage5_ops.system.problems.scan import EVERY
+from stage5_ops.system.problems.scan import SCAN_INTERVAL
 
 ROUNDS, LEASE = 7, 3600
 
@@ -111,8 +111,8 @@ class System:
                 self.presence.renew(agent, "b", LEASE, "", beat)
             # Each schedule has a time each minute, at which the leader moves its next check.
             ids = self.store.schedule_ids()
-            self.now += int(EVERY)
-            due = ids[: 1 + int(len(ids) * EVERY / 60)]
+            self.now += int(SCAN_INTERVAL)
+            due = ids[: 1 + int(len(ids) * SCAN_INTERVAL / 60)]
             self.store.redis.zadd(self.store.keys.schedules, dict.fromkeys(due, 1000 * (self.now + 60)))
             in_store, own = self._store_time(), time.process_time()
             found = self.finder.find()
@@ -120,7 +120,7 @@ class System:
             if len(found) != problems:
                 raise SystemExit(f"expected {problems} problems, not {len(found)}: {found[:3]}")
         own, in_store = map(statistics.median, zip(*rounds, strict=True))
-        share = f"{(own + in_store) / EVERY:.2%} of a core; first round {1000 * sum(rounds[0]):.0f} ms"
+        share = f"{(own + in_store) / SCAN_INTERVAL:.2%} of a core; first round {1000 * sum(rounds[0]):.0f} ms"
         click.echo(f"{what:<32}manager {1000 * own:3.0f} ms, store {1000 * in_store:3.0f} ms: {share}")
 
     def _state(self) -> FullCluster:

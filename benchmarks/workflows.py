@@ -20,7 +20,7 @@ from dts_tools.bench.system import WARM_UP, BenchSystem, Target, start_system
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until
 
-EVERY = 0.001
+POLL_INTERVAL = 0.001
 """Seconds between two looks at the store."""
 MANY_SLOTS = {"DTS_SLOTS": "64"}
 TASK: dict[str, Any] = {"type": TYPE, "name": "noop", "content": "nothing"}
@@ -52,7 +52,7 @@ def singles(system: BenchSystem, count: int) -> Cost:
     def act() -> None:
         system.submit(noops(count))
         key = system.store.keys.index(Status.SUCCESS)
-        until(lambda: system.redis.zcard(key) >= before + count, within=60, every=EVERY, what="them to end")
+        until(lambda: system.redis.zcard(key) >= before + count, within=60, every=POLL_INTERVAL, what="them to end")
 
     return _measured(act)
 
@@ -70,7 +70,9 @@ def one_by_one(system: BenchSystem, count: int) -> Cost:
 
 def _await(system: BenchSystem, task_id: str) -> None:
     key = system.store.keys.task(task_id)
-    until(lambda: system.redis.hget(key, "status") == "SUCCESS", within=60, every=EVERY, what=f"{task_id} to end")
+    until(
+        lambda: system.redis.hget(key, "status") == "SUCCESS", within=60, every=POLL_INTERVAL, what=f"{task_id} to end"
+    )
 
 
 def _measured(act: Callable[[], None]) -> Cost:

@@ -17,7 +17,7 @@ from simulation.lists import item_fails, returned_by
 from simulation.rollouts import machine_fails
 from simulation.threads import WALL, Event, now, process
 from stage1_mvp.agent.running_tasks import CancelToken
-from stage1_mvp.agent.safety.fence import BY, KillResult
+from stage1_mvp.agent.safety.fence import TERMINATION_MEANS, KillResult
 from stage1_mvp.agent.safety.fence_link import FenceLink
 
 
@@ -182,7 +182,7 @@ class SimulatedFence(FenceLink):
     def end_all(self) -> KillResult | None:
         """Kill the commands of the dead agent. Returns the proof for its next boot, or None if it had no boot."""
         count = self._machine.kill()
-        proof = TerminationProof(BY, certain=True, signals=(("KILL", count),) if count else ())
+        proof = TerminationProof(TERMINATION_MEANS, certain=True, signals=(("KILL", count),) if count else ())
         return KillResult(self.boot, proof) if self.boot else None
 
     def _check(self, planned: float) -> None:

@@ -5,7 +5,7 @@ from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
     A_WHILE,
     AGENTS,
-    AT_ONCE,
+    IMMEDIATE_TIMEOUT,
     LOGS,
     PROCESSES,
     QUEUES,
@@ -163,7 +163,7 @@ BEATS = (
         Claim("running", fields("goodbye", status="RUNNING")),
         Disrupt(InjectFault("stop", AGENT, releases="goodbye")),
         Claim("finished", fields("goodbye", status="SUCCESS", attempt="1"), shows="stop-lets-tasks-end"),
-        Claim("lease", lease(AGENT, held=False), shows="stop-gives-lease-back", within=AT_ONCE),
+        Claim("lease", lease(AGENT, held=False), shows="stop-gives-lease-back", within=IMMEDIATE_TIMEOUT),
         Claim("stopped", member(AGENT, "stopped"), shows="stop-lets-tasks-end"),
         look=(TASKS, AGENTS, PROCESSES),
     ),

@@ -21,7 +21,7 @@ from common.process.settings import Settings
 from common.startup.member import RegisteredProcess
 from common.startup.options import ZOOKEEPER, process, stage
 from common.startup.resources import Resources
-from stage1_mvp.agent.command import ASSIGNED, agent
+from stage1_mvp.agent.command import ASSIGNED_AGENT_HELP, agent
 from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.reporter import StoreReport
@@ -99,7 +99,7 @@ main = stage(
     "stage2_zk",
     "Stage 2 of dts: several agents, and schedulers that elect a leader.\n\nLive processes and the leader are "
     "registered in ZooKeeper if DTS_ZOOKEEPER is set, or else in Redis.",
-    agent(ASSIGNED, compose_agent, ZOOKEEPER),
+    agent(ASSIGNED_AGENT_HELP, compose_agent, ZOOKEEPER),
     process("scheduler", compose_scheduler),
 )
 

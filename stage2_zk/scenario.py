@@ -5,7 +5,7 @@ from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
     A_WHILE,
     AGENTS,
-    AT_ONCE,
+    IMMEDIATE_TIMEOUT,
     PROCESSES,
     SCHEDULERS,
     TASKS,
@@ -137,7 +137,7 @@ BEATS = (
         Disrupt(InjectFault("stop", task="goodbye", releases="goodbye")),
         Claim("finished", fields("goodbye", status="SUCCESS", attempt="1"), shows="stop-lets-tasks-end"),
         Claim("left", state_of_agent("goodbye", "stopped"), shows="stopped-agent-leaves-at-once"),
-        Claim("registry", unregistered("goodbye"), shows="stopped-agent-leaves-at-once", within=AT_ONCE),
+        Claim("registry", unregistered("goodbye"), shows="stopped-agent-leaves-at-once", within=IMMEDIATE_TIMEOUT),
         Gap(
             "agent-writes-its-own-end",
             fields("goodbye", status="SUCCESS"),

@@ -19,7 +19,7 @@ from common.process.settings import Settings
 from common.startup.member import RegisteredProcess
 from common.startup.options import KAFKA, SERVERS, ZOOKEEPER, process, stage
 from common.startup.resources import Resources
-from stage1_mvp.agent.command import ASSIGNED, agent
+from stage1_mvp.agent.command import ASSIGNED_AGENT_HELP, agent
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage2_zk.agent.inbox import AssignedAttempts
@@ -77,7 +77,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
 main = stage(
     "stage3_kafka",
     f"Stage 3 of dts: a message bus, and task-managers that store what agents report.\n\n{SERVERS}",
-    agent(ASSIGNED, compose_agent, ZOOKEEPER, KAFKA),
+    agent(ASSIGNED_AGENT_HELP, compose_agent, ZOOKEEPER, KAFKA),
     process("scheduler", compose_scheduler, KAFKA),
     process("manager", compose_manager, KAFKA),
 )

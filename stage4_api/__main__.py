@@ -23,7 +23,7 @@ from common.service.store_service import StoreService
 from common.startup.member import RegisteredProcess
 from common.startup.options import KAFKA, RPC, SERVERS, ZOOKEEPER, process, stage
 from common.startup.resources import Resources
-from stage1_mvp.agent.command import ASSIGNED, agent
+from stage1_mvp.agent.command import ASSIGNED_AGENT_HELP, agent
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage2_zk.agent.inbox import AssignedAttempts
@@ -103,7 +103,7 @@ def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredP
 main = stage(
     "stage4_api",
     f"Stage 4 of dts: a REST API, and agents that ask a task-manager before they start a task.\n\n{SERVERS}",
-    agent(ASSIGNED, compose_agent, ZOOKEEPER, KAFKA),
+    agent(ASSIGNED_AGENT_HELP, compose_agent, ZOOKEEPER, KAFKA),
     process("scheduler", compose_scheduler, KAFKA),
     process("manager", compose_manager, KAFKA, more=RPC),
     process("api", compose_api),

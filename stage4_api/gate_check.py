@@ -8,7 +8,7 @@ from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_grou
 from common.startup.resources import Resources
 from common.text.phrases import phrase
 
-MARGIN = 2.0
+SESSION_EXPIRY_MARGIN = 2.0
 """Seconds that a dead task-manager may stay registered beyond its session."""
 
 
@@ -23,7 +23,7 @@ class GateCheck:
         self._managers = managers
         self._registry = resources.registry
         self._clock = resources.clock
-        self._grace_period = resources.settings.session + MARGIN
+        self._grace_period = resources.settings.session + SESSION_EXPIRY_MARGIN
         self._connected_at = float("-inf")
 
     def __call__(self) -> str | None:

@@ -26,7 +26,7 @@ from common.service.store_service import StoreService
 from common.startup.member import RegisteredProcess
 from common.startup.options import KAFKA, RPC, SERVERS, ZOOKEEPER, process, stage
 from common.startup.resources import Resources
-from stage1_mvp.agent.command import ASSIGNED, agent
+from stage1_mvp.agent.command import ASSIGNED_AGENT_HELP, agent
 from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence_link import FenceLink
@@ -317,7 +317,7 @@ main = stage(
     "stage5_ops",
     "Stage 5 of dts: stage 4 with metrics, alerts and a web console.\n\nEach process serves GET /metrics at "
     f"DTS_METRICS_LISTEN, by default only to this machine.\n\n{SERVERS}",
-    agent(ASSIGNED, compose_agent, ZOOKEEPER, KAFKA, log_form="json", before_fence=lock_if_main_process),
+    agent(ASSIGNED_AGENT_HELP, compose_agent, ZOOKEEPER, KAFKA, log_form="json", before_fence=lock_if_main_process),
     process("scheduler", compose_scheduler, KAFKA, log_form="json"),
     process("manager", compose_manager, KAFKA, more=RPC, log_form="json"),
     process("api", compose_api, more="GET / is the web console.", log_form="json"),

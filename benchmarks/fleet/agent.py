@@ -17,8 +17,15 @@ from benchmarks.fleet.ledger import Ledger, Work, line
 from common.domain.errors import Unavailable
 from common.process.release import release
 from common.process.service import PAUSE_AFTER_ERROR
-from stage1_mvp.agent.batching import LIVE_EVERY
-from stage5_ops.agents.joined.orders import BACKLOG_REST, BUSY_REST, FEW, LATE, REST, SHORTEST_WAIT
+from stage1_mvp.agent.batching import LIVE_OUTPUT_INTERVAL
+from stage5_ops.agents.joined.orders import (
+    BACKLOG_POLL_INTERVAL,
+    BACKLOG_THRESHOLD,
+    BUSY_POLL_INTERVAL,
+    REPLY_TIMEOUT,
+    SHORTEST_WAIT,
+    STEP_INTERVAL,
+)
 from stage5_ops.base.agent_api.errors import NotServed, Overloaded, Refused
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, credential_hash
 
@@ -135,7 +142,7 @@ class SimulatedAgent:
             wait = longest if version else 0.0
             request = {"boot": self._lease.boot, "version": version, "wait": wait}
             try:
-                state = await self._polling.call("poll", request, wait + LATE)
+                state = await self._polling.call("poll", request, wait + REPLY_TIMEOUT)
             except Overloaded:
                 await asyncio.sleep(self._polling.backoff.left)
                 continue
@@ -150,9 +157,11 @@ class SimulatedAgent:
             if state["version"] != version:
                 version = state["version"]
                 if state["assigned"]:
-                    await asyncio.sleep(BACKLOG_REST if len(self._waiting) > FEW else BUSY_REST)
+                    await asyncio.sleep(
+                        BACKLOG_POLL_INTERVAL if len(self._waiting) > BACKLOG_THRESHOLD else BUSY_POLL_INTERVAL
+                    )
             elif time.monotonic() - began < longest / 2:
-                await asyncio.sleep(REST)
+                await asyncio.sleep(STEP_INTERVAL)
             else:
                 longest = min(LONGEST_WAIT, longest * 1.05)
 
@@ -226,7 +235,7 @@ class SimulatedAgent:
     def _plan_output(self) -> None:
         if self._output_timer is None:
             every = 0 if self._access.released else self._lease.terms.get("outputEvery", 0)
-            delay = max(LIVE_EVERY, every * self._output_jitter)
+            delay = max(LIVE_OUTPUT_INTERVAL, every * self._output_jitter)
             self._output_timer = asyncio.get_running_loop().call_later(delay, self._output_due.set)
 
     async def _report_output(self) -> None:

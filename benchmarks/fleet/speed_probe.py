@@ -6,7 +6,7 @@ import time
 from statistics import mean
 from typing import Self
 
-EVERY = 0.1
+PROBE_INTERVAL = 0.1
 DOCUMENT = [{"number": number, "text": str(number) * 9} for number in range(500)]
 
 
@@ -32,7 +32,7 @@ class SpeedProbe:
         return 1 / mean(seconds for at, seconds in self._durations if start <= at < end)
 
     def _repeat(self) -> None:
-        while not self._over.wait(EVERY):
+        while not self._over.wait(PROBE_INTERVAL):
             before = time.thread_time()
             json.dumps(DOCUMENT)
             self._durations.append((time.monotonic(), time.thread_time() - before))

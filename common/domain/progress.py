@@ -3,7 +3,7 @@
 from dataclasses import asdict, dataclass
 from typing import Any
 
-LONGEST_ESTIMATE = 10**9
+MAX_SECONDS_LEFT = 10**9
 """The largest estimate of a task's remaining time, in seconds."""
 
 

@@ -23,25 +23,25 @@ from common.executors.failures import machine_failure
 from common.executors.needs import NeedsWriter, with_warning
 from common.executors.observed import with_killed_programs
 from common.executors.process import run_process
-from common.executors.progress.files import FILE
+from common.executors.progress.files import PROGRESS_FILE_NAME
 from common.executors.spawn import Command, Start
 from dts_client.checkpoints import VARIABLE as PROGRESS
 
-_LONGEST_NAME = 255
+_MAX_FILE_NAME_BYTES = 255
 """The longest file name, in bytes."""
-NEEDS = "TASK_NEEDS"
+NEEDS_VARIABLE = "TASK_NEEDS"
 """The variable with the directory that has the results of the tasks in `needs`."""
-FILES = "TASK_FILES"
+FILES_VARIABLE = "TASK_FILES"
 """The variable with the directory that has the attempt's copy of its `files`."""
 NO_FILES: Mapping[str, str | bytes] = MappingProxyType({})
-INHERITED = ("PATH", "HOME", "LANG", "LANGUAGE", "TZ")
+INHERITED_VARIABLES = ("PATH", "HOME", "LANG", "LANGUAGE", "TZ")
 """Variables that tasks always inherit, together with LC_*. Others must be listed in `passthrough`."""
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 def inherited_environment(context: ExecutorContext) -> dict[str, str]:
     """Return the variables that all tasks inherit from the agent."""
-    names = {*INHERITED, *context.passthrough}
+    names = {*INHERITED_VARIABLES, *context.passthrough}
     if context.sandbox:
         # Without it, `attempt_environment` makes the task's own directory its HOME.
         names.discard("HOME")
@@ -76,7 +76,7 @@ def attempt_environment(task: Task, base: Mapping[str, str], directory: str, pro
     environment.update(task.run_variables)
     environment.update(task.spec.env)
     if task.paths.files:
-        environment[FILES] = task.paths.files
+        environment[FILES_VARIABLE] = task.paths.files
     environment.update(marker_variables(task))
     environment["TASK_NAME"] = task.spec.name
     environment["DTS_AGENT"] = task.agent
@@ -103,7 +103,7 @@ def _user_name() -> str:
 
 def _with_needs_directory(command: Command, path: str) -> Command:
     """Return the command with $TASK_NEEDS set to `path`, and with access to that path in a sandbox."""
-    environment = {**command.env, NEEDS: path}
+    environment = {**command.env, NEEDS_VARIABLE: path}
     return replace(command, env=environment, paths=command.paths.writing(path))
 
 
@@ -120,7 +120,7 @@ class CommandRunner:
     def __init__(self, context: ExecutorContext) -> None:
         self._context = context
         self._directories = AttemptDirectories(context.work_dir)
-        self._progress_directories = DirectoryPool(context.work_dir, FILE)
+        self._progress_directories = DirectoryPool(context.work_dir, PROGRESS_FILE_NAME)
         self._owner: tuple[int, int] | None = None
         if context.user:
             self._owner = (context.user.uid, context.user.gid)
@@ -150,7 +150,7 @@ class CommandRunner:
         try:
             needs, warnings = self.write_needs(task, cancelled)
             progress = self._progress_directories.acquire(self._owner)
-            progress_file = f"{progress.path}/{FILE}"
+            progress_file = f"{progress.path}/{PROGRESS_FILE_NAME}"
             self._context.progress.open(task, progress_file, self._context.user)
             directory = self._directories.create(task, files)
         except OSError as error:
@@ -330,4 +330,4 @@ def _is_valid_file_name(name: str) -> bool:
     except UnicodeError:
         return False
     has_only_dots = not name.strip(".")
-    return size <= _LONGEST_NAME and "/" not in name and not has_only_dots
+    return size <= _MAX_FILE_NAME_BYTES and "/" not in name and not has_only_dots

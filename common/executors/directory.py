@@ -26,19 +26,19 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("dts.executors")
 
-_KNOWN_BY = 8
+_TASK_ID_SUFFIX_LENGTH = 8
 """How many characters from the end of a task's id are used in the name of its directory."""
-FREE = "free."
+FREE_PREFIX = "free."
 """The beginning of the names of directories that wait for the next attempt."""
-_NEW = 0o40700
+_NEW_DIRECTORY_MODE = 0o40700
 """The mode of a new directory."""
 _ONLY_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 _AT_FDCWD, _NOREPLACE = -100, 1
 _rename = getattr(ctypes.CDLL(None), "renameat2", None)
 _numbers = itertools.count()
-LONGEST = 59
+MAX_PATH_LENGTH = 59
 """The longest path of a task's directory, in characters."""
-PREFIX = "dts-"
+LINK_PREFIX = "dts-"
 
 
 class AttemptDirectories:
@@ -62,7 +62,7 @@ class AttemptDirectories:
 
     def create(self, task: Task, files: Mapping[str, str | bytes]) -> str:
         """Do the same as `make`, but return the path as text, which takes less time."""
-        directory = self._make(f"{task.task_id[-_KNOWN_BY:]}.{task.attempt}")
+        directory = self._make(f"{task.task_id[-_TASK_ID_SUFFIX_LENGTH:]}.{task.attempt}")
         if files:
             self._fill(directory, files)
         return directory
@@ -72,7 +72,7 @@ class AttemptDirectories:
 
         Call it only if no process of the attempt is left.
         """
-        free = f"{self._beginning}{FREE}{next(_numbers)}"
+        free = f"{self._beginning}{FREE_PREFIX}{next(_numbers)}"
         try:
             for name in files:
                 Path(directory, name).unlink()
@@ -158,7 +158,7 @@ def _untouched(directory: str | Path) -> bool:
     """Return whether a directory is as `mkdir` made it."""
     seen = os.lstat(directory)
     return (
-        (seen.st_mode, seen.st_uid, seen.st_gid) == (_NEW, os.geteuid(), os.getegid())
+        (seen.st_mode, seen.st_uid, seen.st_gid) == (_NEW_DIRECTORY_MODE, os.geteuid(), os.getegid())
         and not os.listdir(directory)  # noqa: PTH208
         and not any(name.startswith(("user.", "system.")) for name in os.listxattr(directory))
     )
@@ -230,14 +230,14 @@ class ShortPathLink:
     def __init__(self, directory: Path) -> None:
         # Strings, because each attempt uses them, and Path objects are much slower.
         self._directory = str(directory)
-        self._link = str(_folder() / (PREFIX + blake2b(os.fsencode(directory), digest_size=4).hexdigest()))
+        self._link = str(_folder() / (LINK_PREFIX + blake2b(os.fsencode(directory), digest_size=4).hexdigest()))
         self._checked: tuple[int, int, int] | None = None
         """Owner, inode and time of the link that was last found right. Nobody can change a link, only replace it."""
 
     def to(self, path: str | Path) -> str:
         """Return the path of a file in the directory. If it is too long, it goes through the link."""
         path = str(path)
-        if len(path) <= LONGEST or not (self._exists() or self._make()):
+        if len(path) <= MAX_PATH_LENGTH or not (self._exists() or self._make()):
             return path
         return self._link + path.removeprefix(self._directory)
 
@@ -278,6 +278,6 @@ def _folder() -> Path:
 def remove_dangling() -> None:
     """Remove the links of killed agents, whose directories no longer exist."""
     with contextlib.suppress(OSError):
-        for link in _folder().glob(f"{PREFIX}????????"):
+        for link in _folder().glob(f"{LINK_PREFIX}????????"):
             if link.is_symlink() and link.lstat().st_uid == os.geteuid() and not link.exists():
                 link.unlink(missing_ok=True)

@@ -7,7 +7,7 @@ from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
-from common.executors.directory import FREE, remove_directory
+from common.executors.directory import FREE_PREFIX, remove_directory
 
 Owner = tuple[int, int]
 """The ids of a user and a group."""
@@ -39,7 +39,7 @@ class DirectoryPool:
     """
 
     def __init__(self, work_dir: Path, name: str) -> None:
-        self._prefix = f"{FREE}{name}."
+        self._prefix = f"{FREE_PREFIX}{name}."
         self._work_dir = work_dir.absolute()
         self._free: defaultdict[Owner | None, list[Directory]] = defaultdict(list)
 

@@ -18,11 +18,11 @@ from common.domain.task import Task
 
 T = TypeVar("T")
 
-AGAIN = 0.2
+RETRY_INTERVAL = 0.2
 """Seconds before Redis is asked again."""
-CHECK_EVERY = 0.05
+CANCEL_POLL_INTERVAL = 0.05
 """Seconds between two checks for a cancellation while a request waits for its answer."""
-LATE_OUTPUT = 10.0
+LATE_OUTPUT_TIMEOUT = 10.0
 """Seconds to wait for output that is still on its way to Redis, for all needed tasks together."""
 MISSING_END = b"\n... the end of this output did not reach dts ...\n"
 
@@ -87,7 +87,7 @@ def unless_cancelled(cancelled: Cancellation, request: Callable[[], T]) -> T:
             reply.set_exception(error)
 
     threading.Thread(target=ask, name="request", daemon=True).start()
-    while not wait([reply], CHECK_EVERY).done:
+    while not wait([reply], CANCEL_POLL_INTERVAL).done:
         if cancelled.is_set():
             raise Unavailable("the attempt was cancelled")
     return reply.result()
@@ -99,7 +99,7 @@ class NeedsWriter:
     def __init__(self, directory: Path, cancelled: Cancellation, command: str = "") -> None:
         """A masked value is worth a warning only if the `command` names its file."""
         self._directory, self._cancelled, self._command = directory, cancelled, command
-        self._patience = LATE_OUTPUT
+        self._patience = LATE_OUTPUT_TIMEOUT
 
     def write(self, results: Callable[[], Sequence[NeededResult]]) -> list[str]:
         """Create a subdirectory for each result. Returns a warning for each incomplete one. Raises OSError.
@@ -158,7 +158,7 @@ class NeedsWriter:
                 if self._patience <= 0:
                     file.write(MISSING_END)
                     return "its end did not reach dts"
-                self._patience -= AGAIN
+                self._patience -= RETRY_INTERVAL
                 self._pause()
 
     def _ask(self, read: Callable[[], T]) -> T:
@@ -173,4 +173,4 @@ class NeedsWriter:
         """Wait before the next try, or until the attempt is cancelled."""
         poll = select.poll()
         poll.register(self._cancelled.fileno(), select.POLLIN)
-        poll.poll(AGAIN * 1000)
+        poll.poll(RETRY_INTERVAL * 1000)

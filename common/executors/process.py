@@ -20,7 +20,7 @@ from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, stopped_result
 from common.domain.status import Status
 from common.executors.containment.background import read_processes, unfinished_programs
-from common.executors.containment.oom_score import RAISE_AFTER, raise_inherited_oom_scores, raise_oom_score
+from common.executors.containment.oom_score import OOM_SCORE_CHECK_DELAY, raise_inherited_oom_scores, raise_oom_score
 from common.executors.containment.process_group import LimitNotEnforceable, ProcessGroup, ProcessGroups
 from common.executors.containment.terminator import Terminator
 from common.executors.failures import limit_failure, spawn_failure
@@ -30,11 +30,11 @@ from common.executors.spawn import Child, Command, Process, Start, StartedProces
 log = logging.getLogger("dts.executors")
 
 _READ_SIZE = 65536
-_LONGEST_WAIT = 3600.0
+_MAX_POLL_TIMEOUT = 3600.0
 """The longest timeout in seconds, because poll is limited to 24 days."""
 _POLL_INTERVAL = 0.02
 """Seconds between two checks of a process, on machines without pidfd."""
-_FIRST_PAUSE = 0.005
+_FIRST_BACKGROUND_POLL_INTERVAL = 0.005
 """Seconds until silent background processes are checked again. Doubled each time."""
 _FIRST_KILL_INTERVAL = 1.0
 """Seconds from one KILL to the next. Doubled each time, up to a minute."""
@@ -170,7 +170,7 @@ class _Run:
     def wait_for_result(self, cancelled_fd: int, waited: float) -> Result:
         """Block until all processes have ended. The process has run for `waited` seconds of its timeout already."""
         self._set_timer(self.command.timeout - waited, self._time_is_up)
-        self.raise_scores_at = time.monotonic() + RAISE_AFTER - waited
+        self.raise_scores_at = time.monotonic() + OOM_SCORE_CHECK_DELAY - waited
         # Handlers run in this order. So if an exit and a cancellation arrive together, the exit counts.
         if self.exit_fd is not None:
             self._listen(self.exit_fd, self._on_exit)
@@ -194,7 +194,7 @@ class _Run:
 
     def _await_background(self) -> None:
         """Give silent background processes the rest of `linger`. After `kill $!`, a server needs a moment to end."""
-        pause = _FIRST_PAUSE
+        pause = _FIRST_BACKGROUND_POLL_INTERVAL
         # This loop ends after `linger` at the latest: `_on_exit` has set a timer, and `_step` then kills them.
         while self.stopped_for is None and not self.terminator.killed:
             self.all_ended = not self.process_group.left()
@@ -218,7 +218,7 @@ class _Run:
         self.killed_programs = unfinished_programs(processes)
         self._kill()
 
-    def _step(self, longest: float = _LONGEST_WAIT) -> None:
+    def _step(self, longest: float = _MAX_POLL_TIMEOUT) -> None:
         """Wait up to `longest` seconds for events, and handle them. Then run the timer's action if it is due."""
         if self.exit_fd is None:
             longest = _POLL_INTERVAL
@@ -240,7 +240,7 @@ class _Run:
         self.raise_scores_at = math.inf
         with contextlib.suppress(OSError):
             if raise_inherited_oom_scores(self.process_group.likely_pids()):
-                self.raise_scores_at = time.monotonic() + RAISE_AFTER
+                self.raise_scores_at = time.monotonic() + OOM_SCORE_CHECK_DELAY
 
     def _on_exit(self) -> None:
         self.exited = True

@@ -14,7 +14,7 @@ from common.executors.observed import with_dropped_arguments, with_shell_error
 from common.executors.shell_errors import ShellErrorWatch
 from common.text.decoding import interpreter_of, normalize_script
 
-_HINTS = {
+_EXIT_CODE_HINTS = {
     126: "the shell found a command that it could not execute: is it a program with the x permission, on a file system "
     "that is not mounted noexec?",
     127: "the shell did not find a command; the output names it",
@@ -22,7 +22,7 @@ _HINTS = {
 _MISSING_SCRIPT_CODES = frozenset({2, 127})
 """The exit codes of shells and Python for a missing script."""
 _SIGNAL_CODES = range(129, 128 + 65)
-_LONGEST_ARGUMENT = 32_000
+_MAX_COMMAND_LENGTH = 32_000
 """The longest command line in characters of up to four bytes. Linux allows 131,071 bytes."""
 _FILE = re.compile(r"\s*(?:\S*(?:sh|python3?)\s+)?((?:\./|\.\./|~/|/)?[\w.][^\s;|&<>]*)(?=\s|$)")
 """Matches the script or program at the beginning of a command."""
@@ -50,7 +50,7 @@ class ShellExecutor:
         text = normalize_script(spec.content)
         interpreter = interpreter_of(text)
         is_script = interpreter or spec.script_encoding or "\n" in text.strip()
-        if is_script or len(text) > _LONGEST_ARGUMENT:
+        if is_script or len(text) > _MAX_COMMAND_LENGTH:
             script = text.encode(spec.script_encoding or "utf-8")
             watch = ShellErrorWatch(output, spec, script_file_name(spec.name))
             result = self._commands.run_script(task, interpreter or [self._sh], script, cancelled, watch)
@@ -77,8 +77,8 @@ def _with_exit_code_hints(result: Result, spec: TaskSpec, files: str) -> Result:
 def _exit_code_hints(code: int, spec: TaskSpec, files: str) -> list[str]:
     """Return likely causes of an exit code. `files` is the directory with the task's files, or ''."""
     hints = []
-    if code in _HINTS:
-        hints.append(_HINTS[code])
+    if code in _EXIT_CODE_HINTS:
+        hints.append(_EXIT_CODE_HINTS[code])
     if code in _SIGNAL_CODES:
         hints.append(f"often: a command in the shell was ended by {signal_name(code - 128)}")
     if code == 127 and "\xa0" in spec.content:
@@ -88,7 +88,7 @@ def _exit_code_hints(code: int, spec: TaskSpec, files: str) -> list[str]:
         missing_file = _missing_file(spec, files)
     if missing_file:
         hints.append(_how_to_send(missing_file, spec))
-    elif code in _HINTS and "PATH" in spec.env:
+    elif code in _EXIT_CODE_HINTS and "PATH" in spec.env:
         hints.append(f"the task has a PATH of its own, {spec.env['PATH']}")
     return hints
 

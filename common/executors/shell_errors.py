@@ -35,10 +35,10 @@ _BEFORE_EXPANSION = re.compile(r"(?<![\w./$-])[\w.-]{3,40}+(?=\$)")
 _ENDS_WITH_SH = re.compile(r"(?<!\w\.)(?<![bd]a)sh$")
 _CAUSES = {"": '"$', "Bad substitution": "${"}
 """Some errors name no word of the command. It must then have this text. An empty name comes from an unset variable."""
-_LONGEST_LINE = 2048
-_SEARCHED_FULLY = 256 * 1024
+_MAX_LINE_BYTES = 2048
+_FULL_SEARCH_BYTES = 256 * 1024
 """After so many bytes, a faster search looks only for the name of the task's own shell."""
-_MOST_LINES = 1000
+_MAX_EXAMINED_LINES = 1000
 """How many suspect lines each of the two searches examines, so that printing a log stays fast."""
 
 
@@ -65,7 +65,7 @@ class ShellErrorWatch:
         # Shells write an error in several parts.
         data = self._unfinished + data
         end = data.rfind(b"\n") + 1
-        self._unfinished = data[max(end, len(data) - _LONGEST_LINE) :]
+        self._unfinished = data[max(end, len(data) - _MAX_LINE_BYTES) :]
         if b":" in data:
             self.error = self._search(data, end)
         self._size += end
@@ -76,8 +76,8 @@ class ShellErrorWatch:
             self._examined += 1
             start = data.rfind(b"\n", 0, found.start()) + 1
             position = data.index(b"\n", found.start())
-            name = _text(data[start : found.start()][-_LONGEST_LINE:])
-            message = _text(data[found.end() : position][:_LONGEST_LINE])
+            name = _text(data[start : found.start()][-_MAX_LINE_BYTES:])
+            message = _text(data[found.end() : position][:_MAX_LINE_BYTES])
             shown = self._own_shell(name, message, has_line=bool(found["line"]))
             if shown and not _HARMLESS.match(message):
                 line = shown + _text(found[0]) + message
@@ -86,10 +86,10 @@ class ShellErrorWatch:
         return ""
 
     def _next_candidate(self, data: bytes, position: int, end: int) -> re.Match[bytes] | None:
-        if self._size < _SEARCHED_FULLY and self._examined < _MOST_LINES:
+        if self._size < _FULL_SEARCH_BYTES and self._examined < _MAX_EXAMINED_LINES:
             return _AFTER_NAME.search(data, position, end)
         name = f"/{self._file}".encode(errors="replace") if self._file else b"sh"
-        while self._examined < 2 * _MOST_LINES and (position := data.find(name + b": ", position, end)) >= 0:
+        while self._examined < 2 * _MAX_EXAMINED_LINES and (position := data.find(name + b": ", position, end)) >= 0:
             position += len(name)
             if found := _AFTER_NAME.match(data, position, end):
                 return found

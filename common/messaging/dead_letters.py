@@ -18,7 +18,7 @@ from common.transports.redis.client import redis_errors
 if TYPE_CHECKING:
     from common.transports.kafka.client import KafkaConnections
 
-MOST = 10_000
+MAX_LETTERS_PER_QUEUE = 10_000
 """How many letters to read per destination."""
 
 
@@ -77,7 +77,7 @@ class RedisDeadLetters:
         queues = (self._keys.tasks_queue, self._keys.status_queue, self._keys.logs_queue)
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for queue in queues:
-                pipe.lrange(self._keys.dead_letters(queue), 0, min(limit, MOST) - 1)
+                pipe.lrange(self._keys.dead_letters(queue), 0, min(limit, MAX_LETTERS_PER_QUEUE) - 1)
             found = pipe.execute()
         return [_letter(queue, str(text), text) for queue, texts in zip(queues, found, strict=True) for text in texts]
 
@@ -146,7 +146,7 @@ class AllDeadLetters:
         self._keepers = keepers
         self._of: dict[int, DeadLetters] = {}
 
-    def newest(self, limit: int = MOST) -> list[DeadLetter]:
+    def newest(self, limit: int = MAX_LETTERS_PER_QUEUE) -> list[DeadLetter]:
         """Return up to `limit` letters of each destination, newest first."""
         found = []
         for keeper in self._keepers:

@@ -13,11 +13,11 @@ from common.domain.tracing import as_server
 
 PAUSE_AFTER_ERROR = 0.5
 """Seconds before a failed step is repeated."""
-LONG_WAIT = 2.0
+INTERRUPTIBLE_WAIT = 2.0
 """How many seconds a step waits for work if it can be interrupted. Each wake-up costs processor time."""
-UNTIL_WOKEN = 60.0
+SLEEP_UNTIL_WOKEN = 60.0
 """How many seconds a service sleeps if it has nothing to do until its `wakeup` is set."""
-RECOVERED_AFTER = 30.0
+RECOVERY_PERIOD = 30.0
 """Seconds without a failure until a service counts as recovered from an unexpected error.
 
 One successful step is not enough, because a failing service may do nothing in the steps between its errors.
@@ -96,7 +96,7 @@ class ServiceHealth:
             return
         # An outage is over with the first success. An unexpected error may return after some idle steps.
         error_was_expected = isinstance(self.error, DtsError)
-        if error_was_expected or now - self.last_failure >= RECOVERED_AFTER:
+        if error_was_expected or now - self.last_failure >= RECOVERY_PERIOD:
             self.error = None
 
 

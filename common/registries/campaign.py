@@ -22,11 +22,11 @@ from common.registries.periodic import PeriodicThread
 
 LEAD_STOP_TIMEOUT = 1.0
 """How long to wait for `lead` to return before the leadership is released anyway, in seconds."""
-CLOSE_WITHIN = 10.0
+CLOSE_TIMEOUT = 10.0
 """How long `close` waits for `lead` to return, in seconds."""
-CAMPAIGN_EVERY = 0.25
+CAMPAIGN_INTERVAL = 0.25
 """Seconds between two checks while another candidate leads, if no notification arrives."""
-AFTER_TERM = 0.2
+PAUSE_AFTER_TERM = 0.2
 """Seconds before a candidate runs again, so that others can lead first."""
 
 log = logging.getLogger("dts.registry")
@@ -79,7 +79,7 @@ class Campaign:
         lead: Callable[[Term], None],
         *,
         pace: Callable[[], float],
-        stand_every: float = CAMPAIGN_EVERY,
+        stand_every: float = CAMPAIGN_INTERVAL,
         clock: Clock,
     ) -> None:
         self._election, self._candidate = election, candidate
@@ -110,7 +110,7 @@ class Campaign:
             return self._go_on(self._term)
         if self._clock.monotonic() < self._pause_until:
             # The end of `lead` has woken this thread, which must not shorten the pause.
-            return AFTER_TERM
+            return PAUSE_AFTER_TERM
         leadership = self._candidacy.stand()
         if leadership is None or self.loop.ending:
             return self._stand_every
@@ -145,10 +145,10 @@ class Campaign:
             self._candidacy.resign()
             term.resigned = True
         if term.thread.is_alive():
-            return AFTER_TERM
+            return PAUSE_AFTER_TERM
         log.info("%s no longer leads %s", self._candidate, self._election, extra={"epoch": term.epoch})
-        self._term, self._pause_until = None, self._clock.monotonic() + AFTER_TERM
-        return AFTER_TERM
+        self._term, self._pause_until = None, self._clock.monotonic() + PAUSE_AFTER_TERM
+        return PAUSE_AFTER_TERM
 
     def _finish(self) -> None:
         term = self._term
@@ -164,6 +164,6 @@ class Campaign:
 
     def _await_lead(self) -> None:
         if term := self._term:
-            term.thread.join(CLOSE_WITHIN)
+            term.thread.join(CLOSE_TIMEOUT)
             if term.thread.is_alive():
                 log.error("%s: the services of the last term are still running after its end", self._election)

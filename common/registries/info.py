@@ -6,7 +6,7 @@ from common.contracts import Info
 from common.domain.errors import BadSetting
 from common.text.formatting import json_object
 
-MOST = 65_536
+MAX_INFO_BYTES = 65_536
 """The largest info in bytes. It is limited because every watcher reads that of all members."""
 
 
@@ -16,8 +16,10 @@ def encode(member: str, info: Info) -> bytes:
         text = json.dumps(dict(info), ensure_ascii=False, allow_nan=False).encode()
     except (TypeError, ValueError, RecursionError) as error:
         raise BadSetting(f"the registered info of {member} is not JSON: {error}") from error
-    if len(text) > MOST:
-        raise BadSetting(f"the registered info of {member} has {len(text)} bytes, more than {MOST}; shorten its labels")
+    if len(text) > MAX_INFO_BYTES:
+        raise BadSetting(
+            f"the registered info of {member} has {len(text)} bytes, more than {MAX_INFO_BYTES}; shorten its labels"
+        )
     return text
 
 

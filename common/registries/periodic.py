@@ -10,7 +10,7 @@ from common.domain.tracing import as_server
 
 PAUSE_AFTER_ERROR = 0.2
 """Seconds before a failed step is repeated."""
-END_WITHIN = 2.0
+JOIN_TIMEOUT = 2.0
 """How long closing waits for the thread, in seconds. After that, it ends in the background."""
 
 log = logging.getLogger("dts.registry")
@@ -46,7 +46,7 @@ class PeriodicThread:
         """Don't repeat `finish`, because its entries will expire soon. Does not block."""
         self._abandoned.set()
 
-    def join(self, within: float = END_WITHIN) -> bool:
+    def join(self, within: float = JOIN_TIMEOUT) -> bool:
         """Wait for the thread to end, and return whether it has. Does not wait if called by the thread itself."""
         if self._thread.ident is not None and threading.current_thread() is not self._thread:
             self._thread.join(within)

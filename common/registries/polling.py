@@ -13,7 +13,7 @@ from common.clock import Clock
 from common.contracts import Closing, Info, Registration
 from common.domain.term import Term
 from common.registries import info as infos
-from common.registries.campaign import CAMPAIGN_EVERY, Campaign, Candidacy
+from common.registries.campaign import CAMPAIGN_INTERVAL, Campaign, Candidacy
 from common.registries.presence import RegistryEntry, RenewedRegistration
 from common.registries.watching import POLL_INTERVAL, GroupView, PollingWatch
 
@@ -21,7 +21,7 @@ from common.registries.watching import POLL_INTERVAL, GroupView, PollingWatch
 class PollingRegistry(ABC):
     """A Registry that polls a server. Members that are silent for `session` seconds are considered gone."""
 
-    stand_every, poll_interval = CAMPAIGN_EVERY, POLL_INTERVAL
+    stand_every, poll_interval = CAMPAIGN_INTERVAL, POLL_INTERVAL
     """Seconds between two checks while another candidate leads, and between two polls of a watch."""
     slower = 1.0
     """How many times less often a registration is checked if its owner needs no proof."""

@@ -24,9 +24,9 @@ from common.store.scripts import Scripts
 from common.transports.redis.client import ReplicatedClient
 from common.transports.redis.subscription import Subscription
 
-LISTEN = 0.3
+RECEIVE_TIMEOUT = 0.3
 """How long one step listens, in seconds. It is short, so that a shutdown is noticed soon."""
-LISTEN_LONG = 30.0
+INTERRUPTIBLE_RECEIVE_TIMEOUT = 30.0
 """How long one step listens if the wait can be interrupted, in seconds."""
 
 
@@ -119,7 +119,7 @@ class _Subscriber:
     def __init__(self, redis: Redis, channel: str, hint: Callable[[], None], clock: Clock) -> None:
         self._hint = hint
         self._subscription = Subscription(redis, channel, clock)
-        self._seconds = LISTEN_LONG if isinstance(redis, ReplicatedClient) else LISTEN
+        self._seconds = INTERRUPTIBLE_RECEIVE_TIMEOUT if isinstance(redis, ReplicatedClient) else RECEIVE_TIMEOUT
         self._loop = PeriodicThread(f"hints on {channel}", self._step, self._subscription.close, clock)
         self._loop.start()
 

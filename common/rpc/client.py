@@ -13,7 +13,7 @@ from common.domain.errors import Unanswered, Unavailable
 from common.rpc.connections import Connected, ConnectionPool, TryAnotherProvider
 from common.rpc.providers import provider_addresses, provider_group
 
-TRIES = 3
+MAX_PROVIDERS_PER_CALL = 3
 """How many providers to try for one call."""
 
 log = logging.getLogger("dts.rpc")
@@ -86,7 +86,9 @@ class RpcClient:
         Raises the provider's error, Unavailable if no provider can be reached, or Unanswered.
         """
         last_error: Unavailable | None = None
-        for address in self._pool.best_first(self._providers(), near_first=private and not self._encrypted)[:TRIES]:
+        for address in self._pool.best_first(self._providers(), near_first=private and not self._encrypted)[
+            :MAX_PROVIDERS_PER_CALL
+        ]:
             try:
                 return self._pool.call(address, method, arguments)
             except TryAnotherProvider as elsewhere:

@@ -11,13 +11,13 @@ from typing import Any, Protocol
 from common.clock import Clock
 from common.domain.errors import Rejected, Unanswered, Unavailable
 from common.domain.tracing import caller
-from common.rpc.privacy import EXPOSED, SECRET, is_on_this_machine, is_private
+from common.rpc.privacy import EXPOSED_ARGUMENT, SECRET_ARGUMENT, is_on_this_machine, is_private
 from common.rpc.protocol import ProviderStopping, decode_response, dial, encode_request
 from common.rpc.transport import ProtocolError, connection
 
-IDLE = 64
+MAX_IDLE_CONNECTIONS = 64
 """How many idle connections to keep per provider."""
-FIRST_DOUBT, LONGEST_DOUBT = 0.5, 15.0
+MIN_BACKOFF, MAX_BACKOFF = 0.5, 15.0
 """Seconds for which a failed provider is used last. Doubled each time it fails again."""
 
 log = logging.getLogger("dts.rpc")
@@ -68,13 +68,13 @@ class RpcConnection:
 
         Raises the provider's error, or Unanswered if there was no valid answer.
         """
-        if not self._private and "value" in arguments.get(SECRET, ()):
+        if not self._private and "value" in arguments.get(SECRET_ARGUMENT, ()):
             raise Rejected(
                 f"the value was not sent to the task-manager at {self.address}, because RPC has no TLS. "
                 "Set DTS_RPC_CA and DTS_RPC_CERTIFICATE, or DTS_PRIVATE_NETWORKS if nobody else can read that network; "
                 "`dts docs secrets` explains it"
             )
-        body = encode_request({**arguments, EXPOSED: True} if caller.get().exposed else arguments)
+        body = encode_request({**arguments, EXPOSED_ARGUMENT: True} if caller.get().exposed else arguments)
         try:
             response = self._connection.ask(method, body, within)
         except TimeoutError as error:
@@ -98,7 +98,7 @@ class _Provider:
     busy: int = 0
     """The number of running calls."""
     doubted_until: float = 0.0
-    doubt: float = FIRST_DOUBT
+    doubt: float = MIN_BACKOFF
     answered_at: float = float("-inf")
 
 
@@ -201,14 +201,14 @@ class ConnectionPool:
     def _release_connection(self, line: Connected) -> None:
         with self._lock:
             provider = self._known[line.address]
-            provider.doubt, provider.doubted_until = FIRST_DOUBT, 0.0
+            provider.doubt, provider.doubted_until = MIN_BACKOFF, 0.0
             provider.answered_at = self._clock.monotonic()
         self._keep(line)
 
     def _keep(self, line: Connected) -> None:
         with self._lock:
             provider = self._known[line.address]
-            keep = not self._closed and len(provider.idle) < IDLE
+            keep = not self._closed and len(provider.idle) < MAX_IDLE_CONNECTIONS
             if keep:
                 provider.idle.append(line)
         if not keep:
@@ -217,9 +217,9 @@ class ConnectionPool:
     def _mark_suspect(self, address: str, error: Unavailable) -> None:
         with self._lock:
             provider = self._known[address]
-            first = provider.doubt == FIRST_DOUBT
+            first = provider.doubt == MIN_BACKOFF
             provider.doubted_until = self._clock.monotonic() + provider.doubt
-            provider.doubt = min(2 * provider.doubt, LONGEST_DOUBT)
+            provider.doubt = min(2 * provider.doubt, MAX_BACKOFF)
             stale: list[Connected] = []
             # A provider that answers other calls is only slow, and new connections would add to its load.
             if self._clock.monotonic() - provider.answered_at >= self._within:

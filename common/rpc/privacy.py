@@ -5,9 +5,9 @@ import ssl
 from functools import lru_cache
 from ipaddress import ip_address, ip_network
 
-EXPOSED = "exposed"
+EXPOSED_ARGUMENT = "exposed"
 """The argument of a call which says that an earlier hop of its request was not private."""
-SECRET = "secret_change"  # noqa: S105
+SECRET_ARGUMENT = "secret_change"  # noqa: S105
 """The name of the argument that has the value of a secret. A call with it is only sent on a private connection."""
 
 

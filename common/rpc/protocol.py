@@ -51,25 +51,25 @@ _BY_NAME = {kind.__name__: kind for kind in REMOTE_ERRORS}
 UNKNOWN_METHOD = "unknown method"
 """How the text of an UnknownMethod begins. It is sent as Rejected, because released versions know no other name."""
 
-REQUEST = "request"
+REQUEST_ID_ARGUMENT = "request"
 """The argument with the id of the request that caused the call."""
-ADDRESS = "address"
+ADDRESS_ARGUMENT = "address"
 """The argument with the address where that request came from."""
-ADMIN = "callerIsAdmin"
+ADMIN_ARGUMENT = "callerIsAdmin"
 """The argument that says that this request came from an admin."""
-RIGHTS, SCOPE = "callerRights", "callerScope"
+RIGHTS_ARGUMENT, SCOPE_ARGUMENT = "callerRights", "callerScope"
 """The arguments with the roles of a caller who has projects, and with the projects of this call."""
-TRACE = "traceparent"
+TRACEPARENT_ARGUMENT = "traceparent"
 """The argument with the trace to which it belongs."""
-TRACE_STATE = "tracestate"
+TRACESTATE_ARGUMENT = "tracestate"
 """The argument with the data of tracing vendors for that trace."""
-IDS = "ids"
+PHRASE_IDS_FIELD = "ids"
 """The field of an answer with the ids of its messages (common.text.phrases)."""
 MAGIC = b"DTSRPC"
 VERSION = 1
-NONCE = 32
-PROOF = 32
-WITHIN = 3.0
+NONCE_BYTES = 32
+HMAC_BYTES = 32
+HANDSHAKE_TIMEOUT = 3.0
 """The time limit for each step of the handshake, in seconds."""
 
 
@@ -83,11 +83,11 @@ class _Closed(HandshakeFailed):
 
 def server_handshake(sock: socket.socket, secret: str, service: str) -> None:
     """Authenticate a client. Raises HandshakeFailed, or OSError if the connection breaks."""
-    own = secrets.token_bytes(NONCE)
-    sock.settimeout(WITHIN)
+    own = secrets.token_bytes(NONCE_BYTES)
+    sock.settimeout(HANDSHAKE_TIMEOUT)
     sock.sendall(_greeting(own))
     theirs = _read_greeting(sock)
-    proof = _read(sock, PROOF)
+    proof = _read(sock, HMAC_BYTES)
     if not hmac.compare_digest(proof, _proof(secret, b"client", service, own, theirs)):
         raise HandshakeFailed("it does not know the secret (DTS_RPC_SECRET)")
     sock.sendall(_proof(secret, b"server", service, theirs, own))
@@ -98,12 +98,12 @@ def client_handshake(sock: socket.socket, secret: str, service: str) -> None:
 
     No call was sent in either case.
     """
-    sock.settimeout(WITHIN)
+    sock.settimeout(HANDSHAKE_TIMEOUT)
     theirs = _read_greeting(sock)
-    own = secrets.token_bytes(NONCE)
+    own = secrets.token_bytes(NONCE_BYTES)
     sock.sendall(_greeting(own) + _proof(secret, b"client", service, theirs, own))
     try:
-        proof = _read(sock, PROOF)
+        proof = _read(sock, HMAC_BYTES)
     except _Closed as closed:
         raise HandshakeFailed(
             "it closed the connection: another secret (DTS_RPC_SECRET), or another version"
@@ -121,7 +121,7 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
     host = host.strip("[]")
     began = time.monotonic()
     try:
-        sock = socket.create_connection((host, int(port)), WITHIN)
+        sock = socket.create_connection((host, int(port)), HANDSHAKE_TIMEOUT)
     except (OSError, ValueError) as error:
         raise Unavailable(f"can't reach {address}: {error}") from error
     try:
@@ -137,7 +137,7 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
     except (OSError, HandshakeFailed) as error:
         sock.close()
         # After its time limit, the server closes a connection just as it does for a wrong secret.
-        if time.monotonic() - began >= WITHIN:
+        if time.monotonic() - began >= HANDSHAKE_TIMEOUT:
             raise Unavailable(f"connecting to {service} at {address} took too long; a machine is overloaded") from error
         if isinstance(error, _Closed | ConnectionError):
             raise Unavailable(f"can't reach {address}: {error}") from error
@@ -159,7 +159,7 @@ def _read_greeting(sock: socket.socket) -> bytes:
     version = int.from_bytes(_read(sock, 2), "big")
     if version != VERSION:
         raise HandshakeFailed(f"it uses version {version} of the RPC protocol; this version of dts uses {VERSION}")
-    return _read(sock, NONCE)
+    return _read(sock, NONCE_BYTES)
 
 
 def _read(sock: socket.socket, count: int) -> bytes:
@@ -187,10 +187,17 @@ class InvalidResponse(Unanswered):
 def encode_request(arguments: dict[str, Any]) -> bytes:
     """Encode the arguments of a call, with the current request id, its address and its trace."""
     who = caller.get()
-    about = {REQUEST: request.get(), ADDRESS: who.address, TRACE: who.traceparent, TRACE_STATE: who.tracestate}
+    about = {
+        REQUEST_ID_ARGUMENT: request.get(),
+        ADDRESS_ARGUMENT: who.address,
+        TRACEPARENT_ARGUMENT: who.traceparent,
+        TRACESTATE_ARGUMENT: who.tracestate,
+    }
     if who.rights:
-        arguments = {**arguments, RIGHTS: who.rights.grants, SCOPE: who.scope}
-    return to_json({**arguments, **{name: value for name, value in {**about, ADMIN: who.admin}.items() if value}})
+        arguments = {**arguments, RIGHTS_ARGUMENT: who.rights.grants, SCOPE_ARGUMENT: who.scope}
+    return to_json(
+        {**arguments, **{name: value for name, value in {**about, ADMIN_ARGUMENT: who.admin}.items() if value}}
+    )
 
 
 def decode_request(body: bytes) -> dict[str, Any]:
@@ -227,7 +234,7 @@ def encode_error(error: Exception) -> bytes:
 
 def _with_ids(answer: dict[str, Any]) -> dict[str, Any]:
     ids = encode_phrases(phrases_in(answer))
-    return answer | {IDS: ids} if ids else answer
+    return answer | {PHRASE_IDS_FIELD: ids} if ids else answer
 
 
 def decode_response(body: bytes, who: str) -> Any:
@@ -236,8 +243,8 @@ def decode_response(body: bytes, who: str) -> Any:
         read = from_json(body)
     except ValueError as error:
         raise InvalidResponse(f"{who} sent an invalid answer: {error}") from error
-    if isinstance(read, dict) and IDS in read:
-        read = with_phrases(read, decode_phrases(read[IDS]))
+    if isinstance(read, dict) and PHRASE_IDS_FIELD in read:
+        read = with_phrases(read, decode_phrases(read[PHRASE_IDS_FIELD]))
     if isinstance(read, dict) and "value" in read:
         return read["value"]
     if isinstance(read, dict) and isinstance(read.get("error"), str):

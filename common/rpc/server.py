@@ -16,17 +16,17 @@ from common.domain.rights import Rights
 from common.domain.tracing import Caller
 from common.process.logs import request_context
 from common.process.service import Service
-from common.rpc.privacy import EXPOSED, is_private
+from common.rpc.privacy import EXPOSED_ARGUMENT, is_private
 from common.rpc.protocol import (
-    ADDRESS,
-    ADMIN,
-    REQUEST,
-    RIGHTS,
-    SCOPE,
-    TRACE,
-    TRACE_STATE,
+    ADDRESS_ARGUMENT,
+    ADMIN_ARGUMENT,
+    HANDSHAKE_TIMEOUT,
+    REQUEST_ID_ARGUMENT,
+    RIGHTS_ARGUMENT,
+    SCOPE_ARGUMENT,
+    TRACEPARENT_ARGUMENT,
+    TRACESTATE_ARGUMENT,
     UNKNOWN_METHOD,
-    WITHIN,
     HandshakeFailed,
     decode_request,
     encode_error,
@@ -37,15 +37,15 @@ from common.rpc.protocol import (
 from common.rpc.transport import ThreadPerConnection, connection
 from dts_client.dialer import detect_lost_link
 
-ACCEPT_WITHIN = 30.0
+ACCEPT_TIMEOUT = 30.0
 """How many seconds one step waits for a connection."""
 READ_TIMEOUT = 30.0
 """How long a client may pause in the middle of a message, in seconds."""
-MOST = 2_000
+MAX_CONNECTIONS = 2_000
 """The most connections at once. Further ones are closed."""
-LEAVE_WITHIN = 5.0
+SHUTDOWN_TIMEOUT = 5.0
 """How long a shutdown waits for running calls, in seconds."""
-LINGER = 0.2
+SHUTDOWN_NOTICE_SECONDS = 0.2
 """For how many seconds of a shutdown new calls are answered with `Leaving`, so that clients use another provider."""
 
 log = logging.getLogger("dts.rpc")
@@ -98,8 +98,8 @@ class RpcServer(Service):
 
     def close(self) -> None:
         self._leaving.set()
-        self._clock.wait(threading.Event(), LINGER)
-        if not self._calls.none_within(LEAVE_WITHIN):
+        self._clock.wait(threading.Event(), SHUTDOWN_NOTICE_SECONDS)
+        if not self._calls.none_within(SHUTDOWN_TIMEOUT):
             log.warning("stopped while calls were still running; their callers get no answer")
         self._server.close()
 
@@ -110,11 +110,11 @@ class RpcServer(Service):
         """Authenticate a connection, and answer its calls until it ends."""
         sock = accepted
         try:
-            # An idle client whose machine is gone would keep its thread, and one of MOST connections, for ever.
+            # An idle client whose machine is gone would keep its thread, and one of MAX_CONNECTIONS connections, for ever.
             detect_lost_link(accepted)
             if self._tls:
                 # A client without TLS waits for our greeting. It must give up first, because its error names TLS.
-                accepted.settimeout(3 * WITHIN)
+                accepted.settimeout(3 * HANDSHAKE_TIMEOUT)
                 sock = self._tls.wrap_socket(accepted, server_side=True)
                 # At shutdown this one has to be closed.
                 self._server.clients.add(sock)
@@ -151,14 +151,17 @@ class RpcServer(Service):
         if call is None:
             raise UnknownMethod(f"{UNKNOWN_METHOD} {method!r}; the caller has another version of dts")
         arguments = decode_request(body)
-        exposed, admin = bool(arguments.pop(EXPOSED, False)) or exposed, arguments.pop(ADMIN, False) is True
-        who = Caller(str(arguments.pop(ADDRESS, "")), exposed=exposed, admin=admin).in_trace(
-            str(arguments.pop(TRACE, "")), str(arguments.pop(TRACE_STATE, ""))
+        exposed, admin = (
+            bool(arguments.pop(EXPOSED_ARGUMENT, False)) or exposed,
+            arguments.pop(ADMIN_ARGUMENT, False) is True,
         )
-        if RIGHTS in arguments:
-            rights, scope = Rights.of(arguments.pop(RIGHTS)), arguments.pop(SCOPE)
+        who = Caller(str(arguments.pop(ADDRESS_ARGUMENT, "")), exposed=exposed, admin=admin).in_trace(
+            str(arguments.pop(TRACEPARENT_ARGUMENT, "")), str(arguments.pop(TRACESTATE_ARGUMENT, ""))
+        )
+        if RIGHTS_ARGUMENT in arguments:
+            rights, scope = Rights.of(arguments.pop(RIGHTS_ARGUMENT)), arguments.pop(SCOPE_ARGUMENT)
             who = replace(who, rights=rights, scope=None if scope is None else frozenset(scope))
-        with request_context(str(arguments.pop(REQUEST, "")), who):
+        with request_context(str(arguments.pop(REQUEST_ID_ARGUMENT, "")), who):
             return encode_response(call(arguments))
 
 
@@ -183,7 +186,7 @@ class _Calls:
 
 
 class _Server(ThreadPerConnection):
-    """Accepts the connections of an RpcServer, up to MOST at once."""
+    """Accepts the connections of an RpcServer, up to MAX_CONNECTIONS at once."""
 
     def __init__(self, owner: RpcServer, host: str, port: int) -> None:
         super().__init__(owner.serve, host, port)
@@ -199,18 +202,18 @@ class _Server(ThreadPerConnection):
         self._interrupted.close()
 
     def accept(self) -> None:
-        """Accept a connection. Waits for up to ACCEPT_WITHIN."""
+        """Accept a connection. Waits for up to ACCEPT_TIMEOUT."""
         waiting = select.poll()
         for source in (self.listener, self._interrupted):
             waiting.register(source, select.POLLIN)
-        if self.listener.fileno() not in dict(waiting.poll(1000 * ACCEPT_WITHIN)):
+        if self.listener.fileno() not in dict(waiting.poll(1000 * ACCEPT_TIMEOUT)):
             return
         try:
             sock, _ = self.listener.accept()
         except TimeoutError:
             return
-        if len(self.clients) >= MOST:
-            log.warning("too many connections: %d are open, and a new one was closed", MOST)
+        if len(self.clients) >= MAX_CONNECTIONS:
+            log.warning("too many connections: %d are open, and a new one was closed", MAX_CONNECTIONS)
             sock.close()
             return
         self.start_thread(sock)

@@ -21,9 +21,9 @@ from rpyc.core.stream import SocketStream
 from rpyc.lib import Timeout
 from rpyc.utils.server import ThreadedServer
 
-CALL = 64
+CALL_REQUEST_TYPE = 64
 """The number of the request. Those of rpyc are lower."""
-MAX_FRAME = 128 * 1_048_576
+MAX_FRAME_BYTES = 128 * 1_048_576
 """The largest message, in bytes. A thousand submissions of usual size take a thousandth of it."""
 
 T = TypeVar("T")
@@ -47,7 +47,7 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
         Raises EOFError if the connection broke, TimeoutError after `within` seconds, and ProtocolError. Then the call
         may have run, and the connection must be closed.
         """
-        result = self.async_request(CALL, method, body)
+        result = self.async_request(CALL_REQUEST_TYPE, method, body)
         # The result's own time limit would follow the wall clock, which can jump.
         if not self.serve(within):
             raise TimeoutError
@@ -66,7 +66,7 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
 
     @classmethod
     def _request_handlers(cls) -> dict[int, Callable[..., Any]]:
-        return {CALL: cls._answer}
+        return {CALL_REQUEST_TYPE: cls._answer}
 
     def _answer(self, method: Any, body: Any) -> bytes:
         if not (isinstance(method, str) and isinstance(body, bytes) and self._local_root):
@@ -185,7 +185,7 @@ class _BoundedChannel(Channel):  # type: ignore[misc]  # rpyc has no types
 
     def recv(self) -> bytes:
         length, packed = self.FRAME_HEADER.unpack(self.stream.read(self.FRAME_HEADER.size))
-        if packed or length > MAX_FRAME:
+        if packed or length > MAX_FRAME_BYTES:
             self.close()
             raise EOFError(f"refused a message of {length} bytes{', compressed' if packed else ''}")
         data: bytes = self.stream.read(length + len(self.FLUSHER))

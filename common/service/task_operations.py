@@ -33,7 +33,7 @@ from dts_client.status import Submitted
 
 log = logging.getLogger("dts.manager")
 
-PATH = "/api/v1/tasks/{taskId}"
+TASK_PATH = "/api/v1/tasks/{taskId}"
 _SUBMITS = Audited(
     "task.submit",
     changed=lambda _, submitted: [task.task_id for task in submitted if is_new(task)],
@@ -125,7 +125,7 @@ class StoreTaskOperations(Operations):
     # The same call as `get`, for task-apis, which forward the document.
     @reads(
         Role.VIEWER,
-        f"GET {PATH}",
+        f"GET {TASK_PATH}",
         project=From.TASK,
         rpc="tasks",
         first="tasks",
@@ -142,7 +142,7 @@ class StoreTaskOperations(Operations):
         """Return up to `limit` tasks that match the query; see TaskReader.find. Raises InvalidTask for a bad cursor."""
         return self._store.find(self._store.scoped(query, scope()), limit, cursor)
 
-    @reads(Role.VIEWER, f"GET {PATH}/log", project=From.TASK, rpc="log", first="task", result=codecs.LOG)
+    @reads(Role.VIEWER, f"GET {TASK_PATH}/log", project=From.TASK, rpc="log", first="task", result=codecs.LOG)
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
         """Return up to `limit` bytes of an attempt's output from byte `offset` on; see TaskReader.read_log."""
         page = self._store.read_log(task_id, attempt, offset, limit)
@@ -150,7 +150,7 @@ class StoreTaskOperations(Operations):
             self._store.note_reader(task_id)
         return page
 
-    @reads(Role.VIEWER, f"GET {PATH}/log/tail", project=From.TASK, first="task", result=codecs.LOG)
+    @reads(Role.VIEWER, f"GET {TASK_PATH}/log/tail", project=From.TASK, first="task", result=codecs.LOG)
     def read_tail(self, task_id: str, attempt: int, position: int, limit: int = 65_536) -> LogPage:
         """Return an attempt's output from this position in all that it has printed; see TaskReader.read_tail."""
         page = self._store.read_tail(task_id, attempt, position, limit)
@@ -158,12 +158,12 @@ class StoreTaskOperations(Operations):
             self._store.note_reader(task_id)
         return page
 
-    @reads(Role.VIEWER, f"GET {PATH}/history", project=From.TASK, first="task")
+    @reads(Role.VIEWER, f"GET {TASK_PATH}/history", project=From.TASK, first="task")
     def history(self, task_id: str) -> list[HistoryEntry]:
         """Return all changes of the task, oldest first; empty if it does not exist."""
         return cast(list[HistoryEntry], self._store.history(task_id))
 
-    @reads(Role.VIEWER, f"GET {PATH}/explain", project=From.TASK, first="task")
+    @reads(Role.VIEWER, f"GET {TASK_PATH}/explain", project=From.TASK, first="task")
     def explain(self, task_id: str) -> Explanation | None:
         """Return why the task is with its agent, or why it waits; None if it does not exist."""
         task = self._store.get(task_id)
@@ -194,7 +194,7 @@ class StoreTaskOperations(Operations):
     @changes(
         _audit_each_task("task.cancel"),
         Role.OPERATOR,
-        f"DELETE {PATH}",
+        f"DELETE {TASK_PATH}",
         project=From.TASK,
         first="tasks",
         result=many(codecs.ANSWER),
@@ -209,7 +209,7 @@ class StoreTaskOperations(Operations):
     @changes(
         _audit_each_task("task.retry"),
         Role.OPERATOR,
-        f"POST {PATH}/retry",
+        f"POST {TASK_PATH}/retry",
         project=From.TASK,
         repeatable=False,
         check=_admit_retry,

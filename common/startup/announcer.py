@@ -17,7 +17,7 @@ from common.store.tasks import TaskStore
 log = logging.getLogger("dts.features")
 
 ROLES = ("scheduler", "manager")
-EVERY, VALID_FOR = 2.0, 15.0
+ANNOUNCE_INTERVAL, ANNOUNCEMENT_TTL = 2.0, 15.0
 """Seconds between two announcements, and for how long each counts."""
 
 
@@ -62,7 +62,7 @@ class FeatureAnnouncer(Service):
                 if not hold.complete:
                     raise BadSetting(f"data is missing in Redis: {hold.reason}")
                 log.warning("%s", hold.reason)
-            used = self._store.announce(self._process, self.features, None, VALID_FOR, boot_id=self._boot_id)
+            used = self._store.announce(self._process, self.features, None, ANNOUNCEMENT_TTL, boot_id=self._boot_id)
             if missing := used - self.features:
                 self.close()
                 if missing <= STAGE_5_FEATURES:
@@ -82,7 +82,7 @@ class FeatureAnnouncer(Service):
             silent = None
         asked = self._clock.monotonic()
         used, reading = self._store.announce_and_watch_clock(
-            self._process, self.features, silent, VALID_FOR, boot_id=self._boot_id
+            self._process, self.features, silent, ANNOUNCEMENT_TTL, boot_id=self._boot_id
         )
         self.used.update(used)
         if used - self.features:
@@ -90,7 +90,7 @@ class FeatureAnnouncer(Service):
         if used and silent and silent != self._logged:
             log.error("too old for the features in use; stop or upgrade: %s", ", ".join(silent))
         self._logged = silent if used and silent else []
-        return 0 if self._watch.note(reading, asked, self._clock.monotonic()) else EVERY
+        return 0 if self._watch.note(reading, asked, self._clock.monotonic()) else ANNOUNCE_INTERVAL
 
     def close(self) -> None:
         with suppress(Unavailable):

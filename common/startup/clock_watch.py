@@ -2,7 +2,7 @@
 
 import logging
 
-from common.store.clock import SMALL_STEP, ClockJump, ClockOperations, ClockReading
+from common.store.clock import CLOCK_JUMP_THRESHOLD, ClockJump, ClockOperations, ClockReading
 
 log = logging.getLogger("dts.clock")
 
@@ -18,8 +18,10 @@ class ClockWatch:
         """Act on a reading that was made between these monotonic times. Returns whether there is more to do."""
         before, asked_before = self._last or (reading.now, asked)
         step = reading.now - before
-        jump = ClockJump("ahead", before, reading.now) if step > answered - asked_before + SMALL_STEP else None
-        if jump or step < -SMALL_STEP:
+        jump = (
+            ClockJump("ahead", before, reading.now) if step > answered - asked_before + CLOCK_JUMP_THRESHOLD else None
+        )
+        if jump or step < -CLOCK_JUMP_THRESHOLD:
             log.warning("the store's clock has jumped %s by %.0f s", "ahead" if jump else "back", abs(step))
         self._last = reading.now, asked
         return bool(jump or reading.has_chores) and self._store.do_clock_chores(jump)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from common.contracts import Registry
 from common.domain.errors import BadSetting, Unavailable, Unready
 from common.process.settings import Settings
-from common.startup.announcer import ROLES, VALID_FOR, unannounced_processes
+from common.startup.announcer import ANNOUNCEMENT_TTL, ROLES, unannounced_processes
 from common.store.tasks import TaskStore
 
 if TYPE_CHECKING:
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("dts.process")
 
-CHECK_EVERY = 0.5
+CHECK_INTERVAL = 0.5
 """Seconds."""
-RETURN_WITHIN = 3.0
+REREGISTRATION_PERIOD = 3.0
 """How many seconds running processes get to register again after an outage of ZooKeeper, which ends their sessions."""
 _IF_REHEARSAL = "To rehearse a restore, unset DTS_ZOOKEEPER and DTS_KAFKA instead"
 _IF_OURS = "If they belong to this installation, give all processes the same DTS_REDIS_URL and DTS_NAMESPACE"
@@ -91,14 +91,14 @@ class NeighbourCheck:
                 since = clock.monotonic()
             if found is None:
                 return True
-            patience = found.session + VALID_FOR
+            patience = found.session + ANNOUNCEMENT_TTL
             if found != seen:
                 log.warning("%s. Waiting up to %g s, in case this Redis is new or was emptied", found.finding, patience)
                 seen = found
                 since = clock.monotonic()
             if asked - since > patience:
                 raise BadSetting(self._refusal(found))
-            if pause(CHECK_EVERY):
+            if pause(CHECK_INTERVAL):
                 return False
 
     def owners(self) -> Iterator[Neighbours]:
@@ -184,7 +184,7 @@ class PathGuard:
                 self._lost.set()
             raise Unready(f"{found.finding}. {found.advice}")
         if self._was_away:
-            self._not_before = self._clock.monotonic() + RETURN_WITHIN
+            self._not_before = self._clock.monotonic() + REREGISTRATION_PERIOD
             self._was_away = False
         if asked < self._not_before:
             raise Unready("ZooKeeper is back, and the processes that ran before its outage register first")

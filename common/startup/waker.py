@@ -16,13 +16,13 @@ from common.process.service import Service, until_tick
 from common.store.keys import Keys
 from common.transports.redis.key_watch import KeyWatch
 
-POLL, POLL_WITHOUT_HINTS = 4.0, 0.5
-"""Seconds between two checks of the store. A lost hint delays work for at most POLL seconds."""
+POLL_INTERVAL, POLL_INTERVAL_WITHOUT_NOTIFICATIONS = 4.0, 0.5
+"""Seconds between two checks of the store. A lost hint delays work for at most POLL_INTERVAL seconds."""
 MAX_IDLE_SLEEP = 32.0
 """Seconds between two steps of a service without work. Shorter rests divide it, so that services wake together."""
-MARGIN = 3.0
+AWAKE_MARGIN = 3.0
 """For how many seconds services stay awake after their work. So a busy system wakes nobody, and is rarely checked."""
-HEAD_START = 0.1
+HEAD_START_SECONDS = 0.1
 """For how many seconds the services that take work run alone after a rest, so that the scans don't delay a run."""
 
 
@@ -59,7 +59,7 @@ class Work:
             service.idle_rest = idle_rest
             with self._lock:
                 self.services = [*(known for known in self.services if known()), ref(service)]
-            self.wake(MARGIN)
+            self.wake(AWAKE_MARGIN)
         return service
 
     def quiet(self) -> bool:
@@ -101,14 +101,14 @@ class Waker(Service):
         self.schedules = self.work(keys.schedules_wakeup, due=[keys.schedules])
         """Apart from `tasks`, because a schedule is due again and again while one of its runs is queued."""
 
-    def work(self, *keys: str, due: Sequence[str] = (), margin: float = MARGIN) -> Work:
+    def work(self, *keys: str, due: Sequence[str] = (), margin: float = AWAKE_MARGIN) -> Work:
         """Return a new kind of work."""
         self._works.append(work := Work(self, keys, due, margin))
         return work
 
     def wake_all(self) -> None:
         for work in self._works:
-            work.wake(MARGIN)
+            work.wake(AWAKE_MARGIN)
 
     def step(self) -> float:
         had_hints = self.store.has_hints
@@ -124,9 +124,9 @@ class Waker(Service):
         woken = [service for work in self._works if changed & work.watched() for service in work.end_quiet()]
         if tasks_were_quiet and not self.tasks.quiet():
             _wake([service for service in woken if service.interrupt])
-            self.clock.wait(threading.Event(), HEAD_START)
+            self.clock.wait(threading.Event(), HEAD_START_SECONDS)
         _wake(woken)
-        return 0 if self.store.has_hints else POLL_WITHOUT_HINTS
+        return 0 if self.store.has_hints else POLL_INTERVAL_WITHOUT_NOTIFICATIONS
 
     def close(self) -> None:
         self.store.close()
@@ -140,7 +140,7 @@ class Waker(Service):
         unsure = [work for work in works if work.awake_until <= now]
         # Ask for hints first, so that no change falls between the check and the wait.
         self.store.watch({key for work in unsure for key in work.watched()})
-        hints, times = self.store.has_hints, [now + until_tick(POLL, now)]
+        hints, times = self.store.has_hints, [now + until_tick(POLL_INTERVAL, now)]
         # Without hints, an earlier time could be added unnoticed. So any time counts as work.
         signs = {work: work.keys if hints else work.keys + work.due for work in unsure}
         some = self.store.any_exists([key for keys in signs.values() for key in keys])
@@ -148,7 +148,7 @@ class Waker(Service):
         for work in unsure:
             rest = min((left[key] for key in work.due if key in left), default=math.inf) - work.margin
             if some and self.store.any_exists(signs[work]):
-                work.wake(MARGIN)
+                work.wake(AWAKE_MARGIN)
             elif rest <= 0:
                 work.wake()
             else:

@@ -13,14 +13,14 @@ from typing import NamedTuple
 from common.domain.attempt import Attempt
 from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import Task
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import BaseWriter, ScriptInput, decode_answers, encode_epoch
-from common.store.codec import BRIEF, decode_brief
+from common.store.codec import PLACEMENT_FIELDS, decode_brief
 from common.store.reasons import encode_placement_reason_id, encode_wait_reason
 from common.text.phrases import encode_phrases, values_of
 from common.transports.redis.client import redis_errors
 
-EVICTED_FOR = 86_400
+EVICTION_TTL = 86_400
 """Seconds for which an evicted boot is remembered. No process should be suspended for longer."""
 
 
@@ -73,7 +73,7 @@ class Woken(NamedTuple):
 class AssignOperations(BaseWriter):
     """The operations of the leading scheduler, and of operators who drain agents. Internal."""
 
-    def ready(self, limit: int = BATCH, *, among: Sequence[str] = ()) -> list[Task]:
+    def ready(self, limit: int = SCRIPT_BATCH_SIZE, *, among: Sequence[str] = ()) -> list[Task]:
         """Return up to `max_in_flight` ready tasks in the order of the queue, without their content.
 
         The queue is only a hint: `assign` checks whether the tasks still wait. A task with invalid data is returned
@@ -82,9 +82,9 @@ class AssignOperations(BaseWriter):
         With `among`, it returns those of these tasks that are in the queue, wherever they are.
         """
         keys = [self.keys.pending, self.keys.task_prefix, *map(self.keys.task, among[:limit])]
-        answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
+        answers = self._scripts.call("ready", "", keys, [limit, *PLACEMENT_FIELDS])
         # The script returns only the id if a task's key is not a hash.
-        no_fields = [""] * len(BRIEF)
+        no_fields = [""] * len(PLACEMENT_FIELDS)
         tasks = []
         for task_id, *values in answers:
             texts = [value or "" for value in values]
@@ -180,7 +180,7 @@ class AssignOperations(BaseWriter):
         Only the leader calls this. Returns OK, SAME or FENCED.
         """
         keys = [self.keys.epoch, self.keys.agent(agent), self.keys.evicted]
-        return Answer(self._scripts.call("evict", actor, keys, [encode_epoch(epoch), boot_id, EVICTED_FOR * 1000]))
+        return Answer(self._scripts.call("evict", actor, keys, [encode_epoch(epoch), boot_id, EVICTION_TTL * 1000]))
 
     def drain(self, agent: str, actor: str) -> Answer:
         """Give the agent no new tasks until `resume`. Its running tasks continue."""

@@ -19,7 +19,7 @@ from common.domain.status import IN_PROGRESS, Answer
 from common.domain.task import Task
 from common.domain.task_limits import LONGEST_BACKOFF
 from common.features import store_hooks
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.codec import decode_task
 from common.store.keys import Keys
 from common.store.reasons import decode_entry, decode_wait_reason, within_quota
@@ -39,7 +39,7 @@ There is one answer per item, as described in the script's header.
 """
 ScriptInput = tuple[list[str], list[Any]]
 """Keys and arguments for a script: those of one item, or those that all items of a call share. Internal."""
-LISTED = 1000
+MAX_SUMMARY_BYTES = 1000
 """How many bytes of content, arguments and environment are read for lists of tasks."""
 Hash = dict[str, str] | Exception
 """A task's fields (empty if it does not exist), or the error from reading them."""
@@ -161,10 +161,10 @@ class BaseReader:
         await_replicas(self._redis, self.keys.all)
 
     def _listed(self, task_ids: Sequence[str]) -> list[Hash]:
-        """Read the hashes of tasks for a list: long values are cut to LISTED bytes."""
+        """Read the hashes of tasks for a list: long values are cut to MAX_SUMMARY_BYTES bytes."""
         keys = [self.keys.task(task_id) for task_id in task_ids]
         hashes: list[Hash] = []
-        for flat in self._scripts.call("summaries", "", keys, [LISTED]):
+        for flat in self._scripts.call("summaries", "", keys, [MAX_SUMMARY_BYTES]):
             if flat is None:
                 # The key is not a hash. `_hashes` gets the same error from Redis.
                 hashes.append(ResponseError("WRONGTYPE"))
@@ -248,12 +248,12 @@ class BaseWriter(BaseReader):
         shared_args: list[Any],
         items: Iterable[ScriptInput],
     ) -> list[Any]:
-        """Call the script `name` once for each BATCH items, and return the answers for all items.
+        """Call the script `name` once for each SCRIPT_BATCH_SIZE items, and return the answers for all items.
 
         Each call gets the shared keys and arguments, followed by those of its items.
         """
         shared = (shared_keys, shared_args)
-        calls = _Prefetcher(join_inputs([shared, *batch]) for batch in batches(items, BATCH))
+        calls = _Prefetcher(join_inputs([shared, *batch]) for batch in batches(items, SCRIPT_BATCH_SIZE))
         answers: list[Any] = []
         for keys, args in calls:
             replies = self._scripts.call(name, actor, keys, args, meanwhile=calls.prepare)

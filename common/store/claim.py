@@ -9,12 +9,12 @@ from typing import Any
 from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.status import Answer, Status
 from common.domain.task import Task
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import ScriptInput, join_inputs
 from common.store.pipelining import Pipelined
 from common.store.report import decode_reports
 from common.store.scripts import ScriptCall
-from common.store.start import VALUES_AT_ONCE, StartOperations, decode_grants, fields_of
+from common.store.start import MAX_VALUE_BYTES_PER_REPLY, StartOperations, decode_grants, fields_of
 from common.transports.redis.client import LONGEST_BLOCK
 
 
@@ -52,11 +52,14 @@ class ClaimOperations(StartOperations):
     ) -> Pipelined[tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]]:
         """Internal. Do `report` and then `start` in one script. Returns the answers of both.
 
-        Pass at most BATCH results and at most BATCH attempts. Either list may be empty. The tasks come without
+        Pass at most SCRIPT_BATCH_SIZE results and at most SCRIPT_BATCH_SIZE attempts. Either list may be empty. The tasks come without
         `needed`, which joined agents don't use.
         """
         report = self._encode_report(results)
-        start = [self._encode_start_header(agent, boot_id, VALUES_AT_ONCE), *map(self._encode_start, attempts)]
+        start = [
+            self._encode_start_header(agent, boot_id, MAX_VALUE_BYTES_PER_REPLY),
+            *map(self._encode_start, attempts),
+        ]
         reported: list[Any] = []
         started: list[Any] = []
         if results and attempts:
@@ -93,7 +96,7 @@ class ClaimOperations(StartOperations):
             keys.task_prefix,
             keys.known_agents,
         ]
-        return script_keys, [agent, boot_id, min(limit, BATCH)]
+        return script_keys, [agent, boot_id, min(limit, SCRIPT_BATCH_SIZE)]
 
     def _decode_claimed_tasks(self, reply: list[Any], agent: str, boot_id: str) -> list[Task] | None:
         """Convert the answer of `claim`; None if the boot has no lease. Invalid tasks are failed and left out."""

@@ -6,7 +6,7 @@ from typing import Any, Literal
 from common.store.base import BaseWriter, milliseconds
 from common.transports.redis.client import redis_errors
 
-SMALL_STEP = 60.0
+CLOCK_JUMP_THRESHOLD = 60.0
 """A change of the clock by up to this many seconds does not count as a jump."""
 DAY = 86_400.0
 

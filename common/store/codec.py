@@ -16,7 +16,7 @@ from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import DEFAULTS, OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.features import store_hooks
-from common.store.dependencies import ENDED, decode_dependency_results, limit_text, needs_text
+from common.store.dependencies import DEPENDENCY_RESULTS_FIELD, decode_dependency_results, limit_text, needs_text
 from common.store.progress import relies_on_progress, stored_progress
 from common.store.stored_types import stored_type
 from common.text.formatting import compact_json
@@ -128,7 +128,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             truncated,
             get("workflow", ""),
             traceparent,
-            decode_dependency_results(fields[ENDED]) if ENDED in fields else (),
+            decode_dependency_results(fields[DEPENDENCY_RESULTS_FIELD]) if DEPENDENCY_RESULTS_FIELD in fields else (),
             _waiting_reason(fields) if status == "PENDING" else "",
             get("tracestate", ""),
             progress=stored_progress(fields) if "progress" in fields else None,
@@ -178,14 +178,14 @@ _ALWAYS = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "o
 """The fields of a TaskSpec that are stored even if they have their default values."""
 _BRIEF_STATE = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent")
 _BRIEF_SPEC = (*_ALWAYS, "labels", "strategy", "memory", "processes", *store_hooks.BRIEF_SPEC)
-BRIEF = (*_BRIEF_STATE, *store_hooks.BRIEF_STATE, *_BRIEF_SPEC)
+PLACEMENT_FIELDS = (*_BRIEF_STATE, *store_hooks.BRIEF_STATE, *_BRIEF_SPEC)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 _FEATURES_START = len(_BRIEF_STATE)
-_SPEC_START = len(BRIEF) - len(_BRIEF_SPEC)
+_SPEC_START = len(PLACEMENT_FIELDS) - len(_BRIEF_SPEC)
 
 
 def decode_brief(task_id: str, values: Sequence[str]) -> Task:
-    """Create a task without content from its BRIEF fields. If they are invalid, default values are used.
+    """Create a task without content from its PLACEMENT_FIELDS fields. If they are invalid, default values are used.
 
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """

@@ -14,7 +14,7 @@ from common.domain.task import DependencyResult
 from common.features import store_hooks
 from common.text.phrases import phrase
 
-ENDED = "ended:needs"
+DEPENDENCY_RESULTS_FIELD = "ended:needs"
 """The name of the field with the results of needed tasks."""
 
 

@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from common.domain.status import Status
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.clock import ClockOperations
 from common.transports.redis.client import redis_errors
 
 MAX_KEYS_PER_CALL = 5000
 """The most keys that one script call deletes, because Redis serves no other client meanwhile."""
-MOST_ATTEMPTS = 1_000_000
+MAX_ATTEMPTS_TO_PURGE = 1_000_000
 """The most attempts of one task whose logs are deleted. A higher number of attempts was not written by dts."""
 
 
@@ -26,7 +26,7 @@ class _KeysToDelete(NamedTuple):
 class ScanOperations(ClockOperations):
     """The operations that periodic scans call."""
 
-    def promote(self, actor: str, limit: int = BATCH) -> int:
+    def promote(self, actor: str, limit: int = SCRIPT_BATCH_SIZE) -> int:
         """Move delayed tasks and retries that are due to the queue of ready tasks.
 
         A task whose needed tasks have ended is also made ready here, or is skipped. Returns how many tasks were due, or
@@ -35,7 +35,7 @@ class ScanOperations(ClockOperations):
         keys = [*self._queues(), self.keys.expiring, self.keys.ended]
         return int(self._scripts.call("promote", actor, keys, [limit]))
 
-    def expire(self, actor: str, limit: int = BATCH) -> tuple[int, int]:
+    def expire(self, actor: str, limit: int = SCRIPT_BATCH_SIZE) -> tuple[int, int]:
         """Fail up to `limit` tasks that missed their start deadline: PENDING -> FAILED.
 
         Returns how many failed, and how many were checked. Tasks that are with an agent are checked again later.
@@ -44,7 +44,7 @@ class ScanOperations(ClockOperations):
         failed, checked = self._scripts.call("expire", actor, keys, [limit])
         return int(failed), int(checked)
 
-    def enqueue(self, actor: str, first: int = 0, limit: int = BATCH) -> tuple[int, int]:
+    def enqueue(self, actor: str, first: int = 0, limit: int = SCRIPT_BATCH_SIZE) -> tuple[int, int]:
         """Put PENDING tasks that are in no queue back into their queue.
 
         Checks `limit` tasks of the PENDING index, from rank `first` on. Returns how many tasks were put back, and how
@@ -69,7 +69,7 @@ class ScanOperations(ClockOperations):
         keys = [self.keys.limit(limit), *map(self.keys.task, task_ids)]
         return int(self._scripts.call("release_limit", actor, keys, list(task_ids)))
 
-    def purge(self, actor: str, limit: int = BATCH) -> int:
+    def purge(self, actor: str, limit: int = SCRIPT_BATCH_SIZE) -> int:
         """Delete up to `limit` ended tasks of each status that are older than the retention. Returns how many.
 
         After a restore, the system is on hold until `dts server resume`. It keeps its tasks in that time, so that an
@@ -129,7 +129,7 @@ class ScanOperations(ClockOperations):
 
 
 def _parse_attempts(text: str) -> int:
-    """Return the number in a task's field `attempt`, up to MOST_ATTEMPTS; 0 if the field is invalid."""
+    """Return the number in a task's field `attempt`, up to MAX_ATTEMPTS_TO_PURGE; 0 if the field is invalid."""
     if text.isdecimal() and len(text) < 20:
-        return min(int(text), MOST_ATTEMPTS)
+        return min(int(text), MAX_ATTEMPTS_TO_PURGE)
     return 0

@@ -16,26 +16,26 @@ from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import DependencyResult, Task
 from common.domain.tracing import remember_trace, trace_id_of
 from common.features import store_hooks
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import ScriptInput, decode_answers, milliseconds
 from common.store.codec import decode_task
-from common.store.dependencies import ENDED, encode_dependency_results, marked_end
+from common.store.dependencies import DEPENDENCY_RESULTS_FIELD, encode_dependency_results, marked_end
 from common.store.keys import Keys
 from common.store.report import ReportOperations
 from common.transports.redis.client import redis_errors
 
 log = logging.getLogger(__name__)
 
-OUTPUT = 65_536
+MAX_BYTES_PER_DEPENDENCY = 65_536
 """How many bytes of output `Task.needed` has from one needed task."""
-ALL_OUTPUT = 1_048_576
+MAX_DEPENDENCY_BYTES_PER_TASK = 1_048_576
 """How many bytes of output `Task.needed` has from all needed tasks together.
 
 Agents of version 0.2.0 write this output to $TASK_NEEDS. Newer agents read the whole output.
 """
-MAX_BATCH_BYTES = 64 * 1_048_576
+MAX_DEPENDENCY_BYTES_PER_CALL = 64 * 1_048_576
 """How many bytes of output from needed tasks are added, in total, to the tasks that one call starts."""
-VALUES_AT_ONCE = 2 * 1_048_576
+MAX_VALUE_BYTES_PER_REPLY = 2 * 1_048_576
 """How many bytes of workflow steps with values one answer of the start gate may hold.
 
 For further attempts the gate answers FULL, and the agent asks for them again.
@@ -100,10 +100,10 @@ class StartOperations(ReportOperations):
         codec.decode_task converts the fields to a Task.
         """
         grants: list[Grant] = []
-        for batch in batches(attempts, BATCH):
+        for batch in batches(attempts, SCRIPT_BATCH_SIZE):
             # The limit is for the whole call. Once it is reached, 0 makes the gate answer FULL for later batches too.
-            last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-BATCH:])
-            max_bytes = 0 if last_batch_was_full else VALUES_AT_ONCE
+            last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-SCRIPT_BATCH_SIZE:])
+            max_bytes = 0 if last_batch_was_full else MAX_VALUE_BYTES_PER_REPLY
             grants += self._ask_gate(batch, agent, boot_id, max_bytes)
         self.add_ended(grant.fields for grant in grants)
         return self._complete_grants(attempts, grants, agent, boot_id)
@@ -133,7 +133,7 @@ class StartOperations(ReportOperations):
     def _ask_gate(
         self, attempts: Sequence[Attempt], agent: str, boot_id: str, max_bytes: int | str = ""
     ) -> list[Grant]:
-        """Run the script `start`. `max_bytes` limits the answer as VALUES_AT_ONCE describes.
+        """Run the script `start`. `max_bytes` limits the answer as MAX_VALUE_BYTES_PER_REPLY describes.
 
         With '', the script applies no limit, and the grants have no fields.
         """
@@ -186,10 +186,10 @@ class StartOperations(ReportOperations):
         for fields in with_needs:
             key = (fields["needs"], fields.get("workflow"), fields.get("input"))
             if key not in encoded:
-                max_bytes = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(with_needs))
+                max_bytes = min(MAX_DEPENDENCY_BYTES_PER_TASK, MAX_DEPENDENCY_BYTES_PER_CALL // len(with_needs))
                 results = _read_needed_results(self._redis, self.keys, fields, max_bytes)
                 encoded[key] = encode_dependency_results(results)
-            fields[ENDED] = encoded[key]
+            fields[DEPENDENCY_RESULTS_FIELD] = encoded[key]
 
     def _add_shared_values(self, hashes: Sequence[dict[str, str]]) -> None:
         with redis_errors():
@@ -239,7 +239,7 @@ def _read_needed_results(
     """
     task_ids = json.loads(fields["needs"])
     workflow_id = fields.get("workflow", "")
-    bytes_per_task = min(OUTPUT, max_bytes // max(1, len(task_ids)))
+    bytes_per_task = min(MAX_BYTES_PER_DEPENDENCY, max_bytes // max(1, len(task_ids)))
     with redis_errors(), redis.pipeline(transaction=False) as pipe:
         for task_id in task_ids:
             pipe.hmget(keys.task(task_id), "status", "exitCode", "attempt", "trusted")

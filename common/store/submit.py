@@ -9,14 +9,14 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import Caller, called_by, caller
 from common.features import store_hooks
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import BaseWriter, ScriptInput, decode_answers
 from common.store.codec import encode_submission
 from common.store.reasons import quota_reason
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
-RECEIPTS_KEPT = 86_400
+RECEIPT_TTL = 86_400
 """For how many seconds a receipt is kept."""
 
 
@@ -60,7 +60,7 @@ class SubmitOperations(BaseWriter):
             )
 
         def encode_all() -> Iterator[ScriptInput]:
-            for batch in batches(submissions, BATCH):
+            for batch in batches(submissions, SCRIPT_BATCH_SIZE):
                 without_id = [submission for submission in batch if submission.task_id is None]
                 new_ids = iter(ids.batch(len(without_id)))
                 for submission in batch:
@@ -90,7 +90,7 @@ class SubmitOperations(BaseWriter):
 
         '' stands for no receipt. See stage4_api/api/idempotency.py.
         """
-        return str(self._scripts.call("swap_receipt", "", [self.keys.receipt(name)], [expected, new, RECEIPTS_KEPT]))
+        return str(self._scripts.call("swap_receipt", "", [self.keys.receipt(name)], [expected, new, RECEIPT_TTL]))
 
     def cancel(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         """Cancel tasks.

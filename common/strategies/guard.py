@@ -11,11 +11,11 @@ from common.domain.task import Task
 from common.process.extensions import describe_error
 from common.process.threads import CallThread, raise_in
 
-WITHIN = 2.0
+CHOICE_TIMEOUT = 2.0
 """The seconds that a strategy has for one choice. No other task is assigned meanwhile."""
-PAUSE = 60.0
+PAUSE_AFTER_HANG = 60.0
 """For how many seconds a task is not tried again after its choice hung."""
-MAX_HUNG = 3
+MAX_HUNG_CALLS = 3
 """While so many choices hang or pause, the strategy is not called for any task."""
 
 
@@ -38,15 +38,15 @@ class GuardedStrategy:
             name: (thread, end) for name, (thread, end) in self._hung.items() if now < end or thread.is_alive()
         }
         if task.task_id not in self._hung:
-            if len(self._hung) >= MAX_HUNG:
-                raise StrategyFailed(f"it hung for {MAX_HUNG} other tasks, and is not called for now")
+            if len(self._hung) >= MAX_HUNG_CALLS:
+                raise StrategyFailed(f"it hung for {MAX_HUNG_CALLS} other tasks, and is not called for now")
             choice = self._caller.submit(partial(self._choose, task, candidates))
-            if wait([choice], WITHIN).done:
+            if wait([choice], CHOICE_TIMEOUT).done:
                 return choice.result()
             raise_in(self._caller.thread, SystemExit)
-            self._hung[task.task_id] = self._caller.thread, now + PAUSE
+            self._hung[task.task_id] = self._caller.thread, now + PAUSE_AFTER_HANG
             self._caller = CallThread()
-        raise StrategyFailed(f"it did not return within {WITHIN:g} s")
+        raise StrategyFailed(f"it did not return within {CHOICE_TIMEOUT:g} s")
 
     def _choose(self, task: Task, candidates: Candidates) -> Candidate:
         try:

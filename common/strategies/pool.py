@@ -14,14 +14,14 @@ from common.features.stage5.trust import ROLLOUT
 from common.features.upgrades.agents import fields_used
 from common.features.upgrades.versions import SANDBOX, SUBMITS
 
-MOST_VIEWS = 64
+MAX_CACHED_VIEWS = 64
 """For how many kinds of tasks the candidates are cached."""
-MOST_RULES = 4
+MAX_HEAPS_PER_VIEW = 4
 """For how many functions a view caches a `LazyHeap`."""
 
 Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str], str, str]
 """The requirements of a task: its type, labels, fields that some agents don't understand, user, and project."""
-SLACK = 64
+MAX_EXTRA_HEAP_ENTRIES = 64
 """How many outdated entries are kept before the heap is cleaned up, even with few candidates."""
 
 
@@ -44,7 +44,7 @@ class LazyHeap:
     def heed(self, candidate: Candidate) -> None:
         """Add a candidate that is new, that has room again, or whose value may have fallen."""
         heappush(self._heap, self._entry(candidate))
-        if len(self._heap) > 2 * len(self._newest) + SLACK:
+        if len(self._heap) > 2 * len(self._newest) + MAX_EXTRA_HEAP_ENTRIES:
             self._heap = [entry for entry in self._heap if self._current(entry)]
             heapify(self._heap)
 
@@ -154,7 +154,7 @@ class AgentPool:
         if view is None:
             view = CandidateView(requirements, self._with_rarest_label(requirements))
         self._views[requirements] = view
-        if len(self._views) > MOST_VIEWS:
+        if len(self._views) > MAX_CACHED_VIEWS:
             self._views.pop(next(iter(self._views)))
         return view.own or view
 
@@ -204,7 +204,7 @@ class CandidateView:
         rule = self._rules.get(by)
         if rule is None:
             rule = self._rules[by] = LazyHeap(by, self._open)
-            if len(self._rules) > MOST_RULES:
+            if len(self._rules) > MAX_HEAPS_PER_VIEW:
                 self._rules.pop(next(iter(self._rules)))
         return rule.find()
 

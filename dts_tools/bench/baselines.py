@@ -16,7 +16,7 @@ from common.domain.ids import IdGenerator
 from common.domain.result import success
 from common.domain.status import Status
 from common.domain.task import Submission, Task
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import Limits
 from common.store.codec import encode_submission
 from common.store.keys import Keys
@@ -48,15 +48,15 @@ class StoreBaseline:
     def drain(self) -> float:
         """Claim and report all submitted tasks."""
         begun, ends = time.perf_counter(), iter(self._ends)
-        while part := list(islice(ends, BATCH)):
+        while part := list(islice(ends, SCRIPT_BATCH_SIZE)):
             self._run(part)
         return time.perf_counter() - begun
 
     def stream(self) -> float:
         """Submit, claim and report all tasks, one batch after the other."""
         begun, submissions, ends = time.perf_counter(), iter(self._submissions), iter(self._ends)
-        while part := list(islice(ends, BATCH)):
-            self._submit(list(islice(submissions, BATCH)))
+        while part := list(islice(ends, SCRIPT_BATCH_SIZE)):
+            self._submit(list(islice(submissions, SCRIPT_BATCH_SIZE)))
             self._run(part)
         return time.perf_counter() - begun
 
@@ -68,7 +68,7 @@ class StoreBaseline:
     def _submit(self, submissions: Sequence[tuple[list[str], list[str | int]]]) -> None:
         keys, bound = self.keys, Limits().pending
         shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
-        for part in batches(submissions, BATCH):
+        for part in batches(submissions, SCRIPT_BATCH_SIZE):
             its_own = [key for own, _ in part for key in own]
             self._scripts.call(
                 "submit", BY, [*shared, *its_own], [bound, 1, 0, *(arg for _, own in part for arg in own)]

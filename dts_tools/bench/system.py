@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.domain.task import Submission
 from common.service.client.http import Http
 from common.service.client.tasks import ApiTasks
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from common.transports.redis.client import connect, redis_errors
@@ -79,7 +79,7 @@ class BenchSystem:
     def stamps(self, task_ids: Sequence[str], name: str) -> list[float]:
         """Return one time of each task, such as `startedAt`, by the store's clock, in seconds since 1970."""
         found: list[float] = []
-        for batch in batches(task_ids, BATCH):
+        for batch in batches(task_ids, SCRIPT_BATCH_SIZE):
             with redis_errors(), self.redis.pipeline(transaction=False) as pipe:
                 for task_id in batch:
                     pipe.hget(self.store.keys.task(task_id), name)

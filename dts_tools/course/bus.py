@@ -10,7 +10,7 @@ from kafka.admin import MemberToRemove
 from common.domain.attempt import FinishedAttempt
 from common.domain.errors import BadMessage, Unavailable
 from common.domain.messages import Dispatch, StartedAttempt, StatusUpdate, Update
-from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, HOUR, STATUS, inbox_topic, status_topic
+from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, HOUR, STATUS_TOPIC, inbox_topic, status_topic
 from common.transports.kafka.client import KafkaConnections, Topic
 from common.transports.kafka.internals import Consumer
 
@@ -18,7 +18,11 @@ AGENTS = tuple(f"agent-{number}" for number in (1, 2))
 """The agents that a check may start."""
 TRIES = 5
 """How often a request is repeated if Kafka does not answer in time."""
-TOPICS = (status_topic(""), Topic(HEARTBEATS, 1, HOUR), *(inbox_topic(f"{DISPATCH}.", agent, HOUR) for agent in AGENTS))
+TOPICS = (
+    status_topic(""),
+    Topic(HEARTBEAT_TOPIC, 1, HOUR),
+    *(inbox_topic(f"{DISPATCH_TOPIC}.", agent, HOUR) for agent in AGENTS),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,14 +73,14 @@ class CourseBus:
         """Send tasks, each with its attempt, to one boot of an agent. Returns the message."""
         message = Dispatch(agent, boot, tasks).encode()
         self.on_send(agent, ", ".join(f"dispatch {task_id} attempt={attempt}" for task_id, attempt in tasks))
-        self._link.send([(f"{DISPATCH}.{agent}", None, message.encode(), [])])
+        self._link.send([(f"{DISPATCH_TOPIC}.{agent}", None, message.encode(), [])])
         return message
 
     def report(self, message: bytes) -> None:
         """Send a message to the managers. Messages arrive in the order in which they are sent."""
         summary = ", ".join(map(_summary, ReceivedMessage(0, message).updates))
         self.on_send("manager", f"offset {self._sent}: {summary or message.decode(errors='backslashreplace')}")
-        self._link.send([(STATUS, b"agent-1", message, [])])
+        self._link.send([(STATUS_TOPIC, b"agent-1", message, [])])
         self._sent += 1
 
     def settled(self) -> bool:
@@ -93,15 +97,15 @@ class CourseBus:
 
     def reports(self) -> Sequence[ReceivedMessage]:
         """Return all messages to the managers in this check, in the order in which they were received."""
-        return self._read(STATUS)
+        return self._read(STATUS_TOPIC)
 
     def heartbeats(self) -> Sequence[ReceivedMessage]:
         """Return all heartbeats in this check."""
-        return self._read(HEARTBEATS)
+        return self._read(HEARTBEAT_TOPIC)
 
     def orders(self, agent: str) -> Sequence[ReceivedMessage]:
         """Return all messages to an agent in this check."""
-        return self._read(f"{DISPATCH}.{agent}")
+        return self._read(f"{DISPATCH_TOPIC}.{agent}")
 
     def members(self) -> Set[str]:
         """Return the ids of the members of all groups. Raises Unavailable."""
@@ -153,9 +157,9 @@ class CourseBus:
         return self._received[topic]
 
     def _summarize(self, topic: str, message: ReceivedMessage) -> None:
-        if topic.startswith(DISPATCH):
+        if topic.startswith(DISPATCH_TOPIC):
             self.on_message("scheduler", f"{topic} {message.body.decode(errors='replace')}")
-        for update in message.updates if topic == STATUS else ():
+        for update in message.updates if topic == STATUS_TOPIC else ():
             text = f"{_summary(update)} partition={message.partition}"
             self.on_message(StatusUpdate.decode(message.body).agent, text)
 

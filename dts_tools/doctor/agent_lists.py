@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from redis import Redis
 
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.rules import HOLDINGS, Finding, Findings
@@ -25,7 +25,7 @@ class AgentListCheck:
     def check(self, agents: Iterable[str]) -> None:
         """Check the lists of these agents, and record what is wrong."""
         for agent in agents:
-            for task_ids in scan_members(self._redis, self._store.keys.in_flight_tasks(agent), BATCH):
+            for task_ids in scan_members(self._redis, self._store.keys.in_flight_tasks(agent), SCRIPT_BATCH_SIZE):
                 # Check twice, because a task may be leaving the list right now.
                 strays = self._strays(agent, self._still_there(agent, self._strays(agent, task_ids)))
                 if strays:

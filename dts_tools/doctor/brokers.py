@@ -73,13 +73,13 @@ def _brokers(replicas: "Replicas") -> Iterator[CheckResult]:
 
 
 def _missing(commands: Mapping[str, str]) -> CheckResult | None:
-    from common.messaging.kafka.queue import DEAD
+    from common.messaging.kafka.queue import DEAD_LETTER_SUFFIX
 
     if not commands:
         return None
     seen = f"missing, and Kafka's user may not create them: {', '.join(commands)}"
     advice = f"grant Create, or Read and Write if they exist. Or run {'; '.join(commands.values())}"
-    if all(name.endswith(DEAD) for name in commands):
+    if all(name.endswith(DEAD_LETTER_SUFFIX) for name in commands):
         return warn(TOPICS, f"{seen}; one invalid message would hold back all later ones", advice)
     return bad(TOPICS, seen, advice)
 

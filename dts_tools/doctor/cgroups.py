@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from common.executors.containment.cgroups import KILLED_TOGETHER, LIMITS, hierarchies, is_killed_together
+from common.executors.containment.cgroups import LIMIT_CONTROLLERS, OOM_GROUP_WARNING, hierarchies, is_killed_together
 from dts_tools.doctor.verdicts import CheckResult, ok, unknown, warn
 
 NAME = "cgroups"
@@ -26,5 +26,5 @@ def check_cgroups(proc: Path = Path("/proc"), kernel: str | None = None) -> Chec
         f"({', '.join(where) or 'none is writable'})"
     )
     if is_killed_together(proc):
-        return warn(NAME, seen, KILLED_TOGETHER)
-    return ok(NAME, seen) if kill and len(limits) == len(LIMITS) else warn(NAME, seen, _ADVICE)
+        return warn(NAME, seen, OOM_GROUP_WARNING)
+    return ok(NAME, seen) if kill and len(limits) == len(LIMIT_CONTROLLERS) else warn(NAME, seen, _ADVICE)

@@ -5,7 +5,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from common.domain.status import Status
-from common.messaging.redis.bus import MANAGERS
+from common.messaging.redis.bus import MANAGER_CONSUMER
 from common.process.plugins import plugin_modules
 from common.store.keys import Keys
 
@@ -65,8 +65,8 @@ def _bus(keys: Keys) -> dict[str, str]:
     """Return the keys of the bus with Redis lists, with their types."""
     types: dict[str, str] = {}
     for queue in (keys.status_queue, keys.logs_queue):
-        types |= dict.fromkeys([queue, keys.dead_letters(queue), keys.moving(queue, MANAGERS)], "list")
-        types |= {keys.in_flight_messages(queue, MANAGERS): "hash", keys.reader(queue): "string"}
+        types |= dict.fromkeys([queue, keys.dead_letters(queue), keys.moving(queue, MANAGER_CONSUMER)], "list")
+        types |= {keys.in_flight_messages(queue, MANAGER_CONSUMER): "hash", keys.reader(queue): "string"}
     return types
 
 

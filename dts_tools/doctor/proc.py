@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from common.executors.containment.processes import SHOW_PROCESSES
+from common.executors.containment.processes import HIDEPID_ADVICE
 from dts_tools.doctor.verdicts import CheckResult, ok, unknown, warn
 
 NAME = "hidden processes"
@@ -18,7 +18,7 @@ def check_proc(proc: Path = Path("/proc")) -> CheckResult:
         status = dict(line.split(":", 1) for line in (proc / "self" / "status").read_text().splitlines())
         capable = int(status["CapEff"], 16) & CAP_SYS_PTRACE
     except (OSError, ValueError, KeyError) as error:
-        return unknown(NAME, f"unknown: {error!r}", SHOW_PROCESSES)
+        return unknown(NAME, f"unknown: {error!r}", HIDEPID_ADVICE)
     hidden = options.get("hidepid", "off")
     if hidden in ("off", "0") or capable:
         return ok(NAME, "none: /proc shows this user all processes")
@@ -27,7 +27,7 @@ def check_proc(proc: Path = Path("/proc")) -> CheckResult:
     return warn(
         NAME,
         f"/proc is mounted with hidepid={hidden}: agents can't see whether all processes of a task have ended",
-        SHOW_PROCESSES,
+        HIDEPID_ADVICE,
     )
 
 

@@ -10,7 +10,7 @@ from redis import Redis
 from common.clock import Clock
 from common.domain.batches import batches
 from common.features.upgrades.versions import PROJECTS
-from common.store import BATCH as PROMOTED_AT_ONCE
+from common.store import SCRIPT_BATCH_SIZE as PROMOTED_AT_ONCE
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.agent_lists import AgentListCheck

@@ -14,29 +14,29 @@ from common.contracts import Report
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import Unavailable
 from common.process.failpoints import failpoint
-from common.process.service import UNTIL_WOKEN, Service
-from common.store import BATCH
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
+from common.store import SCRIPT_BATCH_SIZE
 from stage1_mvp.agent.live_tails import LiveTails
-from stage1_mvp.agent.outbox import COMMAND_CHARACTERS, Outbox, batches, characters
+from stage1_mvp.agent.outbox import MAX_COMMAND_CHARACTERS, Outbox, batches, characters
 from stage1_mvp.agent.reporter import ResultSender, Spooler
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 
 log = logging.getLogger("dts.reporter")
 
-LIVE_EVERY = 0.1
+LIVE_OUTPUT_INTERVAL = 0.1
 """Seconds between two reports of the output of running tasks."""
-IDLE = 0.3
+IDLE_TIMEOUT = 0.3
 """How long one step waits if the agent has no tasks, in seconds.
 
 The wait is short, so that the process can stop soon.
 """
-SLOW = 0.02
+SLOW_REPORT_SECONDS = 0.02
 """Seconds for which a report may wait for the store's answer. After that, other threads write their results to disk
 without waiting for that answer.
 """
-CLOSE_WITHIN = 5.0
+CLOSE_TIMEOUT = 5.0
 """How long a stopping agent tries to report its last results if the store is unavailable, in seconds."""
-HURRIED_CLOSE_WITHIN = 1.0
+HURRIED_CLOSE_TIMEOUT = 1.0
 """The same limit after a second signal to stop."""
 
 
@@ -51,7 +51,7 @@ class Reporter(Service):
     thread "has the turn". Output is sent without the turn, so that no result waits for it.
 
     While the store is unavailable, output and results stay in the outbox, and the service tries again. `close` keeps
-    trying for up to CLOSE_WITHIN seconds, or HURRIED_CLOSE_WITHIN if `hurry` is set. The Spooler must run until `close`
+    trying for up to CLOSE_TIMEOUT seconds, or HURRIED_CLOSE_TIMEOUT if `hurry` is set. The Spooler must run until `close`
     has returned.
     """
 
@@ -99,14 +99,14 @@ class Reporter(Service):
         while self._has_results():
             if self.claim_follows or not self._try_acquire_report_lock():
                 # The results are left to another thread. If the store is slow, at least save them to disk now.
-                last_report_is_slow = self._clock.monotonic() > self._report_started_at + SLOW
+                last_report_is_slow = self._clock.monotonic() > self._report_started_at + SLOW_REPORT_SECONDS
                 if last_report_is_slow:
                     self._spooler.offer()
                 return
             try:
                 # Attempts that are about to begin may end at once, too. Waiting for them pays off, because sending a
                 # message costs as much as adding fifty results to it.
-                self._running_attempts.wait_begun(SLOW)
+                self._running_attempts.wait_begun(SLOW_REPORT_SECONDS)
                 self._spooler.write()
                 self._sender.send_all()
             except Exception:  # noqa: BLE001  # the next step gets the same error, and logs it
@@ -143,21 +143,23 @@ class Reporter(Service):
             self.wakeup.set()
 
     def step(self) -> float:
-        busy = self._running_attempts.wait_for_attempt(IDLE)
+        busy = self._running_attempts.wait_for_attempt(IDLE_TIMEOUT)
         delivered = self._delivered
         self._delivered = False
         claims_carry_results = delivered and self.claim_follows
         if claims_carry_results and self._all_just_started():
             # Taking the turn would split the next batch into several requests. If none follows, the next step reports.
             self._spooler.offer()
-            return LIVE_EVERY / 2
+            return LIVE_OUTPUT_INTERVAL / 2
         self._service_wants_lock = True
         try:
             with self._report_lock:
                 self._report_started_at = self._clock.monotonic()
                 # Skip tasks that have just started. Most of them end before the next step, and their result then
                 # includes their start and their output.
-                running = [attempt for attempt in self._running_attempts.running() if attempt.seconds >= LIVE_EVERY]
+                running = [
+                    attempt for attempt in self._running_attempts.running() if attempt.seconds >= LIVE_OUTPUT_INTERVAL
+                ]
                 self._report_started([attempt for attempt in running if not attempt.start_reported])
                 self._sender.send_all()
         finally:
@@ -167,9 +169,9 @@ class Reporter(Service):
         self.deliver()
         self._send_logs(running)
         if busy:
-            return LIVE_EVERY
+            return LIVE_OUTPUT_INTERVAL
         if self._running_attempts.quiet(self.wakeup):
-            return UNTIL_WOKEN
+            return SLEEP_UNTIL_WOKEN
         # No pause is needed, because the next step begins by waiting for an attempt.
         return 0
 
@@ -181,7 +183,7 @@ class Reporter(Service):
                 # Nobody sets this event, so the wait is a plain sleep.
                 self._clock.wait(threading.Event(), 0.01)
             except Unavailable as error:
-                time_limit = HURRIED_CLOSE_WITHIN if self._hurry.is_set() else CLOSE_WITHIN
+                time_limit = HURRIED_CLOSE_TIMEOUT if self._hurry.is_set() else CLOSE_TIMEOUT
                 if self._clock.monotonic() > began + time_limit:
                     self._give_up(error)
                     return
@@ -192,7 +194,7 @@ class Reporter(Service):
         return self._running_attempts.some_ended() or self._outbox.some()
 
     def _all_just_started(self) -> bool:
-        return all(attempt.seconds < LIVE_EVERY for attempt in self._running_attempts.running())
+        return all(attempt.seconds < LIVE_OUTPUT_INTERVAL for attempt in self._running_attempts.running())
 
     def _try_acquire_report_lock(self) -> bool:
         """Take the turn if no other thread has it or waits for it. After True, the caller must release `_report_lock`."""
@@ -231,7 +233,7 @@ class Reporter(Service):
 
 
 def _fit_in_one_command(results: Sequence[tuple[RunningAttempt, FinishedAttempt]]) -> bool:
-    if len(results) > BATCH:
+    if len(results) > SCRIPT_BATCH_SIZE:
         return False
     output_length = sum(characters(finished.log) for _, finished in results)
-    return output_length <= COMMAND_CHARACTERS
+    return output_length <= MAX_COMMAND_CHARACTERS

@@ -34,8 +34,8 @@ Run = Callable[[Settings, Callable[..., Redis], Signals, FenceLink], None]
 BeforeFence = Callable[[Path], None]
 """A function that is called once with the agent's home, in the process that then becomes the fence."""
 
-ASSIGNED = "Run an agent. It runs the tasks that the leading scheduler assigns to it."
-ABOUT = """
+ASSIGNED_AGENT_HELP = "Run an agent. It runs the tasks that the leading scheduler assigns to it."
+AGENT_HELP = """
 
 SIGTERM or Ctrl-C stops it: it starts no more tasks, and waits for its running ones. A second signal ends these too, and
 they run again later.
@@ -68,7 +68,7 @@ def agent(
     def run(**flags: Any) -> None:
         start_agent(partial(run_agent, compose), log_form=log_form, before_fence=before_fence, **flags)
 
-    return command("agent", about + ABOUT, run, *OPTIONS, *options)
+    return command("agent", about + AGENT_HELP, run, *OPTIONS, *options)
 
 
 def start_agent(

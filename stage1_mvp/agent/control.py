@@ -10,7 +10,7 @@ from stage1_mvp.agent.running_tasks import RunningAttempts
 
 POLL_INTERVAL = 1.0
 """Seconds between two checks of the store for cancelled tasks. The control channel only makes cancellation faster."""
-LISTEN = 0.3
+RECEIVE_TIMEOUT = 0.3
 """How long one step listens, in seconds. The wait is short, so that the process can stop soon."""
 
 
@@ -29,7 +29,7 @@ class CancelListener(Service):
         self._poll_at = 0.0
 
     def step(self) -> float:
-        hint = self._subscription.receive(LISTEN)
+        hint = self._subscription.receive(RECEIVE_TIMEOUT)
         if self._clock.monotonic() >= self._poll_at:
             # Check the store regularly even while messages arrive, because other messages may have been lost.
             running_ids = {attempt.task.task_id for attempt in self._running_attempts.running()}

@@ -14,7 +14,7 @@ from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from stage1_mvp.agent.batching import Reporter
 from stage1_mvp.agent.reporter import log_report_outcomes
 
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("dts.inbox")
 
-POLL_INTERVAL = 2.0
+LOST_GRANT_CHECK_INTERVAL = 2.0
 """Seconds between two searches for tasks that Redis gave to this agent in an answer that never arrived."""
-HEAD_START = 0.001
+YIELD_SECONDS = 0.001
 """Seconds for which the claiming thread pauses before its next claim if the queue is empty.
 
 The pause leaves the processor to the tasks that were just claimed, and a short task sends its result in that time.
@@ -68,12 +68,12 @@ class TaskInbox:
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
         if self._clock.monotonic() >= self._check_at:
             self._requeue_lost_grants()
-            self._check_at = self._clock.monotonic() + POLL_INTERVAL
+            self._check_at = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
         if self._queue_empty:
             # Sleep for a moment, so that the tasks that were just claimed get the processor first.
-            self._clock.wait(threading.Event(), HEAD_START)
-        # One claim grants at most BATCH tasks. Ask for no more, so that a shorter answer means that the queue is empty.
-        limit = min(limit, BATCH)
+            self._clock.wait(threading.Event(), YIELD_SECONDS)
+        # One claim grants at most SCRIPT_BATCH_SIZE tasks. Ask for no more, so that a shorter answer means that the queue is empty.
+        limit = min(limit, SCRIPT_BATCH_SIZE)
         try:
             granted = self._claim(limit, timeout)
         except Exception:

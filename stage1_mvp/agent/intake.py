@@ -18,16 +18,16 @@ from common.features.basic_store import BasicStore
 from common.messaging.redis.list import RedisListQueue
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome
-from common.process.service import LONG_WAIT, Service, interrupt_of
+from common.process.service import INTERRUPTIBLE_WAIT, Service, interrupt_of
 from common.startup.resources import Resources
 
 log = logging.getLogger("dts.intake")
 
-BATCH = 100
+MAX_MESSAGES_PER_STEP = 100
 """How many messages one step takes."""
-TAKE_WITHIN = 0.3
+RECEIVE_TIMEOUT = 0.3
 """How long one step waits for messages, in seconds, if the wait can't be interrupted."""
-LOOK_AGAIN = 0.5
+QUEUE_FULL_RETRY_INTERVAL = 0.5
 """Seconds between two attempts to submit tasks while the task queue is full."""
 
 
@@ -49,15 +49,15 @@ class Intake(Service):
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        timeout = LONG_WAIT if self.interrupt else TAKE_WITHIN
-        messages = self._waiting or self._queue.take(BATCH, timeout)
+        timeout = INTERRUPTIBLE_WAIT if self.interrupt else RECEIVE_TIMEOUT
+        messages = self._waiting or self._queue.take(MAX_MESSAGES_PER_STEP, timeout)
         if messages:
             # (1) Redis keeps the messages until `ack`. If the agent dies here, its next boot gets them again.
             self._waiting = messages  # kept in case `_submit` raises
             self._waiting = self._submit(messages)
             self._log_if_full_changed()
             if self._waiting:
-                return LOOK_AGAIN
+                return QUEUE_FULL_RETRY_INTERVAL
         # Acknowledge even without messages, because `take` may have moved invalid ones to the dead-letter list.
         self._queue.ack()
         return 0

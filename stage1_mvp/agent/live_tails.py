@@ -11,15 +11,15 @@ from common.domain.attempt import LogChunk
 from common.domain.output import TailPart
 from stage1_mvp.agent.running_tasks import RunningAttempt
 
-TAIL_EVERY = 1.0
+TAIL_READ_INTERVAL = 1.0
 """Seconds between two reads of the tails. All are read at the same time, so that they share a request."""
-BYTES_A_SECOND = 262_144
+MAX_BYTES_PER_SECOND = 262_144
 """Up to this average rate, the output of a task is sent without gaps."""
-UNWATCHED_BYTES_A_SECOND = 4096
+MAX_UNWATCHED_BYTES_PER_SECOND = 4096
 """The same for output that nobody watches, so that hundreds of tasks with much output cost the server little."""
-AFTER_GAP = 16_384
+BYTES_AFTER_GAP = 16_384
 """How many of its newest bytes are sent for a task that prints faster."""
-OLDER_PIECE = 16_384
+BACKFILL_PIECE_CHARACTERS = 16_384
 """A gap is filled backwards in pieces of this many characters, which no transport has to split."""
 
 
@@ -40,9 +40,9 @@ class LiveTails:
         # Rebuilding the dict also drops the tails of attempts that have ended.
         self._tails = {attempt: self._tails.get(attempt) or _LiveTail(attempt) for attempt in with_tail}
         seconds = self._clock.monotonic() - self._read_at
-        if seconds >= TAIL_EVERY:
+        if seconds >= TAIL_READ_INTERVAL:
             self._read_at += seconds
-            rate = BYTES_A_SECOND if watched else UNWATCHED_BYTES_A_SECOND
+            rate = MAX_BYTES_PER_SECOND if watched else MAX_UNWATCHED_BYTES_PER_SECOND
             for tail in self._tails.values():
                 tail.read(int(seconds * rate))
         chunks: list[LogChunk] = []
@@ -78,7 +78,7 @@ class _LiveTail:
     def read(self, more_bytes: int) -> None:
         """Add `more_bytes` to the allowance, and replace `waiting` by the output that may be sent now."""
         self._allowance = min(self._burst, self._allowance + more_bytes)
-        newest = self._attempt.output.newest(self._sent_until, self._allowance, AFTER_GAP)
+        newest = self._attempt.output.newest(self._sent_until, self._allowance, BYTES_AFTER_GAP)
         self.waiting = []
         if newest.text:
             self.waiting.append(self._as_chunk(newest))
@@ -87,7 +87,7 @@ class _LiveTail:
             # Use the spare bytes to fill the last gap, where the cause of a hang or a crash may be.
             spare_bytes = more_bytes - (newest.end - newest.position)
             older = self._attempt.output.before(self._after_gap, spare_bytes)
-            pieces = list(self._as_chunk(older).pieces(OLDER_PIECE))
+            pieces = list(self._as_chunk(older).pieces(BACKFILL_PIECE_CHARACTERS))
             # Newest piece first, so that the output that the server has stays without a hole.
             self.waiting += reversed(pieces)
 

@@ -10,11 +10,11 @@ from common.domain.status import Status
 from common.executors.progress.files import ProgressFiles
 from stage1_mvp.agent.running_tasks import RunningAttempt
 
-BATCH_CHARACTERS = 4_194_304
+MAX_BATCH_CHARACTERS = 4_194_304
 """The most characters of output in one batch. Redis can't renew a lease while it stores a batch."""
-COMMAND_CHARACTERS = 1_048_576
+MAX_COMMAND_CHARACTERS = 1_048_576
 """The most characters of output in one Redis command, so that it is answered in time on a slow network."""
-SHORT_OUTPUT = 65_536
+SHORT_OUTPUT_CHARACTERS = 65_536
 """Output of up to this many characters is short. New output is appended to a short chunk that waits, and results with
 short output are sent first.
 """
@@ -67,7 +67,7 @@ class Outbox:
             return
         if last_chunk_index is not None:
             last_chunk = self._chunks[last_chunk_index]
-            if characters(last_chunk) <= SHORT_OUTPUT:
+            if characters(last_chunk) <= SHORT_OUTPUT_CHARACTERS:
                 self._chunks[last_chunk_index] = LogChunk(attempt.task, last_chunk.offset, last_chunk.text + text)
                 return
         self._chunks.append(LogChunk(attempt.task, offset, text))
@@ -129,8 +129,12 @@ class Outbox:
     def result_batches(self) -> list[list[tuple[RunningAttempt, FinishedAttempt]]]:
         """Return the same results in batches. Those with much output come last, because they can take long."""
         results = self.results()
-        short = [(attempt, finished) for attempt, finished in results if characters(finished.log) <= SHORT_OUTPUT]
-        long = [(attempt, finished) for attempt, finished in results if characters(finished.log) > SHORT_OUTPUT]
+        short = [
+            (attempt, finished) for attempt, finished in results if characters(finished.log) <= SHORT_OUTPUT_CHARACTERS
+        ]
+        long = [
+            (attempt, finished) for attempt, finished in results if characters(finished.log) > SHORT_OUTPUT_CHARACTERS
+        ]
         return [*batches(short, _output_length), *batches(long, _output_length)]
 
     def remove_results(self, attempts: Iterable[RunningAttempt]) -> None:
@@ -159,7 +163,7 @@ def _output_length(ended: tuple[RunningAttempt, FinishedAttempt]) -> int:
     return characters(finished.log)
 
 
-def batches(items: Iterable[T], size: Callable[[T], int], enough: int = BATCH_CHARACTERS) -> Iterator[list[T]]:
+def batches(items: Iterable[T], size: Callable[[T], int], enough: int = MAX_BATCH_CHARACTERS) -> Iterator[list[T]]:
     """Split the items into lists. A list ends as soon as the sizes of its items add up to `enough` or more."""
     batch: list[T] = []
     total = 0

@@ -45,7 +45,7 @@ from stage1_mvp.agent.safety.spool import Spool
 from stage1_mvp.agent.safety.watchdog import Watchdog
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 
-DIED = 70
+FENCE_DIED_EXIT_CODE = 70
 """Exit code of an agent whose fence is gone."""
 
 
@@ -289,7 +289,7 @@ class AgentProcess:
         # Without the fence, nobody could end the tasks if this process froze. So end the tasks, and exit as if killed.
         self.end_tasks_unreported()
         self.before_exit()
-        os._exit(DIED)
+        os._exit(FENCE_DIED_EXIT_CODE)
 
 
 def registered_info(resources: Resources, types: Sequence[str], fence_link: FenceLink) -> Info:

@@ -10,9 +10,9 @@ from stage1_mvp.agent.safety.lease import LeaseStore
 
 log = logging.getLogger("dts.agent")
 
-EVERY = 1.0
+CHECK_INTERVAL = 1.0
 """Seconds between two checks."""
-SOON = 0.05
+PENDING_CHECK_INTERVAL = 0.05
 """Seconds between two checks while the result of a check is not known yet."""
 
 Check = Callable[[], str | None]
@@ -58,7 +58,7 @@ class Readiness(Service):
             self.ready.clear()
             reason: str | None = problems[0]
         elif None in results:
-            return SOON
+            return PENDING_CHECK_INTERVAL
         else:
             self.ready.set()
             reason = self.registered()
@@ -74,8 +74,8 @@ class Readiness(Service):
         if reason and not cant_send:
             self.release_waiting_tasks()
         if reason is None:
-            return SOON
-        return next_tick(EVERY)
+            return PENDING_CHECK_INTERVAL
+        return next_tick(CHECK_INTERVAL)
 
     def _log_change(self, reason: str | None) -> None:
         if reason is None or reason == self._logged_reason:

@@ -21,8 +21,8 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
-from common.process.service import UNTIL_WOKEN, Service
-from stage1_mvp.agent.outbox import COMMAND_CHARACTERS, Outbox, batches, characters
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
+from stage1_mvp.agent.outbox import MAX_COMMAND_CHARACTERS, Outbox, batches, characters
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 from stage1_mvp.agent.safety.spool import Spool
 
@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 log = logging.getLogger("dts.reporter")
 
 T = TypeVar("T")
-TIDY_EVERY = 0.3
+TRUNCATE_INTERVAL = 0.3
 """Seconds between two steps of the Spooler."""
-EMPTIED_WITHIN = 0.05
+EMPTY_OUTBOX_TIMEOUT = 0.05
 """Seconds that the Spooler waits for the outbox to become empty if the spool file is large, so that it can empty the
 file.
 """
@@ -64,7 +64,7 @@ class Spooler(Service):
 
     def _spool_results(self, ended: Sequence[tuple[RunningAttempt, Result]]) -> None:
         """Append results to the spool, and empty it when all earlier ones are stored. The caller holds the lock."""
-        timeout = EMPTIED_WITHIN if self._spool.large else 0
+        timeout = EMPTY_OUTBOX_TIMEOUT if self._spool.large else 0
         # Only the thread that holds the lock adds results. So if the outbox is empty now, all results in the file are
         # stored.
         if self._outbox.empty(timeout):
@@ -96,7 +96,7 @@ class Spooler(Service):
         # Check this before `write`, so that `write` empties the file before the service sleeps.
         quiet = self._running_attempts.quiet(self.wakeup)
         self.write()
-        return UNTIL_WOKEN if quiet else TIDY_EVERY
+        return SLEEP_UNTIL_WOKEN if quiet else TRUNCATE_INTERVAL
 
     def close(self) -> None:
         with self._lock:
@@ -151,8 +151,8 @@ class StoreReport:
                 log.info("returned: now %s", new_status, extra={"task_id": task.task_id, "attempt": task.attempt})
 
     def logs(self, chunks: Sequence[LogChunk]) -> None:
-        pieces = chain.from_iterable(chunk.pieces(COMMAND_CHARACTERS) for chunk in chunks)
-        for batch in batches(pieces, characters, COMMAND_CHARACTERS):
+        pieces = chain.from_iterable(chunk.pieces(MAX_COMMAND_CHARACTERS) for chunk in chunks)
+        for batch in batches(pieces, characters, MAX_COMMAND_CHARACTERS):
             self._store.log(batch, self._agent)
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
@@ -160,7 +160,7 @@ class StoreReport:
         long_logs = []
         short_results = []
         for finished in ends:
-            if characters(finished.log) > COMMAND_CHARACTERS:
+            if characters(finished.log) > MAX_COMMAND_CHARACTERS:
                 long_logs.append(finished.log)
                 short_results.append(finished.without_log())
             else:

@@ -14,16 +14,16 @@ from common.domain.task import Task
 from common.process.extensions import place_of
 from common.process.failpoints import failpoint
 from common.process.running import Signals
-from common.process.service import LONG_WAIT, Service, interrupt_of
+from common.process.service import INTERRUPTIBLE_WAIT, Service, interrupt_of
 from common.process.settings import Settings
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
-from stage1_mvp.agent.safety.result_checks import SHORT, valid_result
+from stage1_mvp.agent.safety.result_checks import SHORT_REPR, valid_result
 from stage1_mvp.agent.safety.watchdog import Watchdog
 from stage1_mvp.agent.thread_pool import ThreadPool
 
 log = logging.getLogger("dts.agent")
 
-TAKE_WITHIN = 0.3
+RECEIVE_TIMEOUT = 0.3
 """How long one step waits for tasks, in seconds. The wait is short, so that the process can stop soon."""
 
 
@@ -60,20 +60,20 @@ class TaskRunner(Service):
         running_attempts.wait_begun = self._threads.wait_taken
 
     def step(self) -> float:
-        free_slots = self._running_attempts.wait_for_free_slots(self._settings.slots, TAKE_WITHIN)
+        free_slots = self._running_attempts.wait_for_free_slots(self._settings.slots, RECEIVE_TIMEOUT)
         if self._signals.stop.is_set():
             # Idle until `close` is called, which happens after the services that were started later have closed.
-            return TAKE_WITHIN
+            return RECEIVE_TIMEOUT
         if self._ready and not self._ready.is_set():
-            self._ready.wait(TAKE_WITHIN)
+            self._ready.wait(RECEIVE_TIMEOUT)
             return 0
         if not free_slots:
             return 0
         is_idle = free_slots == self._settings.slots
-        timeout = TAKE_WITHIN
+        timeout = RECEIVE_TIMEOUT
         # A long wait saves wake-ups, and `interrupt` can end it when the process stops.
         if is_idle and self.interrupt:
-            timeout = LONG_WAIT
+            timeout = INTERRUPTIBLE_WAIT
         tasks = self._inbox.take(free_slots, timeout)
         attempts = self._running_attempts.add(tasks)
         if attempts:
@@ -143,7 +143,7 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
     # Catch SystemExit too: it would end this thread, and the task would stay RUNNING.
     except BaseException as error:
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
-        raised = SHORT.repr(error) + place_of(error)
+        raised = SHORT_REPR.repr(error) + place_of(error)
         returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {raised}")
     # An executor of another package may return any object. `total` is the number of bytes that it has written.
     returned_output = type(returned) is Result and returned.output

@@ -19,13 +19,13 @@ from common.domain.task import Task
 
 log = logging.getLogger("dts.agent")
 
-QUIET_AFTER = 1.0
+STAY_AWAKE_SECONDS = 1.0
 """Seconds for which services stay awake after an idle agent got an attempt, so that a series of short attempts doesn't
 have to wake them each time.
 """
-GATHER_WITHIN = 0.001
+MORE_SLOTS_TIMEOUT = 0.001
 """How long a busy agent waits for more free slots before it takes tasks, in seconds."""
-TOGETHER_WITHIN = 0.005
+SHORT_ATTEMPTS_TIMEOUT = 0.005
 """The longest extra wait of `wait_for_free_slots` after `expect_short`, in seconds. A request to a server takes about as
 long.
 """
@@ -185,7 +185,7 @@ class RunningAttempts:
     def quiet(self, wakeup: threading.Event | None = None) -> bool:
         """Return whether the agent has been without attempts for a while. If so, the next new attempt sets `wakeup`."""
         with self._lock:
-            if self._in_flight or time.monotonic() < self._added_at + QUIET_AFTER:
+            if self._in_flight or time.monotonic() < self._added_at + STAY_AWAKE_SECONDS:
                 return False
             if wakeup and wakeup not in self._sleepers:
                 self._sleepers.append(wakeup)
@@ -237,7 +237,7 @@ class RunningAttempts:
             self._slots = slots
             # `expect_short` was called: let those attempts end, so that one request can fill all their slots.
             if self._free_soon:
-                self._wait_until_free(self._free_soon, TOGETHER_WITHIN)
+                self._wait_until_free(self._free_soon, SHORT_ATTEMPTS_TIMEOUT)
                 self._free_soon = 0
             free_slots = self._free_slots()
             if free_slots > slots // 4:
@@ -245,13 +245,13 @@ class RunningAttempts:
             self._wait_until_free(1, seconds)
             # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more free
             # slots.
-            self._wait_until_free(slots // 4, GATHER_WITHIN)
+            self._wait_until_free(slots // 4, MORE_SLOTS_TIMEOUT)
             return self._free_slots()
 
     def expect_short(self) -> None:
         """Internal. Announce that the attempts that are added next will probably be short.
 
-        The next `wait_for_free_slots` then waits up to TOGETHER_WITHIN seconds for those attempts to end.
+        The next `wait_for_free_slots` then waits up to SHORT_ATTEMPTS_TIMEOUT seconds for those attempts to end.
         """
         with self._lock:
             self._free_soon = self._free_slots()

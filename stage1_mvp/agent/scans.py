@@ -16,12 +16,12 @@ from common.domain.status import Answer
 from common.executors.commands import marker_variables
 from common.executors.containment.orphans import kill_marked
 from common.features.basic_store import BasicStore
-from common.process.service import LONG_WAIT, Service
-from common.store import BATCH
+from common.process.service import INTERRUPTIBLE_WAIT, Service
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.core import CoreStore
 
 log = logging.getLogger("dts.scans")
-LISTEN = 1.0
+WAKEUP_TIMEOUT = 1.0
 """Seconds for which one step of the DependencyScan waits for its bell, if the wait can't be interrupted."""
 
 
@@ -58,7 +58,7 @@ class RecoveryScan(Service):
         return 2.0
 
 
-SWEEP_EVERY = 5
+STEPS_PER_SWEEP = 5
 """The PromotionScan searches for ready tasks that are in no queue once in this many steps. Such tasks exist only if
 somebody edits Redis by hand.
 """
@@ -79,7 +79,7 @@ class PromotionScan(Service):
         _promote_all(self._store, self._agent)
         self._steps += 1
         # Comparing with 1 makes the first step sweep too.
-        if self._steps % SWEEP_EVERY == 1:
+        if self._steps % STEPS_PER_SWEEP == 1:
             self._sweep()
         return 0.2
 
@@ -87,7 +87,7 @@ class PromotionScan(Service):
         """Put PENDING tasks that are in no queue back. `_rank` is where to continue in the index of PENDING tasks."""
         # Check a part of the index each time, so that a million waiting tasks cost no more than a few.
         requeued, checked = self._store.enqueue(self._agent, self._rank)
-        reached_end = checked != BATCH
+        reached_end = checked != SCRIPT_BATCH_SIZE
         if reached_end:
             self._rank = 0
         else:
@@ -98,10 +98,10 @@ class PromotionScan(Service):
 
 
 def _promote_all(store: CoreStore, actor: str) -> None:
-    """Run the script `promote` until it has no more work. Each call handles at most BATCH tasks."""
+    """Run the script `promote` until it has no more work. Each call handles at most SCRIPT_BATCH_SIZE tasks."""
     while True:
         promoted = store.promote(actor)
-        if promoted != BATCH:
+        if promoted != SCRIPT_BATCH_SIZE:
             return
 
 
@@ -118,7 +118,7 @@ class ExpiryScan(Service):
         expired, checked = self._store.expire(self._agent)
         if expired:
             log.info("%d tasks failed, because they did not start in time", expired)
-        has_more_work = checked == BATCH
+        has_more_work = checked == SCRIPT_BATCH_SIZE
         return 0 if has_more_work else 0.2
 
 
@@ -155,7 +155,7 @@ class DependencyScan(Service):
         self._wait_for_wakeup = wait_for_wakeup
 
     def step(self) -> float:
-        timeout = LONG_WAIT if self.interrupt else LISTEN
+        timeout = INTERRUPTIBLE_WAIT if self.interrupt else WAKEUP_TIMEOUT
         needed_task_ended = self._wait_for_wakeup(timeout)
         if needed_task_ended:
             _promote_all(self._store, self._actor)

@@ -20,7 +20,7 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.store.codec import decode_task
-from stage1_mvp.agent.inbox import POLL_INTERVAL, requeue_unknown
+from stage1_mvp.agent.inbox import LOST_GRANT_CHECK_INTERVAL, requeue_unknown
 
 if TYPE_CHECKING:
     from common.store.tasks import TaskStore
@@ -32,9 +32,9 @@ Start = Callable[[Sequence[Attempt], str, str], Sequence[tuple[Answer, dict[str,
 
 It asks the store, or a task-manager by RPC (task_service.Gate).
 """
-REMEMBERED = 10_000
+MAX_REMEMBERED_ATTEMPTS = 10_000
 """How many started and how many returned attempts to remember, so that a repeated message starts none of them."""
-MESSAGES = 100
+MAX_MESSAGES_PER_READ = 100
 """The most messages to take at once. Each can name many tasks."""
 
 
@@ -151,7 +151,7 @@ class AssignedAttempts:
         return time.monotonic() - self._taken_at
 
     def was_started(self, attempt: Attempt) -> bool:
-        """Return whether the attempt got permission to start. Only the last REMEMBERED such attempts are known."""
+        """Return whether the attempt got permission to start. Only the last MAX_REMEMBERED_ATTEMPTS such attempts are known."""
         with self._changed:
             return attempt in self._started
 
@@ -164,9 +164,9 @@ class AssignedAttempts:
 
 
 def _remember(known: OrderedDict[Attempt, None], attempts: Iterable[Attempt]) -> None:
-    """Add attempts to `known`, and drop its oldest ones beyond REMEMBERED."""
+    """Add attempts to `known`, and drop its oldest ones beyond MAX_REMEMBERED_ATTEMPTS."""
     known.update(dict.fromkeys(attempts))
-    while len(known) > REMEMBERED:
+    while len(known) > MAX_REMEMBERED_ATTEMPTS:
         known.popitem(last=False)
 
 
@@ -259,7 +259,7 @@ class QueuedAssignments(AssignedAttempts):
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
         if self._clock.monotonic() >= self._check_at:
             self._check_store()
-            self._check_at = self._clock.monotonic() + POLL_INTERVAL
+            self._check_at = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
         if len(self) < limit:
             # Wait for messages only if no attempt is waiting here.
             wait = timeout if len(self) == 0 else 0
@@ -267,7 +267,7 @@ class QueuedAssignments(AssignedAttempts):
         return super().take(limit)
 
     def _receive(self, timeout: float) -> None:
-        messages = self._queue.take(MESSAGES, timeout)
+        messages = self._queue.take(MAX_MESSAGES_PER_READ, timeout)
         if not messages:
             return
         failpoint("work-received")

@@ -11,16 +11,16 @@ from common.clock import Clock
 from common.contracts import Info, Registration, Registry, Report
 from common.features.queries.reader import TaskReader
 from common.process.events import forward
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.text.phrases import phrase
 from stage1_mvp.agent.readiness import Readiness
-from stage2_zk.scheduler.live_agents import GROUP
+from stage2_zk.scheduler.live_agents import AGENT_GROUP
 
-RETURN_EVERY = 0.1
+RELEASE_INTERVAL = 0.1
 """How often a stopping agent returns tasks that it has not started, in seconds."""
-REST = 0.3
+STOP_WAIT_TIMEOUT = 0.3
 """How long one step waits for the event `stop`, in seconds, if that event can't wake the service."""
-REGISTER_WITHIN = 10.0
+REGISTRATION_TIMEOUT = 10.0
 """After how many seconds an agent that is still not registered reports why."""
 
 
@@ -63,15 +63,15 @@ class AgentRegistration(Service):
             # Return the tasks first, because leaving takes a while if the registry is unreachable.
             self._release_unstarted()
             self._leave()
-            return RETURN_EVERY
+            return RELEASE_INTERVAL
         for event in self._preconditions:
-            if not event.wait(RETURN_EVERY):
+            if not event.wait(RELEASE_INTERVAL):
                 return 0
         if self._registration is None:
-            self._registration = self._registry.register(GROUP, self._agent, self._info)
+            self._registration = self._registry.register(AGENT_GROUP, self._agent, self._info)
         if self._stop_wakes:
-            return UNTIL_WOKEN
-        self._stop.wait(REST)
+            return SLEEP_UNTIL_WOKEN
+        self._stop.wait(STOP_WAIT_TIMEOUT)
         return 0
 
     def close(self) -> None:
@@ -83,7 +83,7 @@ class AgentRegistration(Service):
         The agent then registers only after its first checks, and counts as ready only after it has registered.
         """
         # The time counts from the first call.
-        deadline = cache(lambda: clock.monotonic() + REGISTER_WITHIN)
+        deadline = cache(lambda: clock.monotonic() + REGISTRATION_TIMEOUT)
 
         def check_registration() -> str | None:
             """Return '' once the agent has registered, None while it still has time, and otherwise the problem."""

@@ -12,7 +12,7 @@ from common.domain.attempt import Attempt
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.term import Term
-from common.process.service import LONG_WAIT
+from common.process.service import INTERRUPTIBLE_WAIT
 from common.startup.waker import Work
 from common.store.assign import Deferral
 from common.store.tasks import TaskStore
@@ -20,33 +20,33 @@ from stage2_zk.scheduler.overtaking import Overtaking
 from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Placement
 
-LIMIT = 500
+MAX_BATCH_SIZE = 500
 """The most tasks to assign in one step.
 
 Each agent gets one message per step, and sending a message costs as much as adding fifty tasks to it.
 """
-LISTEN = 0.25
+WAKEUP_TIMEOUT = 0.25
 """How long one step waits for the bell, in seconds.
 
 The step waits longer if there have been no tasks for a while and the wait can be interrupted.
 """
-READ_ANYWAY = 0.5
+EMPTY_QUEUE_POLL_INTERVAL = 0.5
 """Seconds after which an empty queue is read again even if the bell has not rung.
 
 Another process may have consumed the bell's signal.
 """
-FEW = 20
+MIN_BATCH_SIZE = 20
 """The fewest tasks to read at once."""
-READ_EVERY = 0.5
+FULL_AGENTS_READ_INTERVAL = 0.5
 """Seconds between two reads of the queue while all agents are full."""
-LOOK_AGAIN = 0.02
+SLOT_POLL_INTERVAL = 0.02
 """Seconds between two checks for free slots while all agents are full."""
-LOOK_FOR = 0.5
+SLOT_POLL_DURATION = 0.5
 """For how many seconds after an assignment those checks continue.
 
 After that, each check waits until a task ends or becomes ready.
 """
-MARK_WITHIN = 0.3
+MARK_DISPATCHED_DELAY = 0.3
 """After how many seconds to mark sent tasks as DISPATCHED while more tasks are ready. Most have started by then."""
 
 
@@ -66,7 +66,7 @@ class ReadyBatches:
     """Reads ready tasks in batches, and delays or skips the writes that no task waits for."""
 
     marks_late = False
-    """Whether tasks are marked as DISPATCHED only after MARK_WITHIN seconds, even if no more tasks are ready.
+    """Whether tasks are marked as DISPATCHED only after MARK_DISPATCHED_DELAY seconds, even if no more tasks are ready.
 
     If the store syncs each write to disk, an early mark delays the start of the task.
     """
@@ -111,7 +111,7 @@ class ReadyBatches:
         is_quiet = interruptible and self._activity and self._activity.quiet()
         waits_for_wakeup = is_quiet or self._clock.monotonic() < self._empty_until
         if waits_for_wakeup:
-            timeout = LONG_WAIT if is_quiet else LISTEN
+            timeout = INTERRUPTIBLE_WAIT if is_quiet else WAKEUP_TIMEOUT
             was_woken = self._wait_for_wakeup(timeout)
             if not was_woken:
                 return 0
@@ -129,8 +129,8 @@ class ReadyBatches:
                 self._activity.wake()
 
     def mark_later(self, sent: list[Attempt]) -> None:
-        """Mark these attempts as DISPATCHED when no more tasks are ready, or after MARK_WITHIN seconds."""
-        self._unmarked.append(_SentBatch(self._clock.monotonic() + MARK_WITHIN, sent))
+        """Mark these attempts as DISPATCHED when no more tasks are ready, or after MARK_DISPATCHED_DELAY seconds."""
+        self._unmarked.append(_SentBatch(self._clock.monotonic() + MARK_DISPATCHED_DELAY, sent))
 
     def store_reasons(self, waiting: Sequence[Deferral]) -> None:
         """Park the tasks that no agent fits. Store why the others wait, if the reason has changed."""
@@ -151,11 +151,11 @@ class ReadyBatches:
             self._term.check([answer])
 
     def _wait_for_slot(self) -> None:
-        """Block until a slot may be free, if all agents have been full for LOOK_FOR seconds."""
+        """Block until a slot may be free, if all agents have been full for SLOT_POLL_DURATION seconds."""
         if not self._lacks_slots:
-            self._poll_slots_until = self._clock.monotonic() + LOOK_FOR
+            self._poll_slots_until = self._clock.monotonic() + SLOT_POLL_DURATION
         elif self._clock.monotonic() >= self._poll_slots_until:
-            self._placement.slots.wait(LISTEN)
+            self._placement.slots.wait(WAKEUP_TIMEOUT)
         self._lacks_slots = False
 
     def _offer(self, assign: Assign) -> float:
@@ -169,12 +169,12 @@ class ReadyBatches:
         if not has_work and now < self._next_read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             self._lacks_slots = True
-            return LOOK_AGAIN
-        self._next_read_at = now + READ_EVERY
-        allowed = self.start_capacity() if self.start_capacity else LIMIT
+            return SLOT_POLL_INTERVAL
+        self._next_read_at = now + FULL_AGENTS_READ_INTERVAL
+        allowed = self.start_capacity() if self.start_capacity else MAX_BATCH_SIZE
         # Too few tasks can start soon. Wait until a larger batch can.
-        if allowed < FEW:
-            return 2 * LOOK_AGAIN
+        if allowed < MIN_BATCH_SIZE:
+            return 2 * SLOT_POLL_INTERVAL
         return self._offer_ready(assign, capacity, allowed, now)
 
     def _offer_ready(self, assign: Assign, capacity: int, allowed: int, now: float) -> float:
@@ -183,7 +183,7 @@ class ReadyBatches:
         `capacity` is how many tasks the agents can take, and `allowed` is the most that this step may assign.
         """
         # Read no more than can be assigned: with short tasks, reading is most of the work.
-        limit = min(allowed, max(capacity, FEW, 2 * self._parked))
+        limit = min(allowed, max(capacity, MIN_BATCH_SIZE, 2 * self._parked))
         self._parked = 0
         self.parking.wake(limit)
         ready = self._store.ready(limit)
@@ -192,7 +192,7 @@ class ReadyBatches:
             self._overtaking.forget()
         if not ready:
             self._mark_early()
-            self._empty_until = now + READ_ANYWAY
+            self._empty_until = now + EMPTY_QUEUE_POLL_INTERVAL
             return 0
         answers = assign(self._prepare_front(ready, is_whole_queue=is_whole_queue))
         # The front of the queue blocks later tasks if some of it still waits although an agent has room.
@@ -206,7 +206,7 @@ class ReadyBatches:
         if not answers and not self._parked:
             is_still_searching = is_blocked and self._overtaking.is_searching
             self._lacks_slots = not is_still_searching
-            return LOOK_AGAIN
+            return SLOT_POLL_INTERVAL
         if is_whole_queue:
             self._mark_early()
         return self._plan_next_read(ready, answers, now, is_whole_queue=is_whole_queue)
@@ -232,18 +232,18 @@ class ReadyBatches:
     ) -> float:
         """Note whether the assignments have emptied the queue, and return the seconds to rest."""
         if is_whole_queue and answers.count(Answer.OK) == len(ready):
-            self._empty_until = now + READ_ANYWAY
+            self._empty_until = now + EMPTY_QUEUE_POLL_INTERVAL
             return self.batch_delay(ready) if self.batch_delay else 0
         if Answer.FENCED in answers:
-            return LOOK_AGAIN
+            return SLOT_POLL_INTERVAL
         return 0
 
     def _mark_due(self, now: float) -> None:
-        """Mark the attempts that were sent about MARK_WITHIN seconds ago, unless they have started meanwhile."""
+        """Mark the attempts that were sent about MARK_DISPATCHED_DELAY seconds ago, unless they have started meanwhile."""
         if not self._unmarked or now < self._unmarked[0].mark_at:
             return
         # Marks that are due soon share this round trip.
-        due = [batch for batch in self._unmarked if batch.mark_at < now + MARK_WITHIN / 3]
+        due = [batch for batch in self._unmarked if batch.mark_at < now + MARK_DISPATCHED_DELAY / 3]
         self._mark_dispatched(self._store.still_scheduled(_attempts_of(due)))
         del self._unmarked[: len(due)]
 

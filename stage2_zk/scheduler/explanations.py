@@ -34,7 +34,7 @@ from stage2_zk.scheduler.live_agents import UNREADY
 
 FULL = phrase("agents.full", "are full")
 _SINGULAR = {"are": "is", "have": "has", "run": "runs", "don't": "doesn't"}
-SHOWN = 5
+MAX_LISTED_AGENTS = 5
 """How many agents an explanation lists. Further agents are only counted."""
 
 
@@ -45,7 +45,7 @@ def explain_choice(
 
     If the task asks for a strategy that does not exist, `missing` is the name of that strategy.
     """
-    loads = {agent.agent: _format_load(agent) for agent in islice(fitting, SHOWN)}
+    loads = {agent.agent: _format_load(agent) for agent in islice(fitting, MAX_LISTED_AGENTS)}
     chosen_load = loads.get(candidate.agent) or _format_load(candidate)
     # `because` is the strategy's template, with placeholders like {load} for the values of the chosen agent.
     fields = placeholders(candidate)
@@ -58,8 +58,8 @@ def explain_choice(
         "because": reason,
         "candidates": {candidate.agent: chosen_load} | loads,
     }
-    if len(fitting) > SHOWN:
-        decision["others"] = len(fitting) - SHOWN
+    if len(fitting) > MAX_LISTED_AGENTS:
+        decision["others"] = len(fitting) - MAX_LISTED_AGENTS
     return Phrase(_encode_json(decision), "", reason)
 
 
@@ -98,9 +98,9 @@ def explain_no_agent(
         because = phrase("noted", "{}; {}", because, remark)
     decision: dict[str, Any] = {"because": because}
     if full_reasons:
-        decision["candidates"] = dict(islice(full_reasons.items(), SHOWN))
-    if counts.total() > SHOWN:
-        decision["others"] = counts.total() - SHOWN
+        decision["candidates"] = dict(islice(full_reasons.items(), MAX_LISTED_AGENTS))
+    if counts.total() > MAX_LISTED_AGENTS:
+        decision["others"] = counts.total() - MAX_LISTED_AGENTS
     return Phrase(_encode_json(decision), "", *phrases_in(decision))
 
 

@@ -15,12 +15,12 @@ from common.process.service import Service
 
 log = logging.getLogger("dts.live")
 
-GROUP = "live-agents"
+AGENT_GROUP = "live-agents"
 UNREADY = "unready"
 """The state of an agent that can't start tasks."""
-POLL_INTERVAL = 1.0
+LEASE_POLL_INTERVAL = 1.0
 """Seconds between two reads of the leases, unless the registry reports a change sooner."""
-SWEEP_EVERY = 5.0
+REGISTRY_POLL_INTERVAL = 5.0
 """Seconds between two reads of the registry, in case its watch missed a change."""
 
 Leases = Callable[[Iterable[str]], Mapping[str, Mapping[str, str]]]
@@ -76,12 +76,12 @@ class LiveAgents(Service):
 
     def step(self) -> float:
         if self._watch is None:
-            self._watch = self._registry.watch(GROUP, self._on_members_changed)
+            self._watch = self._registry.watch(AGENT_GROUP, self._on_members_changed)
         if self._clock.monotonic() >= self._sweep_at:
-            self._registered = self._registry.members(GROUP)
-            self._sweep_at = self._clock.monotonic() + SWEEP_EVERY
+            self._registered = self._registry.members(AGENT_GROUP)
+            self._sweep_at = self._clock.monotonic() + REGISTRY_POLL_INTERVAL
         self._refresh()
-        return POLL_INTERVAL
+        return LEASE_POLL_INTERVAL
 
     def close(self) -> None:
         if self._watch:

@@ -19,13 +19,13 @@ from common.strategies.pool import Requirements
 from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Placement
 
-AT_ONCE = 1000
+MAX_TASKS_PER_READ = 1000
 """The most tasks whose requirements one call reads."""
-LONGEST = 100
+MAX_QUEUED_PER_GROUP = 100
 """How many tasks with equal requirements stay in the queue while their agents are full."""
-REST = 0.1
+QUEUE_READ_INTERVAL = 0.1
 """Seconds between two reads of all ids in the queue."""
-REST_PER_TASK = 1e-5
+QUEUE_READ_INTERVAL_PER_TASK = 1e-5
 """Further seconds between those reads for each task in the queue, so that a long queue is read less often."""
 
 
@@ -128,7 +128,7 @@ class _Lines:
         read_at = self._read_at
         if woken != self._woken:
             # Woken tasks may come before those that are known, so the queue is read sooner.
-            read_at -= REST
+            read_at -= QUEUE_READ_INTERVAL
         if not self._unsorted and self._clock.monotonic() >= read_at:
             self._woken = woken
             self._read_queue()
@@ -138,7 +138,7 @@ class _Lines:
     def _read_queue(self) -> None:
         """Update the positions in the lines, drop the tasks that have left the queue, and note the new ones."""
         positions = {task_id: position for position, task_id in enumerate(self._store.ready_ids(self._project))}
-        self._read_at = self._clock.monotonic() + REST + REST_PER_TASK * len(positions)
+        self._read_at = self._clock.monotonic() + QUEUE_READ_INTERVAL + QUEUE_READ_INTERVAL_PER_TASK * len(positions)
         lines = {}
         for requirements, old_line in self._lines.items():
             line = {}
@@ -151,8 +151,8 @@ class _Lines:
         self._unsorted = positions
 
     def _sort_some(self) -> None:
-        """Move up to AT_ONCE unsorted tasks to their lines, or park them if their line is long and has to wait."""
-        positions = dict(islice(self._unsorted.items(), AT_ONCE))
+        """Move up to MAX_TASKS_PER_READ unsorted tasks to their lines, or park them if their line is long and has to wait."""
+        positions = dict(islice(self._unsorted.items(), MAX_TASKS_PER_READ))
         for task_id in positions:
             del self._unsorted[task_id]
         disordered = set()
@@ -165,7 +165,7 @@ class _Lines:
             if positions[task_id] < last_position:
                 # It has a higher priority than tasks that came earlier.
                 disordered.add(requirements)
-            elif self._parking and len(line) >= LONGEST and not has_capacity(requirements):
+            elif self._parking and len(line) >= MAX_QUEUED_PER_GROUP and not has_capacity(requirements):
                 surplus[requirements].append(tasks[task_id])
                 continue
             line[task_id] = positions[task_id]

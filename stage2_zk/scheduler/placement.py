@@ -30,22 +30,22 @@ from common.strategies.pool import (
     free_capacity,
     requirements_of,
 )
-from stage2_zk.scheduler.explanations import SHOWN, explain_choice, explain_failure, explain_no_agent
+from stage2_zk.scheduler.explanations import MAX_LISTED_AGENTS, explain_choice, explain_failure, explain_no_agent
 from stage2_zk.scheduler.live_agents import UNREADY
 from stage2_zk.scheduler.prefetch import PrefetchCredits
 from stage2_zk.scheduler.slot_watch import SlotWatch
 
 log = logging.getLogger("dts.assigner")
 
-SHUT_EVERY = 0.5
+CORDON_POLL_INTERVAL = 0.5
 """Seconds between two reads of the drained agents."""
-ASIDE = 1.0
+INITIAL_BACKOFF = 1.0
 """For how many seconds a task is set aside when its strategy fails for the first time."""
-ASIDE_AT_MOST = 15.0
+MAX_BACKOFF = 15.0
 """The longest time for which a task is set aside, in seconds. The time grows with each failure."""
-SLOTS_ONLY = 1.5
+PREFETCH_PAUSE = 1.5
 """For how many seconds an agent gets no tasks in advance after waiting tasks were taken back from it."""
-MAX_EXPLAINED = 20
+MAX_EXPLAINED_TASKS = 20
 """If all agents are full, or there is no agent, that reason is stored for this many tasks at the front of the queue."""
 Narrow = Callable[[Sequence[Task]], Mapping[str, tuple[Task, str]]]
 """A function that finds the tasks which need more labels than they have themselves.
@@ -101,7 +101,7 @@ class Placement:
 
         Without this call, the tasks would seem to have ended quickly, and the agent would get even more tasks.
         """
-        self._slots_only[agent] = self._clock.monotonic() + SLOTS_ONLY
+        self._slots_only[agent] = self._clock.monotonic() + PREFETCH_PAUSE
 
     def refresh(self) -> None:
         """Update the pool: the live agents, which of them are drained, and how many tasks they have."""
@@ -122,7 +122,7 @@ class Placement:
         now = self._clock.monotonic()
         if now >= self._next_cordon_poll_at:
             self._update_cordoned_agents()
-            self._next_cordon_poll_at = now + SHUT_EVERY
+            self._next_cordon_poll_at = now + CORDON_POLL_INTERVAL
         state = (self._pool.version, self._unready)
         if self._cached_for == state:
             return False
@@ -156,9 +156,9 @@ class Placement:
             else:
                 why = self._why_unplaceable(task, note)
                 # No agent fits. The digest makes the leader park the task, with all that have the same requirements.
-                deferrals.append(Deferral(task.task_id, why, ASIDE, digest_of(ready)))
+                deferrals.append(Deferral(task.task_id, why, INITIAL_BACKOFF, digest_of(ready)))
         if not assignments:
-            deferrals += self._explain_no_capacity(without_slot[:MAX_EXPLAINED])
+            deferrals += self._explain_no_capacity(without_slot[:MAX_EXPLAINED_TASKS])
         return assignments, deferrals
 
     def record_refusals(self, chosen: Sequence[Assignment], answers: Sequence[Answer]) -> None:
@@ -272,10 +272,10 @@ class Placement:
     def _explain(self, task: Task, *, placeable: bool, note: str = "") -> str:
         serving = self._serving(task.project)
         name = task.spec.labels.get(AGENT_LABEL)
-        if not name or len(serving) <= SHOWN:
+        if not name or len(serving) <= MAX_LISTED_AGENTS:
             return explain_no_agent(task, self._pool, placeable=placeable, note=note)
         # Each task of a rollout names another agent, so testing all agents would take quadratic time.
-        tested = dict.fromkeys(filter(None, [self._pool.get(name), *serving[:SHOWN]]))
+        tested = dict.fromkeys(filter(None, [self._pool.get(name), *serving[:MAX_LISTED_AGENTS]]))
         untested = len(serving) - sum(agent.ownership.serves(task.project) for agent in tested)
         return explain_no_agent(task, tested, placeable=placeable, note=note, untested=untested)
 
@@ -298,9 +298,9 @@ class Placement:
 
     def _extend_aside(self, task: Task) -> float:
         """Return for how many seconds to set the task aside. Each call makes that time longer."""
-        seconds = ASIDE
+        seconds = INITIAL_BACKOFF
         if task.task_id in self._aside:
-            seconds = min(ASIDE_AT_MOST, 1.5 * self._aside[task.task_id])
+            seconds = min(MAX_BACKOFF, 1.5 * self._aside[task.task_id])
         if len(self._aside) > 100_000:
             self._aside.clear()
         self._aside[task.task_id] = seconds

@@ -6,17 +6,17 @@ from weakref import WeakKeyDictionary
 
 from common.contracts import Candidate
 
-AHEAD = 0.1
+PREFETCH_SECONDS = 0.1
 """How many seconds of work an agent may have in advance."""
-FORGET = 0.5
+RATE_HALF_LIFE = 0.5
 """The half-life of a measured rate, in seconds."""
-SHORTEST = 0.01
+MIN_MEASUREMENT_INTERVAL = 0.01
 """The shortest time over which to measure a rate, in seconds. A shorter time would exaggerate the rate."""
-STALLED = 0.25
+STALL_TIMEOUT = 0.25
 """An agent that has finished no task for this many seconds gets no tasks in advance, because its tasks take
 longer now.
 """
-LARGEST = 1000
+MAX_PREFETCH_LIMIT = 1000
 """The largest window."""
 
 
@@ -68,13 +68,13 @@ class PrefetchCredits:
         `in_flight` is the number of tasks that the agent has at the monotonic time `now`.
         """
         measurement = self._rates.get(candidate) or _Measurement(in_flight=in_flight)
-        if now - measurement.measured_at >= SHORTEST:
+        if now - measurement.measured_at >= MIN_MEASUREMENT_INTERVAL:
             measurement = self._measure(candidate, measurement, in_flight, now)
             self._rates[candidate] = measurement
-        # Below this rate, even one task would be more than AHEAD seconds of work.
-        if self._is_stalled(candidate, now) or measurement.rate < 1 / AHEAD:
+        # Below this rate, even one task would be more than PREFETCH_SECONDS seconds of work.
+        if self._is_stalled(candidate, now) or measurement.rate < 1 / PREFETCH_SECONDS:
             return 0
-        return min(LARGEST, math.ceil(measurement.rate * AHEAD))
+        return min(MAX_PREFETCH_LIMIT, math.ceil(measurement.rate * PREFETCH_SECONDS))
 
     def _measure(self, candidate: Candidate, last: _Measurement, in_flight: int, now: float) -> _Measurement:
         seconds = now - last.measured_at
@@ -85,21 +85,21 @@ class PrefetchCredits:
         else:
             # An agent that had few tasks seems slower than it is. So a higher rate replaces the old one at once, and a
             # lower rate only slowly.
-            decayed_rate = 0.5 ** (seconds / FORGET) * last.rate
+            decayed_rate = 0.5 ** (seconds / RATE_HALF_LIFE) * last.rate
             rate = max(decayed_rate, finished_short_tasks / seconds)
         if finished_short_tasks:
             self._ended[candidate] = now
         return _Measurement(rate, now, in_flight)
 
     def _is_stalled(self, candidate: Candidate, now: float) -> bool:
-        return now - self._ended.get(candidate, -math.inf) > STALLED
+        return now - self._ended.get(candidate, -math.inf) > STALL_TIMEOUT
 
     def _count_finished_short_tasks(
         self, candidate: Candidate, in_flight_before: int, in_flight: int, now: float
     ) -> int:
         """Return how many short tasks have ended. Long tasks that end together would look like a high rate."""
         changed_at, long_tasks = self._changed.get(candidate, (now, 0))
-        if now - changed_at > STALLED:
+        if now - changed_at > STALL_TIMEOUT:
             # No task has ended for a while, so all that are running count as long.
             long_tasks = min(in_flight_before, candidate.slots)
         ended = max(0, in_flight_before - in_flight)

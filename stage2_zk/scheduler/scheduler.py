@@ -15,7 +15,7 @@ from common.process.service import Service, ServiceHealth, ServiceHost
 log = logging.getLogger("dts.scheduler")
 
 SCHEDULER_ELECTION = "scheduler"
-CHECK_EVERY = 10.0
+TERM_CHECK_INTERVAL = 10.0
 """Seconds between two checks whether the term is over. The end of a term also wakes the leader at once."""
 
 
@@ -59,7 +59,7 @@ class Scheduler(Service):
         log.info("leading", extra=log_fields)
         host = ServiceHost(self._leader_services(term), self._clock, self._health)
         host.start()
-        while not self._clock.wait(term.lost, CHECK_EVERY):
+        while not self._clock.wait(term.lost, TERM_CHECK_INTERVAL):
             pass
         # First end all loops, because another scheduler may lead already. Then close their resources.
         host.abandon()

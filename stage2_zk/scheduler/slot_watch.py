@@ -8,11 +8,11 @@ from common.contracts import Candidate
 from common.store.keys import Keys
 from common.transports.redis.key_watch import KeyWatch
 
-FEW = 16
+MAX_AGENTS_WITHOUT_WATCH = 16
 """Up to this many agents, counting all their tasks costs less than asking for hints."""
-TURN = 128
+AGENTS_PER_ROUND = 128
 """How many agents are counted without a hint. If there are more agents, they take turns."""
-TURN_EVERY = 0.5
+ROUND_INTERVAL = 0.5
 """Seconds between two turns while Redis gives hints. The turns make up for lost hints."""
 
 
@@ -38,7 +38,7 @@ class SlotWatch:
     def to_count(self, agents: Sequence[Candidate]) -> Sequence[Candidate]:
         """Return those of these agents whose tasks the caller must count now."""
         self._agents = agents
-        if len(agents) <= FEW:
+        if len(agents) <= MAX_AGENTS_WITHOUT_WATCH:
             return agents
         changed = self._take_changed_agents(self._hints) if self._hints else []
         # An agent's window, the number of tasks that it may get in advance, shrinks even if none of its tasks ends.
@@ -85,11 +85,11 @@ class SlotWatch:
             self._counted.clear()
 
     def _next_round(self) -> list[Candidate]:
-        """Return the next TURN agents to count without a hint, if a turn is due."""
+        """Return the next AGENTS_PER_ROUND agents to count without a hint, if a turn is due."""
         now = self._clock.monotonic()
         if self._watched and now < self._next_round_at:
             return []
-        self._next_round_at = now + TURN_EVERY
-        self._round_start = (self._round_start + TURN) % len(self._agents)
+        self._next_round_at = now + ROUND_INTERVAL
+        self._round_start = (self._round_start + AGENTS_PER_ROUND) % len(self._agents)
         rotated = chain(self._agents[self._round_start :], self._agents)
-        return list(islice(rotated, TURN))
+        return list(islice(rotated, AGENTS_PER_ROUND))

@@ -10,19 +10,19 @@ from common.domain.messages import (
     update_size,
 )
 
-MESSAGES = 500
+MAX_MESSAGES_PER_RECEIVE = 500
 """The most messages to take at once. Each can name many tasks."""
-LISTEN = 0.3
+RECEIVE_TIMEOUT = 0.3
 """How long one step waits for messages, in seconds, if the wait can't be interrupted."""
 PAUSE_AFTER_RECEIVE = 0.001
 """The pause after a step that received messages, in seconds. It leaves processor time for starting the tasks."""
-BOUND = 20_000
+MAX_WAITING_ATTEMPTS = 20_000
 """The most attempts that may wait at an agent. The leader assigns far fewer, and sends dropped attempts again."""
-WITH_ITS_END = 65_536
+MAX_INLINE_OUTPUT_CHARS = 65_536
 """The most characters of output to send in one message with the result."""
-PIECE = 131_072
+MAX_LOG_MESSAGE_CHARS = 131_072
 """The most characters of output in one message. Encoded, they may take six times as many bytes."""
-LONGEST = 100_000
+TRUNCATED_FIELD_BYTES = 100_000
 """The size to which the error and the output are each shortened if a result is too large for one message, in bytes."""
 
 
@@ -36,7 +36,7 @@ def split_output(results: Sequence[FinishedAttempt]) -> tuple[list[LogChunk], li
     for finished in results:
         # If a part of the output was sent already, the rest must go through the same queue, or it could arrive first.
         is_partly_sent = finished.log.offset > 0
-        if is_partly_sent or len(finished.log.text) > WITH_ITS_END:
+        if is_partly_sent or len(finished.log.text) > MAX_INLINE_OUTPUT_CHARS:
             output.append(finished.log)
             sendable_results.append(_shorten_to_fit(finished.without_log()))
         else:
@@ -49,5 +49,9 @@ def _shorten_to_fit(finished: FinishedAttempt) -> FinishedAttempt:
     if update_size(finished) <= LARGEST:
         return finished
     result = finished.result
-    shorter = replace(result, output=truncate(result.output, LONGEST), error=truncate(result.error, LONGEST))
+    shorter = replace(
+        result,
+        output=truncate(result.output, TRUNCATED_FIELD_BYTES),
+        error=truncate(result.error, TRUNCATED_FIELD_BYTES),
+    )
     return replace(finished, result=shorter)

@@ -28,10 +28,17 @@ from common.domain.messages import (
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
-from common.process.service import LONG_WAIT, Service, interrupt_of
+from common.process.service import INTERRUPTIBLE_WAIT, Service, interrupt_of
 from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
-from stage3_kafka.agent.batching import BOUND, LISTEN, MESSAGES, PAUSE_AFTER_RECEIVE, PIECE, split_output
+from stage3_kafka.agent.batching import (
+    MAX_LOG_MESSAGE_CHARS,
+    MAX_MESSAGES_PER_RECEIVE,
+    MAX_WAITING_ATTEMPTS,
+    PAUSE_AFTER_RECEIVE,
+    RECEIVE_TIMEOUT,
+    split_output,
+)
 from stage3_kafka.agent.send_check import SendCheck
 
 log = logging.getLogger("dts.listener")
@@ -60,8 +67,8 @@ class ControlMessageListener(Service):
     def step(self) -> float:
         self._inbox.open()
         self.listening.set()
-        timeout = LONG_WAIT if self.interrupt else LISTEN
-        messages = self._inbox.take(MESSAGES, timeout)
+        timeout = INTERRUPTIBLE_WAIT if self.interrupt else RECEIVE_TIMEOUT
+        messages = self._inbox.take(MAX_MESSAGES_PER_RECEIVE, timeout)
         if not messages:
             return 0
         failpoint("work-received")
@@ -90,7 +97,7 @@ class ControlMessageListener(Service):
                 self.draining.clear()
                 if log.isEnabledFor(logging.DEBUG):
                     log.debug("assigned", extra=task_fields(order.tasks))
-                if len(self._assigned) < BOUND:
+                if len(self._assigned) < MAX_WAITING_ATTEMPTS:
                     returned = self._assigned.add(order.tasks)
                     # The agent has given these back before, and the leader may not know that yet.
                     if returned:
@@ -146,7 +153,7 @@ class BusReport:
         self._send([[ReturnedAttempt(task)] for task in attempts])
 
     def logs(self, chunks: Sequence[LogChunk]) -> None:
-        self._logs.put(LogUpdate(piece) for chunk in chunks for piece in chunk.pieces(PIECE))
+        self._logs.put(LogUpdate(piece) for chunk in chunks for piece in chunk.pieces(MAX_LOG_MESSAGE_CHARS))
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         long_output, results = split_output(ends)

@@ -8,19 +8,19 @@ from contextlib import suppress
 from common.domain.attempt import FinishedAttempt
 from common.domain.errors import Unavailable
 from common.process.logs import task_fields
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.startup.resources import Resources
-from stage1_mvp.agent.batching import CLOSE_WITHIN
+from stage1_mvp.agent.batching import CLOSE_TIMEOUT
 from stage3_kafka.agent.bus import BusReport
 from stage3_kafka.agent.sent_results import Key, SentResult, SentResults
 
 log = logging.getLogger("dts.reporter")
 
-EVERY = 0.25
+CHECK_INTERVAL = 0.25
 """Seconds between two checks. Usually a check is one request, however many results were sent."""
 LATE_AFTER = 2.0
 """After how many seconds a result that is not stored may be lost."""
-MAX_LOSSES = 5
+MAX_RESENDS = 5
 """How often to send a result again. If it is still not stored, the task-managers refuse it."""
 
 
@@ -28,7 +28,7 @@ class Resender(Service):
     """A result is lost if the store still waits for it, although a later update of this boot is stored.
 
     So while the task-managers are down or behind, no result is sent twice. `inherited` returns the results of
-    earlier boots that are not sent yet. `close` waits up to CLOSE_WITHIN seconds for the store, unless `hurry` is set.
+    earlier boots that are not sent yet. `close` waits up to CLOSE_TIMEOUT seconds for the store, unless `hurry` is set.
     """
 
     name = "resender"
@@ -59,11 +59,11 @@ class Resender(Service):
         now = self._clock.monotonic()
         if now < self._check_at:
             return self._check_at - now
-        has_slept = now > self._check_at + UNTIL_WOKEN / 2
-        self._check_at = now + EVERY
+        has_slept = now > self._check_at + SLEEP_UNTIL_WOKEN / 2
+        self._check_at = now + CHECK_INTERVAL
         if has_slept and not self._sent.all():
             self._check_last_update()
-        return UNTIL_WOKEN if self._check() else EVERY
+        return SLEEP_UNTIL_WOKEN if self._check() else CHECK_INTERVAL
 
     def unstored(self) -> set[Key]:
         """Return the attempts that heartbeats must list, so that the leader waits for their results. Thread-safe."""
@@ -75,7 +75,7 @@ class Resender(Service):
         return keys
 
     def close(self) -> None:
-        deadline = self._clock.monotonic() + CLOSE_WITHIN
+        deadline = self._clock.monotonic() + CLOSE_TIMEOUT
         with suppress(Unavailable):
             while not self._check() and self._clock.monotonic() < deadline:
                 if self._clock.wait(self._hurry, 0.05):
@@ -104,7 +104,7 @@ class Resender(Service):
         self._sent.remove(late.keys() - awaited)
         missing = [key for key in late if key in awaited]
         lost = [key for key in missing if boot_id == self._boot_id and late[key].number <= applied]
-        refused = [key for key in lost if late[key].losses >= MAX_LOSSES]
+        refused = [key for key in lost if late[key].losses >= MAX_RESENDS]
         if refused:
             log.error("results are given up, because the task-managers refuse them", extra=task_fields(refused))
             self._sent.remove(refused)

@@ -16,7 +16,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
 
-READY = (Status.SCHEDULED, Status.DISPATCHED)
+STARTABLE_STATUSES = (Status.SCHEDULED, Status.DISPATCHED)
 
 
 class StoreCheck:
@@ -69,6 +69,6 @@ def _answer(attempt: Attempt, fields: dict[str, str]) -> Answer:
     stored = (fields.get("attempt"), fields.get("agent"), fields.get("boot"))
     if stored != (str(attempt.attempt), attempt.agent, attempt.boot):
         return Answer.STALE_ATTEMPT
-    if fields.get("status") not in READY:
+    if fields.get("status") not in STARTABLE_STATUSES:
         return Answer.STALE_STATE
     return Answer.OK

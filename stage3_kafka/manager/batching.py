@@ -2,13 +2,13 @@
 
 from common.clock import Clock
 from common.process.failpoints import failpoint
-from common.process.service import LONG_WAIT
+from common.process.service import INTERRUPTIBLE_WAIT
 
-MESSAGES = 200
+MAX_MESSAGES_PER_RECEIVE = 200
 """The most messages to take at once. Each can be about many tasks."""
-TAKE_WITHIN = 0.3
+RECEIVE_TIMEOUT = 0.3
 """How long one step waits for messages, in seconds, if the wait can't be interrupted or an acknowledgement is owed."""
-ACK_EVERY = 0.2
+ACK_INTERVAL = 0.2
 """Seconds between two acknowledgements. An acknowledgement costs as much as a message."""
 
 
@@ -23,8 +23,8 @@ class AckTimer:
     def longest_wait(self, *, interruptible: bool) -> float:
         """Return how many seconds to wait for messages."""
         if interruptible and not self.owed:
-            return LONG_WAIT
-        return TAKE_WITHIN
+            return INTERRUPTIBLE_WAIT
+        return RECEIVE_TIMEOUT
 
     def due(self) -> bool:
         """Return whether it is time to acknowledge, although more messages may wait."""
@@ -35,4 +35,4 @@ class AckTimer:
         if self.owed:
             self.owed = False
             failpoint("updates-acknowledged")
-        self._ack_at = self._clock.monotonic() + ACK_EVERY
+        self._ack_at = self._clock.monotonic() + ACK_INTERVAL

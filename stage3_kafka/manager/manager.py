@@ -20,7 +20,7 @@ from common.process.logs import log_by_outcome, task_fields
 from common.process.service import Service, interrupt_of
 from common.store.tasks import TaskStore
 from stage1_mvp.agent.reporter import stored
-from stage3_kafka.manager.batching import MESSAGES, AckTimer
+from stage3_kafka.manager.batching import MAX_MESSAGES_PER_RECEIVE, AckTimer
 
 log = logging.getLogger("dts.manager")
 
@@ -49,7 +49,7 @@ class Manager(Service):
         # If Redis is down, `_apply_all` raises. The next step then gets the same messages from `_unapplied`.
         if not self._unapplied:
             timeout = self._acks.longest_wait(interruptible=bool(self.interrupt))
-            self._unapplied = self._queue.take(MESSAGES, timeout)
+            self._unapplied = self._queue.take(MAX_MESSAGES_PER_RECEIVE, timeout)
         messages = self._unapplied
         if messages:
             failpoint("updates-received")

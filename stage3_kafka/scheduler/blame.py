@@ -11,23 +11,23 @@ from common.contracts import Candidate, Queue
 from common.domain.messages import CANT_SEND, MARKER, StatusUpdate
 from common.domain.task import Task
 from common.features.queries.reader import TaskReader
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.1
+CHECK_INTERVAL = 0.1
 """Seconds between two steps while an agent is suspected."""
-ROUND_TRIPS = 10
+REQUIRED_ROUND_TRIPS = 10
 """How many markers must be stored, one after the other, before a live agent is blamed.
 
 After an outage, an agent needs this time to connect, to notice that results are lost, and to send them again.
 """
-PAUSE = 0.8
+ROUND_TRIP_PAUSE = 0.8
 """Seconds between two round trips."""
-RESEND_AFTER = 2.0
+MARKER_RESEND_INTERVAL = 2.0
 """After how many seconds to send a marker again."""
-FORGET_AFTER = 30.0
+PROBE_TTL = 30.0
 """For how many seconds a decision holds. In stage 5, a boot that was gone can come back and send more updates."""
 
 Suspect = TypeVar("Suspect", bound=Task | Candidate)
@@ -94,7 +94,7 @@ class BlameCheck(Service):
                 # A marker proves nothing about the agent's own connections, or the topics of output and heartbeats.
                 with self._lock:
                     self._probes.pop(suspicion, None)
-            elif self._is_proved(suspicion, ROUND_TRIPS):
+            elif self._is_proved(suspicion, REQUIRED_ROUND_TRIPS):
                 blamed.append(suspect)
         return blamed
 
@@ -130,7 +130,7 @@ class BlameCheck(Service):
             self._probes = {suspicion: probe for suspicion, probe in self._probes.items() if now < probe.forget_at}
             probes = [(suspicion.agent, probe) for suspicion, probe in self._probes.items() if probe.is_open]
         if not probes:
-            return UNTIL_WOKEN
+            return SLEEP_UNTIL_WOKEN
         applied = self._store.last_applied()
         self._number += 1
         due = set()
@@ -141,14 +141,14 @@ class BlameCheck(Service):
             if sender == self._sender and 0 < probe.awaited <= number:
                 probe.round_trips += 1
                 probe.awaited = 0
-                probe.send_at = now + PAUSE
+                probe.send_at = now + ROUND_TRIP_PAUSE
             elif now >= probe.send_at:
                 probe.awaited = probe.awaited or self._number
-                probe.send_at = now + RESEND_AFTER
+                probe.send_at = now + MARKER_RESEND_INTERVAL
                 due.add(agent)
         if due:
             self._status.put([StatusUpdate(MARKER + agent, self._sender, self._number, ()) for agent in sorted(due)])
-        return EVERY
+        return CHECK_INTERVAL
 
     def _is_proved(self, suspicion: _Suspicion, round_trips: int) -> bool:
         """Return whether so many markers were sent and stored since the first call with this suspicion."""
@@ -162,6 +162,6 @@ class BlameCheck(Service):
                 self._probes[suspicion] = probe
                 self.wakeup.set()
             if probe.is_open:
-                probe.forget_at = now + FORGET_AFTER
+                probe.forget_at = now + PROBE_TTL
             probe.is_open = probe.round_trips < round_trips
             return not probe.is_open

@@ -9,13 +9,13 @@ from common.domain.task import Task
 from common.features.queries.reader import TaskReader
 from common.process.service import Service
 
-LISTEN = 0.2
+RECEIVE_TIMEOUT = 0.2
 """How long one step waits for heartbeats, in seconds."""
 POLL_INTERVAL = 0.3
 """The pause after each step, in seconds."""
-FRESH = 5.0
+MAX_HEARTBEAT_AGE = 5.0
 """How long a heartbeat is valid, in seconds."""
-ECHO_EVERY = 2.0
+ECHO_INTERVAL = 2.0
 """Seconds between two heartbeats that the reader sends to itself."""
 
 
@@ -46,7 +46,7 @@ class HeartbeatReader(Service):
     def step(self) -> float:
         if self._beats is None:
             self._beats = self._bus.beats()
-        seen = self._beats.look(LISTEN)
+        seen = self._beats.look(RECEIVE_TIMEOUT)
         self._loads = agent_loads([beat for beat, _ in seen.values()])
         now = self._clock.monotonic()
         self._seen = seen
@@ -55,7 +55,7 @@ class HeartbeatReader(Service):
         if not all(self.told_all(beat) for beat, _ in self._seen.values()):
             self._applied = self._store.last_applied()
         if self._read_at >= self._echo_at:
-            self._echo_at = self._read_at + ECHO_EVERY
+            self._echo_at = self._read_at + ECHO_INTERVAL
             self._echoes += 1
             self._bus.beat(_build_echo(self._echo_name, self._boot_id, self._echoes))
         return POLL_INTERVAL
@@ -66,7 +66,7 @@ class HeartbeatReader(Service):
 
     def works(self) -> bool:
         """Return whether the bus delivers heartbeats now."""
-        return self._age(self._echo_name) < FRESH
+        return self._age(self._echo_name) < MAX_HEARTBEAT_AGE
 
     def off_the_bus(self, agents: set[str]) -> set[str]:
         """Return those of these agents that report without the bus. Only stage 5 has such agents. Internal."""
@@ -79,18 +79,18 @@ class HeartbeatReader(Service):
         return self._age(agent)
 
     def fresh(self) -> dict[str, Heartbeat]:
-        """Return the newest heartbeat of each agent, leaving out heartbeats that are older than FRESH seconds."""
+        """Return the newest heartbeat of each agent, leaving out heartbeats that are older than MAX_HEARTBEAT_AGE seconds."""
         # Names with "~" are not agents, but the echoes of this leader and of earlier ones.
         return {
             agent: beat
             for agent, (beat, _) in self._seen.items()
-            if agent != self._echo_name and not agent.startswith("~") and self._age(agent) < FRESH
+            if agent != self._echo_name and not agent.startswith("~") and self._age(agent) < MAX_HEARTBEAT_AGE
         }
 
     def busy(self, one: Candidate) -> float:
         """Return the agent's load from 0 to 1, according to its heartbeat; 0 if the load is unknown."""
         # Not `age`: in stage 5 that also answers for joined agents, which have no entry in `_loads`.
-        if not self._has_heartbeat(one.agent, one.boot) or self._age(one.agent) >= FRESH:
+        if not self._has_heartbeat(one.agent, one.boot) or self._age(one.agent) >= MAX_HEARTBEAT_AGE:
             return 0.0
         return self._loads[one.agent]
 

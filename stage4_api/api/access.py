@@ -37,7 +37,7 @@ from stage4_api.api.problems import (
 )
 from stage4_api.api.routes import Context
 
-MARK = codecs.BOM_UTF8.decode("latin-1")
+BYTE_ORDER_MARK = codecs.BOM_UTF8.decode("latin-1")
 """A byte-order mark in a header. Clients send it if they read their token from a file that Windows wrote."""
 MAX_CALLERS = 10_000
 """How many callers to remember for the rate limit."""
@@ -205,7 +205,7 @@ class AccessControl:
 
     def proved(self, secret: str) -> Token:
         """Return the token with this secret, which somebody typed. Raises Problem if it is unknown or has expired."""
-        return self._whose(trimmed(secret.removeprefix(MARK)))
+        return self._whose(trimmed(secret.removeprefix(BYTE_ORDER_MARK)))
 
     def named(self, name: str) -> Token:
         """Return the token with this name. Raises Problem if it is unknown or has expired.
@@ -386,7 +386,7 @@ def bearer_token(headers: Headers) -> str:
     scheme, _, secret = headers.get("Authorization", "").partition(" ")
     if scheme.lower() != "bearer":
         return ""
-    return secret.removeprefix(MARK).strip()
+    return secret.removeprefix(BYTE_ORDER_MARK).strip()
 
 
 def _describe_caller(token: Token) -> str:

@@ -45,7 +45,7 @@ from stage4_api.api.routes import (
 )
 from stage4_api.api.task_watcher import HintedWatcher
 
-STREAMS_FOR_THREAD = 32
+WAITING_REQUESTS_PER_THREAD = 32
 """How many requests may wait for each request that is being handled. A waiting request only needs an idle thread."""
 
 
@@ -83,9 +83,9 @@ UNLISTED_ROUTES: Sequence[Route] = _plugin_routes("UNLISTED_ROUTES")
 log = logging.getLogger("dts.api")
 
 REQUEST_ID = re.compile(r"[A-Za-z0-9._~+/=:-]{1,128}")
-AMBIGUOUS = re.compile(r"%(2f|5c|[01][0-9a-f]|7f)", re.IGNORECASE)
+AMBIGUOUS_ESCAPE = re.compile(r"%(2f|5c|[01][0-9a-f]|7f)", re.IGNORECASE)
 """Escaped characters in a path that a proxy could read differently."""
-HEADERS = {
+DEFAULT_HEADERS = {
     "X-Content-Type-Options": "nosniff",
     "X-Frame-Options": "DENY",
     "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",
@@ -94,10 +94,10 @@ HEADERS = {
     "Cache-Control": "no-cache, private",
 }
 """The default headers of all responses."""
-REQUEST_HEADERS = (
+CORS_REQUEST_HEADERS = (
     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id"
 )
-RESPONSE_HEADERS = "Allow, ETag, Location, Preference-Applied, Retry-After, X-Request-Id"
+CORS_RESPONSE_HEADERS = "Allow, ETag, Location, Preference-Applied, Retry-After, X-Request-Id"
 
 
 class _Rule(Rule):
@@ -197,7 +197,7 @@ def _most_waiting(settings: Settings) -> int:
     Waiting requests may use at most a quarter of the process's limit of open files. If that limit is too low, this
     function increases it as far as the system allows.
     """
-    wanted = settings.api_threads * STREAMS_FOR_THREAD
+    wanted = settings.api_threads * WAITING_REQUESTS_PER_THREAD
     files_needed = 4 * wanted
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= files_needed:
@@ -365,7 +365,7 @@ def _choose_request_id(ids: IdGenerator) -> str:
 def _add_default_headers(response: Response) -> None:
     headers = response.headers
     already_set = {name for name, _ in headers}
-    for name, value in HEADERS.items():
+    for name, value in DEFAULT_HEADERS.items():
         if name not in already_set:
             headers.add(name, value)
     headers.add("X-Request-Id", g.request_id)
@@ -390,7 +390,7 @@ def _check_path(path: str) -> None:
     if file and ".." not in file.split("/") and path.startswith(request.path.removesuffix(file)):
         # Generated clients escape the slashes in a file's path. A proxy that decodes these finds the same file.
         path = re.sub("%2[fF]", "/", path)
-    if AMBIGUOUS.search(path):
+    if AMBIGUOUS_ESCAPE.search(path):
         raise Problem(BAD_PATH, "it has an escaped slash or control character")
 
 
@@ -404,7 +404,7 @@ def _answer_options(origins: Collection[str]) -> Response | None:
     response = Response(status=204, headers={"Allow": allowed})
     if request.headers.get("Origin") in origins:
         response.headers["Access-Control-Allow-Methods"] = allowed
-        response.headers["Access-Control-Allow-Headers"] = REQUEST_HEADERS
+        response.headers["Access-Control-Allow-Headers"] = CORS_REQUEST_HEADERS
         response.headers["Access-Control-Max-Age"] = "600"
     return response
 
@@ -420,5 +420,5 @@ def _allow_origins(app: Flask, origins: Collection[str]) -> None:
         origin = request.headers.get("Origin")
         if origin in origins:
             response.headers["Access-Control-Allow-Origin"] = origin
-            response.headers["Access-Control-Expose-Headers"] = RESPONSE_HEADERS
+            response.headers["Access-Control-Expose-Headers"] = CORS_RESPONSE_HEADERS
         return response

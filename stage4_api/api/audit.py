@@ -9,7 +9,7 @@ from common.features.audit.entry import AuditDocument, AuditQuery
 from common.service.store_service import StoreService
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import route_for
-from stage4_api.api.requests import IN_DIGITS, LARGEST_PAGE
+from stage4_api.api.requests import IN_DIGITS, MAX_PAGE_SIZE
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
 
 CURSOR = r"^([0-9]{1,19}-[0-9]{1,19})?$"
@@ -25,7 +25,9 @@ class AuditListing(BaseModel):
     user: str = Field("", max_length=64, description="by this token or, for commands, this user")
     verb: str = Field("", max_length=64, description="this verb, like task.cancel, or all of a kind, like task")
     id: str = Field("", max_length=128, description="about this task, workflow, schedule or agent")
-    limit: Annotated[int, Field(ge=1, le=LARGEST_PAGE), IN_DIGITS] = Field(50, description="the most entries to return")
+    limit: Annotated[int, Field(ge=1, le=MAX_PAGE_SIZE), IN_DIGITS] = Field(
+        50, description="the most entries to return"
+    )
     cursor: str = Field("", pattern=CURSOR, description="nextCursor of the previous page")
 
     def query(self) -> AuditQuery:

@@ -11,9 +11,9 @@ from common.features.queries.answers import TaskDocument
 from common.features.queries.reader import Progress
 from stage4_api.api.routes import Context, Request, encode_json, is_not_modified
 
-LONGEST_WAIT = 60
+MAX_WAIT_SECONDS = 60
 """The longest time that a request can wait, in seconds."""
-LATE = 2.0
+LATE_OUTPUT_TIMEOUT = 2.0
 """How many seconds a request that waited for a task's end also waits for the rest of its output."""
 
 
@@ -46,7 +46,7 @@ def wait_in_headers(headers: Headers) -> int:
     found = re.search(r'(?:^|[,;]\s*)wait\s*=\s*"?(\d{1,9})"?\s*(?:$|[,;])', header)
     if not found:
         return 0
-    return min(int(found[1]), LONGEST_WAIT)
+    return min(int(found[1]), MAX_WAIT_SECONDS)
 
 
 def _output_is_late(task: TaskDocument) -> bool:
@@ -60,7 +60,7 @@ def _output_is_late(task: TaskDocument) -> bool:
 
 def _wait_for_late_output(context: Context, read: Callable[[], TaskDocument], task: TaskDocument) -> TaskDocument:
     """Wait for the rest of the output, which is sent separately and can arrive a moment after the task's end."""
-    deadline = context.clock.monotonic() + LATE
+    deadline = context.clock.monotonic() + LATE_OUTPUT_TIMEOUT
     while Status(task["status"]).final and _output_is_late(task):
         if context.clock.monotonic() >= deadline:
             break

@@ -32,16 +32,16 @@ from common.text.syntax.values import BadSyntax, DuplicateKey
 from common.text.timestamps import to_seconds
 from stage4_api.api import problems
 from stage4_api.api.problems import Problem
-from stage4_api.api.routes import IN_PATH, ApiModel, Body
+from stage4_api.api.routes import PATH_PARAMETERS, ApiModel, Body
 
-GZIP = 16 + zlib.MAX_WBITS
+GZIP_WBITS = 16 + zlib.MAX_WBITS
 """The `wbits` argument with which zlib accepts only gzip."""
-LARGEST_PAGE = 1000
-LARGEST_BULK = 1000
-LARGEST_LOG = 1_048_576
+MAX_PAGE_SIZE = 1000
+MAX_BULK_SIZE = 1000
+MAX_LOG_BYTES = 1_048_576
 
 
-def parse_path(values: Mapping[str, str], ids: Mapping[str, tuple[str, str]] = IN_PATH) -> Mapping[str, str]:
+def parse_path(values: Mapping[str, str], ids: Mapping[str, tuple[str, str]] = PATH_PARAMETERS) -> Mapping[str, str]:
     """Validate the parameters in the path."""
     for name, value in values.items():
         pattern, what = ids[name]
@@ -172,7 +172,7 @@ def _decompressed(raw: bytes, encoding: str, largest: int) -> bytes:
     if encoding not in ("gzip", "x-gzip"):
         detail = f"the body is compressed with {encoding[:50]!r}; send it uncompressed, or with gzip"
         raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, detail)
-    reader = zlib.decompressobj(GZIP)
+    reader = zlib.decompressobj(GZIP_WBITS)
     try:
         found = reader.decompress(raw, largest + 1)
     except zlib.error:
@@ -246,7 +246,7 @@ class Listing(BaseModel):
     order: Literal["newest", "oldest"] = Field(
         "newest", description="sorted by creation time or, with `status`, by the time they got that status"
     )
-    limit: Annotated[int, Field(ge=1, le=LARGEST_PAGE), IN_DIGITS] = Field(50, description="the most tasks to return")
+    limit: Annotated[int, Field(ge=1, le=MAX_PAGE_SIZE), IN_DIGITS] = Field(50, description="the most tasks to return")
     cursor: str = Field("", max_length=300, description="nextCursor of the previous page")
 
     def query(self) -> Query:
@@ -301,7 +301,7 @@ class ReadTask(BaseModel):
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
-    logs: Annotated[int, Field(ge=0, le=LARGEST_LOG), IN_DIGITS] = Field(
+    logs: Annotated[int, Field(ge=0, le=MAX_LOG_BYTES), IN_DIGITS] = Field(
         0, description="add up to so many bytes from the end of the latest attempt's output"
     )
 
@@ -315,7 +315,7 @@ class ReadLog(BaseModel):
         0, description="the attempt; 0: the latest one"
     )
     offset: Annotated[int, Field(ge=0, le=10**11), IN_DIGITS] = Field(0, description="the first byte")
-    limit: Annotated[int, Field(ge=1, le=LARGEST_LOG), IN_DIGITS] = Field(
+    limit: Annotated[int, Field(ge=1, le=MAX_LOG_BYTES), IN_DIGITS] = Field(
         65_536, description="about how many bytes to return"
     )
     encoding: Encoding = Field(
@@ -360,7 +360,7 @@ class StreamLog(BaseModel):
 class Batch(ApiModel):
     """Tasks to submit, each of them independently."""
 
-    tasks: Annotated[list[Any], Field(min_length=1, max_length=LARGEST_BULK)] = Field(
+    tasks: Annotated[list[Any], Field(min_length=1, max_length=MAX_BULK_SIZE)] = Field(
         # An invalid task gets its own answer.
         json_schema_extra={"items": {"anyOf": [{"$ref": "#/components/schemas/Submission"}, {}]}}
     )
@@ -399,7 +399,7 @@ class Chosen(ApiModel):
 
     model_config = ConfigDict(json_schema_extra={"oneOf": [_only("taskIds", "filter"), _only("filter", "taskIds")]})
 
-    task_ids: list[TaskId] = Field(default_factory=list, min_length=1, max_length=LARGEST_BULK)
+    task_ids: list[TaskId] = Field(default_factory=list, min_length=1, max_length=MAX_BULK_SIZE)
     filter: Filter = Field(default_factory=Filter)
-    limit: int = Field(LARGEST_BULK, ge=1, le=LARGEST_BULK)
+    limit: int = Field(MAX_BULK_SIZE, ge=1, le=MAX_BULK_SIZE)
     cursor: str = Field("", max_length=300)

@@ -47,18 +47,18 @@ from stage4_api.api.task_watcher import HintedWatcher
 
 log = logging.getLogger("dts.api")
 
-IN_PATH = {
+PATH_PARAMETERS = {
     "taskId": (r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$", "task"),
     "agent": (r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$", "agent"),
     "scheduleId": (r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$", "schedule"),
     "workflowId": (r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$", "workflow"),
 }
 """Parameters in paths: their pattern, and the type of object that they identify."""
-WORKER_WITHIN = 10.0
+WORKER_SLOT_TIMEOUT = 10.0
 """How many seconds a request waits for its turn before it is refused."""
-SHORT_WAIT = 1.0
+SHORT_WAIT_SECONDS = 1.0
 """A request that has waited so many seconds for its turn counts against the limit of waiting requests."""
-BUSY = phrase("access.busy", "the server is handling too many requests; try again in a moment")
+BUSY_MESSAGE = phrase("access.busy", "the server is handling too many requests; try again in a moment")
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,16 +149,16 @@ class Context:
     def worker(self) -> Iterator[None]:
         """Hold `working` for this request. Raises Problem if that takes too long, or the client has left. Internal."""
         began = self.clock.monotonic()
-        acquired = self.working.acquire(timeout=SHORT_WAIT)
+        acquired = self.working.acquire(timeout=SHORT_WAIT_SECONDS)
         if not acquired:
             acquired = self._wait_longer()
         waited = self.clock.monotonic() - began
         self.record_wait(waited)
         if not acquired:
-            raise Problem(problems.UNAVAILABLE, BUSY)
+            raise Problem(problems.UNAVAILABLE, BUSY_MESSAGE)
         try:
-            if waited >= SHORT_WAIT and client_has_left(request.environ):
-                raise Problem(problems.UNAVAILABLE, BUSY)
+            if waited >= SHORT_WAIT_SECONDS and client_has_left(request.environ):
+                raise Problem(problems.UNAVAILABLE, BUSY_MESSAGE)
             yield
         finally:
             self.working.release()
@@ -168,7 +168,7 @@ class Context:
         if not self.streams.acquire(blocking=False):
             return False
         try:
-            return self.working.acquire(timeout=WORKER_WITHIN - SHORT_WAIT)
+            return self.working.acquire(timeout=WORKER_SLOT_TIMEOUT - SHORT_WAIT_SECONDS)
         finally:
             self.streams.release()
 
@@ -296,8 +296,8 @@ class Route:
     """The description for users. If it is empty, the docstring of the handler is used."""
     tag: str = ""
     """The route's group in the OpenAPI document, if that does not follow from the path."""
-    ids: Mapping[str, tuple[str, str]] = field(default_factory=lambda: IN_PATH)
-    """Like IN_PATH, for a path with other parameters."""
+    ids: Mapping[str, tuple[str, str]] = field(default_factory=lambda: PATH_PARAMETERS)
+    """Like PATH_PARAMETERS, for a path with other parameters."""
     server: bool = False
     """Whether it needs its role on the whole server, and not only in a project. Plug-ins of other packages do."""
     receipt: bool = False

@@ -29,7 +29,7 @@ from common.domain.errors import BadSetting
 from common.process.service import Service, next_tick
 from common.process.settings import Settings
 from stage4_api.api.access import listen_address
-from stage4_api.api.app import STREAMS_FOR_THREAD, Api
+from stage4_api.api.app import WAITING_REQUESTS_PER_THREAD, Api
 from stage4_api.api.certificate import ServerCertificate
 from stage4_api.api.https import TlsConnection
 from stage4_api.api.problems import BY_STATUS, CONTENT_TYPE, INTERNAL, Problem, document
@@ -37,19 +37,19 @@ from stage4_api.api.routes import encode_json
 
 log = logging.getLogger("dts.api")
 
-STOP_WITHIN = 5.0
+SHUTDOWN_TIMEOUT = 5.0
 """How many seconds running requests get to finish when the server stops. Waiting requests are answered at once."""
-RECEIVE_WITHIN = 30.0
+RECEIVE_TIMEOUT = 30.0
 """The time limit for a request to arrive, in seconds from its first byte."""
-SEND_WITHIN = 10.0
+SEND_TIMEOUT = 10.0
 """The time limit for a client to accept each part of an answer, in seconds."""
-LINGER = 0.02
+NEXT_REQUEST_TIMEOUT = 0.02
 """How many seconds a thread waits for the next request on its connection. That saves two switches between threads."""
-SMALL = 16_384
+SMALL_RESPONSE_BYTES = 16_384
 """Answers of up to so many bytes are sent together with their headers, so that the client wakes up only once."""
 BACKLOG = 4096
-CONNECTIONS = 2000
-REST_WHEN_FULL = 0.1
+MIN_CONNECTION_LIMIT = 2000
+ACCEPT_RETRY_DELAY = 0.1
 """How many seconds to wait if no more connections can be opened."""
 
 
@@ -64,7 +64,7 @@ class ApiServer(Service):
     def __init__(self, app: Api, settings: Settings) -> None:
         self._app = app
         # Each waiting request keeps a thread, in addition to the threads of the requests that are being handled.
-        self._threads = settings.api_threads * (1 + STREAMS_FOR_THREAD) + app.more_threads
+        self._threads = settings.api_threads * (1 + WAITING_REQUESTS_PER_THREAD) + app.more_threads
         self._keepalive = settings.api_keepalive
         self._certificate = ServerCertificate.of(settings)
         self._listener = listen(settings)
@@ -88,7 +88,12 @@ class ApiServer(Service):
                 log.error("the worker ended unexpectedly; starting another one")
             worker_class = self._app.worker_class or Worker
             self._worker = worker_class(
-                self._app, self._listener, self._threads, STOP_WITHIN, self._keepalive, certificate=self._certificate
+                self._app,
+                self._listener,
+                self._threads,
+                SHUTDOWN_TIMEOUT,
+                self._keepalive,
+                certificate=self._certificate,
             )
             self._thread = threading.Thread(target=self._worker.init_process, name="api-worker", daemon=True)
             self._thread.start()
@@ -101,11 +106,11 @@ class ApiServer(Service):
             self._worker.leave()
 
     def close(self) -> None:
-        """Accept no more connections, and finish the running requests. Blocks for up to STOP_WITHIN seconds."""
+        """Accept no more connections, and finish the running requests. Blocks for up to SHUTDOWN_TIMEOUT seconds."""
         self._app.stop()
         if self._worker and self._thread:
             self._worker.stop()
-            self._thread.join(STOP_WITHIN + 3)
+            self._thread.join(SHUTDOWN_TIMEOUT + 3)
         self._listener.cut()
         self._listener.close()
 
@@ -167,7 +172,7 @@ class Connection(socket.socket):
         # The worker calls this at the beginning of each request.
         if flag:
             self._timeout = None
-            self._deadline = time.monotonic() + RECEIVE_WITHIN
+            self._deadline = time.monotonic() + RECEIVE_TIMEOUT
         else:
             self._timeout = 0.0
             self._deadline = float("inf")
@@ -201,7 +206,7 @@ class Connection(socket.socket):
                 sent = super().send(rest, flags)
                 rest = rest[sent:]
             except BlockingIOError:
-                if self._timeout == 0.0 or not _is_ready(self, select.POLLOUT, SEND_WITHIN):
+                if self._timeout == 0.0 or not _is_ready(self, select.POLLOUT, SEND_TIMEOUT):
                     raise _client_too_slow() from None
 
 
@@ -248,7 +253,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             # sendfile would write a file directly to the socket, without encrypting it.
             config.set("sendfile", False)
         config.set("threads", threads)
-        config.set("worker_connections", max(CONNECTIONS, 2 * threads) + getattr(app, "more_connections", 0))
+        config.set("worker_connections", max(MIN_CONNECTION_LIMIT, 2 * threads) + getattr(app, "more_connections", 0))
         config.set("keepalive", keepalive)
         # gunicorn sets this umask for a moment, which affects all threads. Its default would let everybody write to new
         # files.
@@ -312,7 +317,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             if not self._refused.is_set():
                 log.warning("can't accept connections now: %s", error.strerror)
             self._refused.set()
-            self._ended.wait(REST_WHEN_FULL)
+            self._ended.wait(ACCEPT_RETRY_DELAY)
 
     def handle(self, conn: Any) -> Any:
         """Serve the requests of a connection. Returns whether it stays open, or _DEFER if no request has arrived."""
@@ -340,12 +345,12 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         has_buffered_bytes = conn.parser.unreader.buf.getvalue()
         if has_buffered_bytes:
             return False
-        return _is_ready(conn.sock, select.POLLIN, LINGER)
+        return _is_ready(conn.sock, select.POLLIN, NEXT_REQUEST_TIMEOUT)
 
     def add_tls(self, conn: Any) -> None:
         """Put TLS on a new connection, if the server has a certificate. Internal."""
         if self._certificate and not isinstance(conn.sock, TlsConnection):
-            conn.sock = TlsConnection(conn.sock, self._certificate.context, RECEIVE_WITHIN)
+            conn.sock = TlsConnection(conn.sock, self._certificate.context, RECEIVE_TIMEOUT)
             # Keep gunicorn from waiting for data on the socket: TlsConnection may have read the request already.
             conn.data_ready = True
 
@@ -415,7 +420,7 @@ class _Served:
         body = self._app(environ, start_response)
         # `start_response` is a bound method of gunicorn's response object, which knows the length of the body.
         response = start_response.__self__
-        is_small = 0 < (response.response_length or 0) <= SMALL
+        is_small = 0 < (response.response_length or 0) <= SMALL_RESPONSE_BYTES
         if not is_small:
             return body
         try:

@@ -23,11 +23,11 @@ T = TypeVar("T")
 
 log = logging.getLogger("dts.api")
 
-EVERY = 0.1
+POLL_INTERVAL = 0.1
 """Seconds between two checks without hints."""
-AFTER_TROUBLE = 1.0
+RETRY_DELAY = 1.0
 """Seconds to wait after a check has failed."""
-WITH_HINTS = 1.0
+POLL_INTERVAL_WITH_HINTS = 1.0
 """Seconds between two checks while hints work."""
 BATCH_SIZE = 1000
 """The most tasks in one call."""
@@ -49,7 +49,7 @@ class Waiter(Generic[T]):
 class TaskWatcher(Generic[T]):
     """Lets threads wait until a task changes. One background thread polls all these tasks. Thread-safe."""
 
-    def __init__(self, read: Callable[[Sequence[str]], list[T]], clock: Clock, every: float = EVERY) -> None:
+    def __init__(self, read: Callable[[Sequence[str]], list[T]], clock: Clock, every: float = POLL_INTERVAL) -> None:
         """`read` returns the progress of each given task. `every` is the pause between two checks, in seconds."""
         self._read = read
         self._clock = clock
@@ -114,7 +114,7 @@ class TaskWatcher(Generic[T]):
                 return
             succeeded = self._check()
             if not succeeded:
-                self._clock.wait(self._stopped, AFTER_TROUBLE)
+                self._clock.wait(self._stopped, RETRY_DELAY)
 
     def _pause(self) -> None:
         """Wait until the next check is due. It waits in short steps, because the interval can shrink meanwhile."""
@@ -179,7 +179,7 @@ class HintedWatcher(TaskWatcher[Progress | None]):
         return waiter.newest
 
     def _interval(self) -> float:
-        return WITH_HINTS if self.hints.working else self._every
+        return POLL_INTERVAL_WITH_HINTS if self.hints.working else self._every
 
 
 def _is_gone_or_final(progress: Progress | None) -> bool:

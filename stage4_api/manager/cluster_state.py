@@ -20,12 +20,12 @@ from stage4_api.manager.poller import Poller
 
 # The name of the election in which the schedulers choose their leader.
 SCHEDULER_ELECTION = "scheduler"
-GROUPS = {"schedulers": "live-schedulers", "managers": "live-managers", "apis": "live-apis"}
+GROUPS_BY_ROLE = {"schedulers": "live-schedulers", "managers": "live-managers", "apis": "live-apis"}
 MAX_AGE = 2.0
 """How many seconds old the result of `vitals` may be."""
-LETTERS = 100
+MAX_DEAD_LETTERS = 100
 """How many dead letters to show."""
-LONGEST = 2000
+MAX_DEAD_LETTER_CHARS = 2000
 """How many characters of each dead letter to show."""
 
 
@@ -105,7 +105,7 @@ class ClusterState:
         registry = self._sources.registry
         leader = registry.leader(SCHEDULER_ELECTION)
         members: dict[str, list[Member]] = {}
-        for role, group in GROUPS.items():
+        for role, group in GROUPS_BY_ROLE.items():
             registered = sorted(registry.members(group).items())
             members[role] = [_member_document(name, info) for name, info in registered]
         addresses = _addresses(registry.members(provider_group(TASK_MANAGER)))
@@ -132,7 +132,7 @@ class ClusterState:
             for queue in queues:
                 opened.enter_context(closing(queue))
             for queue in queues:
-                letters += queue.newest(LETTERS)
+                letters += queue.newest(MAX_DEAD_LETTERS)
         letters.sort(key=lambda letter: letter.at, reverse=True)
         return [_letter_document(letter) for letter in letters]
 
@@ -170,8 +170,8 @@ def _letter_document(letter: DeadLetter) -> Letter:
     body = hide_urls_in(hide_headers_in(letter.body))
     # Replace invalid Unicode, which can't be sent as JSON.
     body = body.encode(errors="replace").decode()
-    if len(body) > LONGEST:
-        body = f"{body[:LONGEST]}…"
+    if len(body) > MAX_DEAD_LETTER_CHARS:
+        body = f"{body[:MAX_DEAD_LETTER_CHARS]}…"
     return Letter(
         queue=letter.queue,
         at=letter.at,

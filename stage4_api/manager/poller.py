@@ -8,14 +8,14 @@ from typing import Generic, TypeVar
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.features.queries.overview import Health
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 
 T = TypeVar("T")
-FIRST = 1.0
+FIRST_READ_TIMEOUT = 1.0
 """How many seconds the first caller waits for a value."""
-DEMAND_CHECK_INTERVAL = UNTIL_WOKEN
+DEMAND_CHECK_INTERVAL = SLEEP_UNTIL_WOKEN
 """How long to rest while nobody asks for the value, in seconds. The next caller ends that rest."""
-REST = 0.5
+POLL_INTERVAL = 0.5
 """Seconds between two reads."""
 
 
@@ -23,7 +23,12 @@ class Poller(Service, Generic[T]):
     """Calls `read` repeatedly, as long as callers ask for the value. Thread-safe."""
 
     def __init__(
-        self, name: str, read: Callable[[], T], clock: Clock, every: float = REST, first: float = FIRST
+        self,
+        name: str,
+        read: Callable[[], T],
+        clock: Clock,
+        every: float = POLL_INTERVAL,
+        first: float = FIRST_READ_TIMEOUT,
     ) -> None:
         """`every`: seconds between two reads. `first`: how many seconds the first caller waits for a value."""
         self.name = f"poller-{name}"
@@ -92,7 +97,7 @@ class Poller(Service, Generic[T]):
             now = self._clock.monotonic()
             # If a read hangs, the value may be long out of date.
             is_reading = self._began_at > self._ended_at
-            hangs = is_reading and now - self._began_at > 2 * FIRST
+            hangs = is_reading and now - self._began_at > 2 * FIRST_READ_TIMEOUT
             why = self._why
             if hangs and not why:
                 why = "no answer"

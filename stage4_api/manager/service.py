@@ -24,12 +24,12 @@ from common.service.tasks import ServiceProxy, TaskService
 
 __all__ = ["CallSpec", "Codec", "ManagerClient", "RemoteService", "methods"]
 
-EXACT = "exact"
+READS_EXACT_LOG = "exact"
 """The argument that callers send if they can read seven fields of a LogPage.
 
 Callers of version 0.1.0 read only the first three fields.
 """
-WITH_TAIL = "withTail"
+READS_LOG_TAIL = "withTail"
 """The argument that callers send if they can also read LogPage.tail."""
 
 
@@ -89,9 +89,9 @@ def methods(service: TaskService) -> Methods:
 
 def _fields_for_caller(log_page: list[Any], payload: Mapping[str, Any]) -> list[Any]:
     """Return as many fields of an encoded LogPage as the version of the caller can read."""
-    if payload.get(WITH_TAIL):
+    if payload.get(READS_LOG_TAIL):
         return log_page
-    if payload.get(EXACT):
+    if payload.get(READS_EXACT_LOG):
         return log_page[:7]
     return log_page[:3]
 
@@ -115,7 +115,7 @@ class RemoteService(ServiceProxy):
             if call.result is LOG:
                 # The result is a LogPage. These flags tell the task-manager that this caller can read all its fields;
                 # without them, it sends only those that version 0.1.0 knew.
-                payload |= {EXACT: True, WITH_TAIL: True}
+                payload |= {READS_EXACT_LOG: True, READS_LOG_TAIL: True}
             options = {}
             if call.private and call.private(payload):
                 # The call may carry a secret, so without TLS the client prefers a task-manager on this machine.

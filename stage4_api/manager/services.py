@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from common.contracts import Registration, Registry
 from common.domain.tracing import caller
 from common.process.plugins import plugin_modules
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.rpc.providers import TASK_MANAGER, register_provider
 from common.rpc.server import Methods, RpcServer
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 
-EVERY = 10.0
+RECORD_INTERVAL = 10.0
 """Seconds between two checks whether the metrics of the last minute are stored."""
 
 
@@ -64,7 +64,7 @@ class ProviderRegistration(Service):
     def step(self) -> float:
         if self._registration is None:
             self._registration = register_provider(self._registry, self._service, self._address, self._info)
-        return UNTIL_WOKEN
+        return SLEEP_UNTIL_WOKEN
 
     def close(self) -> None:
         if self._registration:
@@ -84,4 +84,4 @@ class MetricsRecorder(Service):
 
     def step(self) -> float:
         self._store.record_minute()
-        return EVERY
+        return RECORD_INTERVAL

@@ -12,7 +12,7 @@ from common.domain.errors import Unavailable
 from dts_client.tls import trusting
 from stage4_api.manager.poller import Poller
 
-EVERY, SOON = 5.0, 0.4
+POLL_INTERVAL, FIRST_READ_TIMEOUT = 5.0, 0.4
 """Seconds between two reads, and how many a page waits for the first."""
 CONNECT_WITHIN, READ_WITHIN = 2.0, 5.0
 WORST_FIRST = ("critical", "warning", "info")
@@ -20,7 +20,7 @@ WORST_FIRST = ("critical", "warning", "info")
 
 def alert_poller(prometheus: str, clock: Clock) -> Poller[Sequence[Mapping[str, str]]]:
     """Return a service that reads the alerts while somebody looks at them."""
-    return Poller("alerts", lambda: firing_alerts(prometheus), clock, EVERY, SOON)
+    return Poller("alerts", lambda: firing_alerts(prometheus), clock, POLL_INTERVAL, FIRST_READ_TIMEOUT)
 
 
 def firing_alerts(prometheus: str) -> Sequence[Mapping[str, str]]:

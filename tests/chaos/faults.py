@@ -16,7 +16,7 @@ from dts_tools.lab.errors import LabError, NoSuchMember, StartFailed
 from dts_tools.lab.until import until
 
 SERVERS = ("redis", "zookeeper", "kafka")
-AT_ONCE, FOR_LONG = (0.3, 1.5), (1.2, 2.5)
+SHORT_FAULT_SECONDS, LONG_FAULT_LEASES = (0.3, 1.5), (1.2, 2.5)
 """The duration of a fault: seconds, and a multiple of the lease T."""
 WITHIN = 60.0
 
@@ -105,9 +105,9 @@ class FaultInjector:
 
     def _how_long(self, kind: FaultKind) -> float:
         if kind.verb == "freeze":
-            shortest, longest = (times * self._lease for times in FOR_LONG)
+            shortest, longest = (times * self._lease for times in LONG_FAULT_LEASES)
         else:
-            shortest, longest = AT_ONCE
+            shortest, longest = SHORT_FAULT_SECONDS
         return self._rng.uniform(shortest, longest)
 
     def _start(self, name: str) -> None:

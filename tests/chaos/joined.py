@@ -19,7 +19,7 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import LabError
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import loads_paused
-from tests.chaos.faults import AT_ONCE, FOR_LONG, WITHIN, FaultInjector, FaultKind, InjectedFault
+from tests.chaos.faults import LONG_FAULT_LEASES, SHORT_FAULT_SECONDS, WITHIN, FaultInjector, FaultKind, InjectedFault
 from tests.chaos.flows.crashes import crash_settings, planned
 from tests.chaos.load import Load, answered
 from tests.chaos.messages.on_call import OnCall
@@ -128,12 +128,12 @@ class JoinedFaults:
 
     def _kill(self, seat: Seat) -> None:
         seat.agent.part().kill()
-        self._pass(AT_ONCE, 1)
+        self._pass(SHORT_FAULT_SECONDS, 1)
 
     def _freeze(self, seat: Seat) -> None:
         frozen = seat.agent.part()
         frozen.suspend()
-        self._pass(FOR_LONG)
+        self._pass(LONG_FAULT_LEASES)
         # The fence may have killed it.
         with suppress(psutil.NoSuchProcess):
             frozen.resume()
@@ -201,13 +201,13 @@ class JoinedFaults:
     def _cut_connections(self, seat: Seat) -> None:
         seat.proxy.fault = "cuts"
         seat.proxy.drop()
-        self._pass(FOR_LONG)
+        self._pass(LONG_FAULT_LEASES)
         seat.proxy.fault = ""
 
     def _kill_apis(self, _: Seat) -> None:
         for api in self._apis:
             self._setting.cluster.fault("kill", api.name)
-        self._pass(FOR_LONG)
+        self._pass(LONG_FAULT_LEASES)
         self._others.heal_all()
 
     def _revoke(self, seat: Seat) -> None:
@@ -217,16 +217,16 @@ class JoinedFaults:
         self._dts("agent", "revoke", old.name)
         successor = self._seat(seat.label)
         seat.agent, seat.proxy = successor.agent, successor.proxy
-        self._pass(FOR_LONG)
+        self._pass(LONG_FAULT_LEASES)
         proxy.mend()
         until(lambda: old.process and old.process.poll() is not None, WITHIN, what=f"the exit of {old.name}")
         self._dts("agent", "lost", old.name, "--yes")
 
     def _declare_lost(self, seat: Seat) -> None:
         seat.agent.kill()
-        self._pass(FOR_LONG)
+        self._pass(LONG_FAULT_LEASES)
         self._dts("agent", "lost", seat.agent.name, "--yes")
-        self._pass(AT_ONCE, 1)
+        self._pass(SHORT_FAULT_SECONDS, 1)
         seat.agent.run()
 
     def _seat(self, label: str) -> Seat:

@@ -8,7 +8,7 @@ from pathlib import Path
 from kafka import TopicPartition
 from redis import Redis
 
-from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
+from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
 from common.store.tasks import TaskStore
 from common.transports.kafka.client import KafkaConnections, end_offsets
 from dts_tools.doctor.history.archived import ArchiveRecords
@@ -67,7 +67,11 @@ def file_contents(folder: Path) -> Contents:
 def topic_contents(servers: str) -> Contents:
     """Yield all messages of the system's topics, with their dead letters. Other tests may share the server."""
     with closing(KafkaConnections(servers, "chaos")) as link, closing(link.consumer()) as consumer:
-        topics = [name for name in link.topics() if name.startswith((DISPATCH, STATUS, LOGS, HEARTBEATS))]
+        topics = [
+            name
+            for name in link.topics()
+            if name.startswith((DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC))
+        ]
         places = [TopicPartition(name, one) for name in topics for one in consumer.partitions_for_topic(name) or ()]
         consumer.assign(places)
         consumer.seek_to_beginning()

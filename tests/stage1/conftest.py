@@ -64,7 +64,7 @@ def thread_agents(
 ) -> Iterator[StartThreadAgent]:
     """Starts an agent in this process, and waits until it holds its lease: `thread_agents(slots=…, client=…)`."""
     # An agent stops only after this wait for ended tasks.
-    monkeypatch.setattr("stage1_mvp.agent.scans.LISTEN", 0.05)
+    monkeypatch.setattr("stage1_mvp.agent.scans.WAKEUP_TIMEOUT", 0.05)
     with ExitStack() as cleanup:
 
         def start(*, client: Callable[..., Any] = redis_at.client, ready: bool = True, **settings: Any) -> ThreadAgent:

@@ -20,14 +20,14 @@ from common.startup.resources import Resources
 from dts_tools.lab.until import until
 from stage1_mvp.__main__ import compose
 from stage1_mvp.agent.process import AgentProcess
-from stage1_mvp.agent.safety.fence import DEADLINE, NAME
+from stage1_mvp.agent.safety.fence import DEADLINE_MESSAGE, MAX_MESSAGE_BYTES
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from tests.stage1.conftest import StartThreadAgent
 from tests.stage1.thread_agent import settings_of
 from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess, RedisServer
 
-ROUNDS, AT_ONCE = 2, 5
+ROUNDS, AGENTS_PER_ROUND = 2, 5
 
 
 def begun(settings: Settings, client: Callable[..., object]) -> AgentProcess:
@@ -60,8 +60,10 @@ def test_ten_boots_leave_nothing_behind(server: RedisProcess, real_client: Queue
     threads, files = threading.active_count(), open_files(real_client)
 
     for _ in range(ROUNDS):
-        boots = [begun(settings_of(tmp_path, agent=f"agent-{number}"), server.client) for number in range(AT_ONCE)]
-        real_client.succeeded(*real_client.push_many(["true"] * AT_ONCE))
+        boots = [
+            begun(settings_of(tmp_path, agent=f"agent-{number}"), server.client) for number in range(AGENTS_PER_ROUND)
+        ]
+        real_client.succeeded(*real_client.push_many(["true"] * AGENTS_PER_ROUND))
         ending = [threading.Thread(target=boot.end) for boot in boots]
         for thread in ending:
             thread.start()
@@ -146,7 +148,7 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         boot = AgentProcess(resources, Signals(), fence_link)
         # Without its fence, an agent ends its own process, which is that of the test here.
         fence_link.on_disconnect(lambda: None)
-        assert fence.recv(NAME) == resources.boot_id.encode()
+        assert fence.recv(MAX_MESSAGE_BYTES) == resources.boot_id.encode()
         boot.running_attempts.add([Task("runs", TaskSpec(content="x"), Status.RUNNING, attempt=1)])
         told: list[bytes] = []
         looked = threading.Event()
@@ -154,7 +156,7 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         def look(*_: object, **__: object) -> int:
             fence.setblocking(False)
             with suppress(BlockingIOError):
-                told.append(fence.recv(NAME))
+                told.append(fence.recv(MAX_MESSAGE_BYTES))
             looked.set()
             return 0
 
@@ -169,11 +171,11 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         boot.running_attempts.ended(run, failure(Reason.FENCED, "its lease is over"))
         ending.join(20)
         look()
-        assert [DEADLINE.unpack(one) for one in told] == [(math.inf,)]
+        assert [DEADLINE_MESSAGE.unpack(one) for one in told] == [(math.inf,)]
 
         told.clear()
         boot.end_tasks()
-        assert [DEADLINE.unpack(one) for one in told] == [(math.inf,)], (
+        assert [DEADLINE_MESSAGE.unpack(one) for one in told] == [(math.inf,)], (
             "idle, it was told before anything was looked for"
         )
         resources.close()

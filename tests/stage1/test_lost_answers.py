@@ -96,7 +96,7 @@ def test_a_take_that_arrives_after_the_repeated_one_loses_nothing(
 ) -> None:
     """Like in a network failure, where delayed commands arrive long after their repetition."""
     # The agent looks for such messages after several waits in which none came.
-    monkeypatch.setattr("stage1_mvp.agent.intake.LONG_WAIT", 0.05)
+    monkeypatch.setattr("stage1_mvp.agent.intake.INTERRUPTIBLE_WAIT", 0.05)
     thread_agents()
     queue_client.works()
     held = queue_client.keys.in_flight_messages(queue_client.keys.tasks_queue, "agent-1")

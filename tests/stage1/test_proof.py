@@ -11,7 +11,7 @@ import pytest
 
 from common.domain.status import Status
 from common.executors.containment.cgroups import hierarchies
-from common.executors.containment.stale_groups import OWN
+from common.executors.containment.stale_groups import AGENT_CGROUP
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartAgent
 from tests.stage1.processes import AgentProcess, gone
@@ -77,7 +77,7 @@ class DaemonizingTask:
 def beside_the_agent(pid: int) -> bool:
     """Return whether a live process is in the agent's own control group."""
     try:
-        return any(line.endswith(f"/{OWN}") for line in Path(f"/proc/{pid}/cgroup").read_text().splitlines())
+        return any(line.endswith(f"/{AGENT_CGROUP}") for line in Path(f"/proc/{pid}/cgroup").read_text().splitlines())
     except OSError:
         return False
 

@@ -7,7 +7,7 @@ from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.leases import Leases
 from dts_tools.lab.until import until
 from stage1_mvp.agent.inbox import TaskInbox
@@ -128,7 +128,7 @@ def test_tasks_granted_while_the_lease_is_lost_do_not_start(
 
 @pytest.mark.long
 def test_hundreds_of_empty_tasks_succeed(queue_client: QueueClient, thread_agents: StartThreadAgent) -> None:
-    count = 2 * BATCH
+    count = 2 * SCRIPT_BATCH_SIZE
     thread_agents(slots=16, executors={"NOOP": "tests.stage1.custom_executors:Noop"})
     ids = queue_client.push_many(["."] * count, type="NOOP")
     until(lambda: queue_client.store.counts()[Status.SUCCESS] == count, 60)
@@ -139,12 +139,12 @@ def test_hundreds_of_empty_tasks_succeed(queue_client: QueueClient, thread_agent
 
 def test_an_agent_with_more_slots_than_one_claim_fills_does_not_wait_for_the_bell(queue_client: QueueClient) -> None:
     store, clock = queue_client.store, SystemClock()
-    store.submit([Submission(content="true")] * (BATCH + 1), "test", IdGenerator(clock))
+    store.submit([Submission(content="true")] * (SCRIPT_BATCH_SIZE + 1), "test", IdGenerator(clock))
     assert Leases(queue_client.redis, store.keys).take("agent-1", "boot-1", 60, {})
     held: set[Attempt] = set()
     inbox = TaskInbox(store, "agent-1", "boot-1", in_flight=held.copy, clock=clock)
-    for count in (BATCH, BATCH + 1):
-        held.update(map(Attempt.of, inbox.take(2 * BATCH, 1)))
+    for count in (SCRIPT_BATCH_SIZE, SCRIPT_BATCH_SIZE + 1):
+        held.update(map(Attempt.of, inbox.take(2 * SCRIPT_BATCH_SIZE, 1)))
         assert len(held) == count
     # A wait would have taken its entry.
     assert queue_client.redis.llen(store.keys.pending_wakeup) == 1

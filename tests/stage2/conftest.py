@@ -17,7 +17,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.strategies.built_in import LeastLoad
 from stage2_zk.scheduler.assigner import Assigner
-from stage2_zk.scheduler.live_agents import POLL_INTERVAL, LiveAgents
+from stage2_zk.scheduler.live_agents import LEASE_POLL_INTERVAL, LiveAgents
 from stage2_zk.scheduler.placement import Placement
 from stage2_zk.scheduler.scans.parked import ParkedTaskScan
 from tests.support.fake_registry import FakeRegistry
@@ -90,7 +90,7 @@ class LeaderHarness:
 
     def look(self) -> list[str]:
         """Let the leader read which agents are live."""
-        self.clock.ahead += POLL_INTERVAL
+        self.clock.ahead += LEASE_POLL_INTERVAL
         self.live.step()
         return [agent.agent for agent in self.live.agents()]
 

@@ -11,7 +11,7 @@ from common.domain.status import Status
 from common.messaging.redis.list import RedisDispatches
 from common.store.assign import Assignment
 from common.strategies.built_in import LeastLoad
-from stage2_zk.scheduler.batching import FEW, LOOK_FOR, MARK_WITHIN
+from stage2_zk.scheduler.batching import MARK_DISPATCHED_DELAY, MIN_BATCH_SIZE, SLOT_POLL_DURATION
 from stage2_zk.scheduler.slot_watch import SlotWatch
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
@@ -34,7 +34,7 @@ def test_ready_tasks_are_assigned_to_live_agents(harness: LeaderHarness) -> None
 def test_the_leader_waits_for_the_bell_only_if_it_has_assigned_all_ready_tasks(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch, ready: int, listens: bool
 ) -> None:
-    monkeypatch.setattr("stage2_zk.scheduler.batching.READ_ANYWAY", 100)
+    monkeypatch.setattr("stage2_zk.scheduler.batching.EMPTY_QUEUE_POLL_INTERVAL", 100)
     harness.agent("agent-1", slots=2)
     harness.look()
     harness.submit(ready)
@@ -55,7 +55,7 @@ def test_behind_a_long_task_the_leader_waits_for_a_free_slot(
     for _ in range(3):
         harness.assigner.step()
     assert harness.task(second).status is Status.PENDING, "at first it polls, because the task may be short"
-    harness.clock.ahead += LOOK_FOR
+    harness.clock.ahead += SLOT_POLL_DURATION
     harness.assigner.step()
     assert harness.task(second).status is Status.DISPATCHED
 
@@ -149,15 +149,15 @@ def test_the_message_is_in_the_agents_own_queue(harness: LeaderHarness, redis: R
 def test_while_more_tasks_are_ready_only_those_that_do_not_start_soon_are_marked_as_dispatched(
     harness: LeaderHarness,
 ) -> None:
-    harness.agent("agent-1", slots=2 * FEW)
+    harness.agent("agent-1", slots=2 * MIN_BATCH_SIZE)
     harness.look()
-    tasks = harness.submit(3 * FEW)
+    tasks = harness.submit(3 * MIN_BATCH_SIZE)
     harness.assigner.step()
-    assert {harness.task(task_id).status for task_id in tasks[: 2 * FEW]} == {Status.SCHEDULED}
+    assert {harness.task(task_id).status for task_id in tasks[: 2 * MIN_BATCH_SIZE]} == {Status.SCHEDULED}
     started, waiting = tasks[0], tasks[1]
     harness.store.start([Attempt(started, 1)], "agent-1", "b")
 
-    harness.clock.ahead += MARK_WITHIN
+    harness.clock.ahead += MARK_DISPATCHED_DELAY
     harness.assigner.step()
 
     assert [harness.task(task_id).status for task_id in (started, waiting)] == [Status.RUNNING, Status.DISPATCHED]
@@ -167,7 +167,7 @@ def test_while_more_tasks_are_ready_only_those_that_do_not_start_soon_are_marked
 def test_a_leader_that_marks_late_also_waits_with_a_single_task(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_WITHIN", 100)
+    monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_DISPATCHED_DELAY", 100)
     harness.assigner.batches.marks_late = True
     harness.agent("agent-1")
     harness.look()
@@ -181,20 +181,20 @@ def test_a_leader_that_marks_late_also_waits_with_a_single_task(
 def test_tasks_that_were_just_sent_are_not_marked_together_with_older_ones(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_WITHIN", 100)
-    harness.agent("agent-1", slots=FEW)
+    monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_DISPATCHED_DELAY", 100)
+    harness.agent("agent-1", slots=MIN_BATCH_SIZE)
     harness.look()
-    tasks = harness.submit(3 * FEW)
+    tasks = harness.submit(3 * MIN_BATCH_SIZE)
     harness.assigner.step()
     harness.clock.ahead += 60
-    harness.agent("agent-2", slots=FEW)
+    harness.agent("agent-2", slots=MIN_BATCH_SIZE)
     harness.look()
     harness.assigner.step()
 
     harness.clock.ahead += 60
     harness.assigner.step()
 
-    assert [harness.task(tasks[at]).status for at in (0, FEW)] == [Status.DISPATCHED, Status.SCHEDULED]
+    assert [harness.task(tasks[at]).status for at in (0, MIN_BATCH_SIZE)] == [Status.DISPATCHED, Status.SCHEDULED]
 
 
 def test_invalid_bytes_in_the_queue_or_in_a_task_delay_no_others(harness: LeaderHarness, redis: Redis) -> None:

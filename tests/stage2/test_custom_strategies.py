@@ -83,10 +83,10 @@ def test_that_task_says_why_and_the_others_get_an_agent(placement: Placement, mi
 def test_many_choices_that_hang_delay_the_leader_only_three_times(
     placement: Placement, careless: Careless, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(guard, "WITHIN", 0.1)
+    monkeypatch.setattr(guard, "CHOICE_TIMEOUT", 0.1)
     for _ in range(2):
         assert len(placement.choose([task("hangs", f"task-{number}") for number in range(50)])[1]) == 50
-    assert careless.calls <= guard.MAX_HUNG
+    assert careless.calls <= guard.MAX_HUNG_CALLS
 
 
 def test_a_ranking_that_raises_between_two_choices_does_not_stop_the_leader(placement: Placement) -> None:

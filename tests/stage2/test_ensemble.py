@@ -10,7 +10,7 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.servers.zookeeper import mode_of
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
-from stage2_zk.scheduler.scans.crash_loops import BOOTS
+from stage2_zk.scheduler.scans.crash_loops import CRASH_LOOP_RESTARTS
 from tests.stage2.client import SETTINGS, WITHIN, Client
 from tests.support.journal import Journal
 from tests.support.shared_stage import on_shared_servers
@@ -72,7 +72,7 @@ def test_an_agent_that_crashes_repeatedly_gets_no_tasks_for_a_while(client: Clie
     made += client.submit(*[journal.task(0.5)] * 9)
     until(crashes_or_rests, 4 * WITHIN, every=0.05)
     # A boot that dies before the leader has seen it is not counted.
-    assert len(killed) >= BOOTS
+    assert len(killed) >= CRASH_LOOP_RESTARTS
     client.succeeded(made)
     journal.check()
     assert {task.agent for task in client.succeeded(client.submit(*["true"] * 6))} <= {"agent-1", "agent-2"}

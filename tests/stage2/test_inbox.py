@@ -16,7 +16,7 @@ from common.domain.task import Task
 from common.messaging.redis.list import RedisDispatches, RedisListQueue
 from common.store.assign import Assignment
 from common.store.keys import Keys
-from stage1_mvp.agent.inbox import POLL_INTERVAL
+from stage1_mvp.agent.inbox import LOST_GRANT_CHECK_INTERVAL
 from stage1_mvp.agent.reporter import StoreReport
 from stage2_zk.agent.inbox import AssignedInbox, QueuedAssignments
 from tests.stage2.conftest import EPOCH, LeaderHarness
@@ -69,7 +69,7 @@ class InboxHarness:
         return [task.task_id for task in granted]
 
     def look(self) -> list[str]:
-        self.leader.clock.ahead += POLL_INTERVAL
+        self.leader.clock.ahead += LOST_GRANT_CHECK_INTERVAL
         return self.take()
 
     def status(self, task_id: str) -> Task:

@@ -6,7 +6,7 @@ import pytest
 
 from common.contracts import Info
 from common.domain.errors import Unavailable
-from stage2_zk.scheduler.live_agents import SWEEP_EVERY
+from stage2_zk.scheduler.live_agents import REGISTRY_POLL_INTERVAL
 from tests.stage2.conftest import LeaderHarness
 
 
@@ -31,7 +31,7 @@ def test_a_change_that_the_watch_missed_is_found_by_a_regular_scan(harness: Lead
     assert harness.look() == []
     assert harness.leases.take("agent-1", "b", 60, {})
     harness.registry.put("agent-1", {"boot": "b", "slots": 1}, tell=False)
-    harness.clock.ahead += SWEEP_EVERY
+    harness.clock.ahead += REGISTRY_POLL_INTERVAL
     assert harness.look() == ["agent-1"]
 
 

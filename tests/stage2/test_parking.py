@@ -19,7 +19,7 @@ GPU = {"gpu": "yes"}
 
 def lead(harness: LeaderHarness) -> None:
     """Let a few seconds pass for the leader."""
-    harness.clock.ahead += parked.SLOW_CHECK
+    harness.clock.ahead += parked.RECHECK_INTERVAL
     harness.look()
     harness.parked.step()
     for _ in range(3):
@@ -137,7 +137,7 @@ def test_only_the_leader_parks_and_wakes(harness: LeaderHarness, backlog: list[s
 
 
 def test_a_new_agent_has_all_lines_checked_at_once(harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(parked, "BATCH", 2)
+    monkeypatch.setattr(parked, "SCRIPT_BATCH_SIZE", 2)
     harness.agent("plain")
     for name in "abcde":
         harness.submit(task_id=name, labels={name: "yes"})
@@ -151,7 +151,7 @@ def test_a_new_agent_has_all_lines_checked_at_once(harness: LeaderHarness, monke
 
 
 def test_a_long_backlog_for_a_full_agent_is_parked(harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(overtaking, "LONGEST", 25)
+    monkeypatch.setattr(overtaking, "MAX_QUEUED_PER_GROUP", 25)
     harness.agent("plain")
     harness.agent("gpu", slots=8, labels=GPU)
     backlog = harness.submit(60, labels=GPU)

@@ -9,7 +9,7 @@ from common.features.queries.overview import AGENT_LABEL
 from common.store.assign import Assignment
 from common.strategies import pool
 from stage2_zk.scheduler import explanations
-from stage2_zk.scheduler.batching import READ_EVERY
+from stage2_zk.scheduler.batching import FULL_AGENTS_READ_INTERVAL
 from stage2_zk.scheduler.placement import Placement
 from stage2_zk.scheduler.prefetch import PrefetchCredits
 from tests.stage2.conftest import EPOCH, LeaderHarness
@@ -67,7 +67,7 @@ def test_if_all_agents_are_full_tasks_have_that_reason_and_keep_their_order(harn
     harness.look()
     first, second, third = harness.submit(3)
     harness.assigner.step()
-    harness.clock.ahead += READ_EVERY
+    harness.clock.ahead += FULL_AGENTS_READ_INTERVAL
     harness.assigner.step()
     assert harness.task(first).status is Status.DISPATCHED
     assert waits(harness, second)["because"] == "no agent can take it now: 1 agent is full"

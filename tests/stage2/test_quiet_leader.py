@@ -15,7 +15,7 @@ from common.store.leases import Leases
 from common.transports.redis.key_watch import KeyWatch
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.leader import Leader
-from stage2_zk.scheduler.live_agents import GROUP
+from stage2_zk.scheduler.live_agents import AGENT_GROUP
 from stage5_ops.hosting.server.rest import Rest
 from tests.stage2.conftest import EPOCH, RecordingDispatch
 from tests.support.servers import RedisServer
@@ -24,13 +24,13 @@ from tests.support.servers import RedisServer
 @pytest.fixture(params=["hints", "alone", "lost hints", "no hints"])
 def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Iterator[Leader]:
     """A quiet leader with one agent, and a task for tomorrow. Its services rest until they are woken."""
-    monkeypatch.setattr("common.startup.waker.MARGIN", 0.05)
-    monkeypatch.setattr("common.startup.waker.POLL_WITHOUT_HINTS", 0.05)
+    monkeypatch.setattr("common.startup.waker.AWAKE_MARGIN", 0.05)
+    monkeypatch.setattr("common.startup.waker.POLL_INTERVAL_WITHOUT_NOTIFICATIONS", 0.05)
     monkeypatch.setattr("common.process.service.until_tick", lambda *_: 3600)
-    monkeypatch.setattr("stage2_zk.scheduler.batching.LONG_WAIT", 0.1)
+    monkeypatch.setattr("stage2_zk.scheduler.batching.INTERRUPTIBLE_WAIT", 0.1)
     if request.param == "lost hints":
         monkeypatch.setattr("common.transports.redis.key_watch.on_invalidation", lambda *_: None)
-        monkeypatch.setattr("common.startup.waker.POLL", 0.2)
+        monkeypatch.setattr("common.startup.waker.POLL_INTERVAL", 0.2)
     elif request.param == "no hints":
         monkeypatch.setattr(KeyWatch, "watch", lambda *_: None)
     else:
@@ -39,7 +39,7 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pyte
     resources = create(Settings(), redis_at.client, "scheduler-1")
     resources.waker.tasks.margin = 0.05
     Leases(resources.redis(), resources.keys).take("agent-1", "b", 600.0, {})
-    resources.registry.register(GROUP, "agent-1", {"boot": "b", "slots": 1, "types": ["SHELL"]})
+    resources.registry.register(AGENT_GROUP, "agent-1", {"boot": "b", "slots": 1, "types": ["SHELL"]})
     leader = Leader(resources, RecordingDispatch())
     live = leader.live()
     submit(leader, delay=86_400)

@@ -8,7 +8,12 @@ from common.domain.status import Answer, Status
 from common.domain.term import Term
 from common.store.assign import Assignment
 from stage2_zk.scheduler.scans import rebalance as rebalance_module
-from stage2_zk.scheduler.scans.crash_loops import BOOTS, QUARANTINE_FOR, WITHIN, CrashLoopScan
+from stage2_zk.scheduler.scans.crash_loops import (
+    CRASH_LOOP_PERIOD,
+    CRASH_LOOP_RESTARTS,
+    QUARANTINE_DURATION,
+    CrashLoopScan,
+)
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage2_zk.scheduler.scans.rebalance import RebalanceScan
@@ -258,19 +263,19 @@ def test_only_an_agent_in_a_crash_loop_gets_no_tasks_for_a_while(harness: Leader
             harness.leases.release(name, f"b{number}")
             harness.clock.ahead += pause
 
-    boots("agent-1", BOOTS - 1, 1)
-    boots("agent-2", 2 * BOOTS, WITHIN / 2)
+    boots("agent-1", CRASH_LOOP_RESTARTS - 1, 1)
+    boots("agent-2", 2 * CRASH_LOOP_RESTARTS, CRASH_LOOP_PERIOD / 2)
     assert harness.store.cordoned_agents() == {}
-    boots("agent-3", BOOTS, 1)
+    boots("agent-3", CRASH_LOOP_RESTARTS, 1)
     assert harness.store.cordoned_agents() == {"agent-3": "quarantined"}
-    harness.redis.zincrby("agents:quarantined", -1000 * QUARANTINE_FOR, "agent-3")
+    harness.redis.zincrby("agents:quarantined", -1000 * QUARANTINE_DURATION, "agent-3")
     assert harness.store.cordoned_agents() == {}
 
 
 @pytest.fixture
 def rebalance(harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch) -> RebalanceScan:
     monkeypatch.setattr(rebalance_module, "MAX_WAIT", -1.0)
-    monkeypatch.setattr(rebalance_module, "MAX_WAIT_ALONE", 60.0)
+    monkeypatch.setattr(rebalance_module, "MAX_WAIT_WITHOUT_ALTERNATIVE", 60.0)
     return RebalanceScan(harness.store, harness.term, agents=harness.live.agents)
 
 

@@ -13,10 +13,10 @@ from common.store.keys import Keys
 from common.transports.redis.client import connect
 from common.transports.redis.key_watch import KeyWatch
 from dts_tools.lab.until import until
-from stage2_zk.scheduler.slot_watch import TURN, TURN_EVERY, SlotWatch
+from stage2_zk.scheduler.slot_watch import AGENTS_PER_ROUND, ROUND_INTERVAL, SlotWatch
 from tests.stage2.conftest import StoppedClock
 
-AGENTS = [Candidate(f"agent-{number}", "b", 1) for number in range(2 * TURN)]
+AGENTS = [Candidate(f"agent-{number}", "b", 1) for number in range(2 * AGENTS_PER_ROUND)]
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def test_only_changed_chosen_and_restarted_agents_are_counted(watch: SlotWatch, 
 def test_all_agents_get_a_turn_in_case_a_hint_is_lost(watch: SlotWatch, clock: StoppedClock) -> None:
     counted: set[Candidate] = set()
     for _ in range(2):
-        clock.ahead += TURN_EVERY
+        clock.ahead += ROUND_INTERVAL
         counted.update(watch.to_count(AGENTS))
     assert counted == set(AGENTS)
 

@@ -13,7 +13,7 @@ from common.features.task_hooks import STAGE_5_FIELDS
 from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used
 from common.features.upgrades.versions import FIELDS
 from stage1_mvp.agent.readiness import Readiness
-from stage2_zk.agent.registration import REGISTER_WITHIN, AgentRegistration
+from stage2_zk.agent.registration import REGISTRATION_TIMEOUT, AgentRegistration
 from stage2_zk.scheduler.live_agents import LiveAgents
 from tests.stage2.conftest import LeaderHarness
 
@@ -159,6 +159,6 @@ def test_an_agent_that_can_not_join_names_the_setting(harness: LeaderHarness, li
     readiness.step()
     assert agent_documents(harness.store)[0]["unready"] is None
 
-    harness.clock.ahead += REGISTER_WITHIN
+    harness.clock.ahead += REGISTRATION_TIMEOUT
     readiness.step()
     assert setting in agent_documents(harness.store)[0]["unready"]

@@ -11,7 +11,7 @@ import pytest
 from common.clock import SystemClock
 from common.contracts import Bus
 from common.domain.status import Status
-from common.messaging.kafka.bus import STATUS, KafkaBus
+from common.messaging.kafka.bus import STATUS_TOPIC, KafkaBus
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.leases import Leases
 from common.transports.kafka.client import KafkaConnections
@@ -113,4 +113,4 @@ def beating(bus: Bus, made: Backlog) -> Iterator[None]:
 
 def waiting(bus: Bus) -> int:
     """Return how many messages wait for a manager."""
-    return sum(one.waiting for one in bus.traffic() if one.name.endswith(STATUS))
+    return sum(one.waiting for one in bus.traffic() if one.name.endswith(STATUS_TOPIC))

@@ -10,7 +10,7 @@ from common.process.service import Service
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage2_zk.scheduler.scans.stuck import StuckTaskScan
-from stage3_kafka.scheduler.blame import FORGET_AFTER, RESEND_AFTER, ROUND_TRIPS, BlameCheck
+from stage3_kafka.scheduler.blame import MARKER_RESEND_INTERVAL, PROBE_TTL, REQUIRED_ROUND_TRIPS, BlameCheck
 from stage3_kafka.scheduler.scans.reconciliation import ReconciliationScan
 from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 from tests.stage2.test_scans import gone
@@ -46,7 +46,7 @@ def stopped(harness: BusLeaderHarness) -> StoppedAgent:
 
 
 def test_a_task_whose_result_is_in_the_queue_does_not_run_again(stopped: StoppedAgent) -> None:
-    assert stopped.scan() == stopped.scan(after=RESEND_AFTER) == [Status.RUNNING] * 2
+    assert stopped.scan() == stopped.scan(after=MARKER_RESEND_INTERVAL) == [Status.RUNNING] * 2
     stopped.manager.step()
     assert stopped.scan() == [Status.SUCCESS, Status.PENDING]
     assert stopped.store.last_applied()["agent-1"] == ("b", 1)
@@ -56,7 +56,7 @@ def test_a_lost_marker_is_sent_again(stopped: StoppedAgent) -> None:
     stopped.manager.step()
     stopped.scan()
     assert len(stopped.queue.take(10, 0)) == 1
-    assert stopped.scan(after=RESEND_AFTER) == [Status.SUCCESS, Status.RUNNING]
+    assert stopped.scan(after=MARKER_RESEND_INTERVAL) == [Status.SUCCESS, Status.RUNNING]
     stopped.manager.step()
     assert stopped.scan() == [Status.SUCCESS, Status.PENDING]
 
@@ -70,7 +70,7 @@ def test_an_earlier_marker_proves_nothing(stopped: StoppedAgent, harness: BusLea
     assert (
         BlameCheck(stopped.queue, stopped.store, harness.heartbeat_reader, "term-2", harness.clock).settled(tasks) == []
     )
-    harness.clock.ahead += FORGET_AFTER
+    harness.clock.ahead += PROBE_TTL
     assert stopped.reports.settled(tasks) == []
 
 
@@ -131,7 +131,7 @@ def test_a_scan_acts_only_when_the_bus_has_worked_for_a_while(
 
     def run(rounds: int, without: str = "") -> None:
         for _ in range(rounds):
-            harness.clock.ahead += RESEND_AFTER
+            harness.clock.ahead += MARKER_RESEND_INTERVAL
             harness.heard.echoes = without != "heartbeats"
             harness.beat("agent-2" if name == "silent" else "agent-1")
             # No other reason excuses an agent.
@@ -143,7 +143,7 @@ def test_a_scan_acts_only_when_the_bus_has_worked_for_a_while(
             check.step()
 
     run(50, without=broken)
-    run(ROUND_TRIPS - 1)
+    run(REQUIRED_ROUND_TRIPS - 1)
     assert not has_acted()
-    run(4 * ROUND_TRIPS)
+    run(4 * REQUIRED_ROUND_TRIPS)
     assert has_acted()

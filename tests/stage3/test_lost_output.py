@@ -7,7 +7,7 @@ from kafka.admin import ConfigResource
 
 from common.domain.attempt import LogChunk
 from common.domain.messages import LogUpdate
-from common.messaging.kafka.bus import LOGS, KafkaBus
+from common.messaging.kafka.bus import LOG_TOPIC, KafkaBus
 from common.transports.kafka.client import KafkaConnections, Topic, end_offsets
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
@@ -19,7 +19,7 @@ from tests.support.patience import PATIENCE
 def test_a_task_warns_of_output_that_kafka_has_deleted_unread(harness: BusLeaderHarness, kafka: Cluster) -> None:
     damaged, whole = map(harness.task, harness.given(2, running=True))
     namespace = f"{uuid4().hex}-"
-    topic = f"{namespace}{LOGS}"
+    topic = f"{namespace}{LOG_TOPIC}"
     link = KafkaConnections(kafka.environment["DTS_KAFKA"], "test")
     with closing(KafkaBus(link, namespace, 10)) as bus, closing(link.consumer()) as consumer:
         logs = bus.logs()

@@ -9,12 +9,12 @@ import pytest
 
 from common.domain.attempt import FinishedAttempt
 from common.domain.status import Status
-from common.process.service import UNTIL_WOKEN
+from common.process.service import SLEEP_UNTIL_WOKEN
 from common.process.settings import Settings
 from common.startup.resources import Resources
 from stage1_mvp.agent.safety.spool import Spool
 from stage3_kafka.agent.bus import BusReport
-from stage3_kafka.agent.resender import LATE_AFTER, MAX_LOSSES, Resender
+from stage3_kafka.agent.resender import LATE_AFTER, MAX_RESENDS, Resender
 from stage3_kafka.agent.sent_results import SentResults
 from tests.stage3.conftest import BusLeaderHarness
 from tests.stage3.test_agent_side import FakeQueue
@@ -81,7 +81,7 @@ def test_a_result_that_only_waits_is_sent_once_and_outlasts_a_stop(agent: Agent)
 
 
 def test_a_result_that_is_never_stored_is_left_to_the_leader(agent: Agent) -> None:
-    for _ in range(1 + MAX_LOSSES):
+    for _ in range(1 + MAX_RESENDS):
         assert agent.lose_messages() == 1
         agent.check()
         agent.manager.step()
@@ -95,7 +95,7 @@ def test_the_leader_does_not_wait_for_ever_for_a_lost_return(agent: Agent, harne
     (task_id,) = harness.given()
     agent.report.returned([own(task_id)])
     agent.lose_messages()
-    harness.clock.ahead += UNTIL_WOKEN
+    harness.clock.ahead += SLEEP_UNTIL_WOKEN
     agent.check()
     agent.manager.step()
     harness.beat(told=agent.report.sent)

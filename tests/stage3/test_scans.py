@@ -8,12 +8,12 @@ from common.domain.messages import Cancel, Drain
 from common.domain.status import Answer, Status
 from common.strategies.built_in import LeastLoad
 from stage2_zk.scheduler.placement import Placement
-from stage2_zk.scheduler.scans.stuck import TAKE_BACK, StuckTaskScan
-from stage3_kafka.scheduler.heartbeats import FRESH
-from stage3_kafka.scheduler.scans.commands import AGAIN, CommandSender
-from stage3_kafka.scheduler.scans.reconciliation import SETTLE, ReconciliationScan
-from stage3_kafka.scheduler.scans.silent_agents import EVICT_AFTER, SilentAgentScan
-from stage3_kafka.scheduler.scans.work_stealing import MAX_WAIT as WAITS_FOR
+from stage2_zk.scheduler.scans.stuck import REQUEUE_AFTER, StuckTaskScan
+from stage3_kafka.scheduler.heartbeats import MAX_HEARTBEAT_AGE
+from stage3_kafka.scheduler.scans.commands import RESEND_INTERVAL, CommandSender
+from stage3_kafka.scheduler.scans.reconciliation import GRACE_PERIOD, ReconciliationScan
+from stage3_kafka.scheduler.scans.silent_agents import HEARTBEAT_TIMEOUT, SilentAgentScan
+from stage3_kafka.scheduler.scans.work_stealing import MAX_TASK_WAIT as WAITS_FOR
 from stage3_kafka.scheduler.scans.work_stealing import WorkStealing
 from tests.stage3.conftest import BusLeaderHarness
 from tests.support.store_invariants import assert_consistent
@@ -29,7 +29,7 @@ def over_time(harness: BusLeaderHarness, inventory: ReconciliationScan, **said: 
     for _ in range(4):
         harness.beat(**said)
         inventory.step()
-        harness.clock.ahead += SETTLE / 2
+        harness.clock.ahead += GRACE_PERIOD / 2
 
 
 def test_a_task_that_runs_only_according_to_the_store_goes_to_another_agent(
@@ -70,7 +70,7 @@ def test_a_short_difference_is_ignored(harness: BusLeaderHarness, inventory: Rec
     for _ in range(6):
         harness.beat(held=frozenset())
         inventory.step()
-        harness.clock.ahead += SETTLE - 0.5
+        harness.clock.ahead += GRACE_PERIOD - 0.5
         harness.beat(held=held)
         inventory.step()
     assert harness.statuses(tasks) == {Status.RUNNING}
@@ -83,7 +83,7 @@ def test_a_silent_agent_is_not_judged_by_its_last_heartbeat(
     harness.beat()
     for _ in range(4):
         inventory.step()
-        harness.clock.ahead += max(SETTLE, FRESH)
+        harness.clock.ahead += max(GRACE_PERIOD, MAX_HEARTBEAT_AGE)
     assert harness.statuses(tasks) == {Status.RUNNING}
 
 
@@ -107,7 +107,7 @@ def stuck(harness: BusLeaderHarness) -> StuckTaskScan:
 
 @pytest.mark.parametrize("message", ["waiting", "held"])
 def test_a_task_that_the_agent_reports_is_not_taken_back(harness: BusLeaderHarness, message: str) -> None:
-    assert TAKE_BACK > 0
+    assert REQUEUE_AFTER > 0
     tasks = harness.given()
     heard: dict[str, Any] = {message: frozenset({(tasks[0], 1)})}
     harness.beat(**heard)
@@ -150,13 +150,13 @@ def test_a_cancel_request_is_repeated_until_the_task_has_ended(
     commands.step()
     commands.step()
     assert cancels(harness) == [cancel_message]
-    harness.clock.ahead += AGAIN
+    harness.clock.ahead += RESEND_INTERVAL
     commands.step()
     assert cancels(harness) == [cancel_message, cancel_message]
     task = harness.task(task_id)
     harness.store.requeue([task], "STUCK", "leader")
     assert harness.statuses([task_id]) == {Status.CANCELLED}
-    harness.clock.ahead += AGAIN
+    harness.clock.ahead += RESEND_INTERVAL
     commands.step()
     assert len(cancels(harness)) == 2
 
@@ -167,11 +167,11 @@ def test_a_drain_request_is_repeated_until_the_agent_confirms_it_and_no_task_wai
     harness.store.drain("agent-1", "person")
     harness.beat(waiting=frozenset({("a", 1)}))
     commands.step()
-    harness.clock.ahead += AGAIN
+    harness.clock.ahead += RESEND_INTERVAL
     harness.beat(draining=True, waiting=frozenset({("a", 1)}))
     commands.step()
     assert [type(message) for message in harness.told.messages] == [Drain, Drain]
-    harness.clock.ahead += AGAIN
+    harness.clock.ahead += RESEND_INTERVAL
     harness.beat(draining=True, waiting=frozenset())
     commands.step()
     assert len(harness.told.messages) == 2
@@ -234,7 +234,7 @@ def wait_for_it(harness: BusLeaderHarness, silent: SilentAgentScan, *heard: str)
             harness.beat(agent)
         harness.heartbeat_reader.step()
         silent.step()
-        harness.clock.ahead += EVICT_AFTER / 2
+        harness.clock.ahead += HEARTBEAT_TIMEOUT / 2
 
 
 def test_a_silent_agent_loses_its_lease(harness: BusLeaderHarness, silent: SilentAgentScan) -> None:

@@ -14,10 +14,10 @@ LIMITS = (
     "stage5_ops.history.log_search.search.SECONDS",
     "dts_tools.cli.commands.grep.SECONDS",
     "stage5_ops.agents.gateway.api.request_queue.TURN_WITHIN",
-    "stage4_api.api.routes.WORKER_WITHIN",
-    "stage4_api.api.routes.SHORT_WAIT",
+    "stage4_api.api.routes.WORKER_SLOT_TIMEOUT",
+    "stage4_api.api.routes.SHORT_WAIT_SECONDS",
     "stage5_ops.automation.notifications.notifier.CLOSES_WITHIN",
-    "stage5_ops.automation.webhooks.routes.WAIT_FOR_TURN",
+    "stage5_ops.automation.webhooks.routes.SLOT_TIMEOUT",
     "stage5_ops.system.pages.tasks.WORKS_FOR",
 )
 """Constants for which there is no setting. They are set to PATIENCE, in the test's process and in forks of stage 5."""

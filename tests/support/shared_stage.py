@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
+from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
 from common.store.keys import Keys
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.cluster.cluster import Cluster
@@ -54,6 +54,6 @@ def stage_on_shared_servers(
         )
     finally:
         if "DTS_KAFKA" in borrowed:
-            prefixes = (DISPATCH, STATUS, LOGS, HEARTBEATS) if plain else name
+            prefixes = (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC) if plain else name
             with closing(KafkaConnections(borrowed["DTS_KAFKA"], "test")) as link:
                 link.remove([topic for topic in link.topics() if topic.startswith(prefixes)])

@@ -11,7 +11,7 @@ from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.messages import Dispatch, Heartbeat
 from common.domain.result import success
 from common.process.events import ForwardingEvent
-from common.process.service import UNTIL_WOKEN, Service, ServiceHost
+from common.process.service import SLEEP_UNTIL_WOKEN, Service, ServiceHost
 from common.startup.resources import Resources
 from stage1_mvp.agent.backend import RedisBackend
 from stage1_mvp.agent.process import lease_info, registered_info
@@ -108,7 +108,7 @@ class SimulatedDirectAgent(Service):
                 self._advance(run)
         self._send_output()
         now = time.monotonic()
-        return max(0, min((run.next_second_at - now for run in self._runs.values()), default=UNTIL_WOKEN))
+        return max(0, min((run.next_second_at - now for run in self._runs.values()), default=SLEEP_UNTIL_WOKEN))
 
     def _start_tasks(self) -> None:
         for task in self._inbox.take(SLOTS - len(self._runs), 0):

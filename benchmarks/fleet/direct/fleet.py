@@ -21,7 +21,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, stage
-from stage2_zk.scheduler.live_agents import GROUP
+from stage2_zk.scheduler.live_agents import AGENT_GROUP
 
 LOST_LEASE = ("lease lost", "the lease had expired")
 """What an agent logs. After the second text it goes on, because it was still registered."""
@@ -44,7 +44,7 @@ class DirectFleet(Fleet):
         registry = self.cluster.registry()
         assert registry
         cleanup.enter_context(closing(registry))
-        cleanup.enter_context(closing(registry.watch(GROUP, self._note_members)))
+        cleanup.enter_context(closing(registry.watch(AGENT_GROUP, self._note_members)))
         self._start_agents(Settings.load(env), cleanup)
         self.wait(lambda: self._agents() == plan.agents, 120, "all agents have registered")
 

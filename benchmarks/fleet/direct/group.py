@@ -11,7 +11,7 @@ from benchmarks.fleet.direct.agent import SimulatedDirectAgent
 from benchmarks.fleet.ledger import Ledger
 from common.clock import SystemClock
 from common.domain.messages import Dispatch, decode_order
-from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, HOUR, KafkaBus, headers_of, inbox_topic
+from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, HOUR, KafkaBus, headers_of, inbox_topic
 from common.process.service import Service, ServiceHost
 from common.process.settings import Settings
 from common.startup.resources import Resources
@@ -32,7 +32,7 @@ class AgentGroup(Service):
         self._beat_every = settings.heartbeat
         self._link = KafkaConnections(settings.kafka, names[0])
         bus = cleanup.enter_context(closing(KafkaBus(self._link, "", settings.session)))
-        topics = [inbox_topic(f"{DISPATCH}.", name, HOUR) for name in names]
+        topics = [inbox_topic(f"{DISPATCH_TOPIC}.", name, HOUR) for name in names]
         self._link.make(topics)
         self._consumer = cleanup.enter_context(closing(self._link.consumer()))
         self._consumer.assign([TopicPartition(topic.name, 0) for topic in topics])
@@ -66,6 +66,6 @@ class AgentGroup(Service):
         self._beats += 1
         beats = [agent.heartbeat(self._beats) for agent in self._agents.values()]
         self._link.send(
-            [(HEARTBEATS, beat.agent.encode(), beat.encode(), headers_of(beat.agent, ())) for beat in beats]
+            [(HEARTBEAT_TOPIC, beat.agent.encode(), beat.encode(), headers_of(beat.agent, ())) for beat in beats]
         )
         traffic.answered["heartbeat"] += len(beats)

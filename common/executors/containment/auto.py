@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable
 from pathlib import Path
 
-from common.executors.containment.cgroups import KILLED_TOGETHER, is_killed_together
+from common.executors.containment.cgroups import OOM_GROUP_WARNING, is_killed_together
 from common.executors.containment.control_groups import ControlGroups, NoControlGroups
 from common.executors.containment.process_group import ProcessGroup, ProcessGroups, TaskLimits
 from common.executors.containment.process_trees import ProcessTrees
@@ -44,7 +44,7 @@ class AutoProcessGroups:
 
     def open(self) -> None:
         if is_killed_together():
-            log.warning(KILLED_TOGETHER)
+            log.warning(OOM_GROUP_WARNING)
         why = "switched off" if self._trees.reaper is not None else "without a fence they are not used"
         if self._groups:
             try:

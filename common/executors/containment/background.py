@@ -22,7 +22,7 @@ _HELPER = re.compile(
 _INTERPRETER = re.compile(r"(?:ba|da|a|z|k)?sh|(?:python|perl|ruby|php|node)[\d.]*")
 _STAT = re.compile(rb"(\d{1,9}) \((.{0,64})\) [A-Za-z] (\d{1,9}) (\d{1,9}) (\d{1,9}) ", re.DOTALL)
 _FIRST_WORD = re.compile(r"[A-Za-z0-9]{1,14}(?![A-Za-z0-9])|")
-_READ = 16_384
+_MAX_CMDLINE_BYTES = 16_384
 """How many bytes of a command are read."""
 
 
@@ -61,7 +61,7 @@ def parse_process(stat: bytes, cmdline: bytes) -> BackgroundProcess | None:
     if not (found and cmdline):
         return None
     info = ProcessInfo(*map(int, found.group(1, 3, 4, 5)))
-    program, *arguments = cmdline[:_READ].rstrip(b"\0").decode(errors="replace").split("\0")
+    program, *arguments = cmdline[:_MAX_CMDLINE_BYTES].rstrip(b"\0").decode(errors="replace").split("\0")
     return BackgroundProcess(info, found[2].decode(errors="replace"), program, arguments)
 
 

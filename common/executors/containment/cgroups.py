@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-LIMITS = ("memory", "pids")
+LIMIT_CONTROLLERS = ("memory", "pids")
 """The controllers that limit a task's memory and number of processes."""
-KILLED_TOGETHER = (
+OOM_GROUP_WARNING = (
     "one task that runs out of memory kills the agent and all its tasks, because memory.oom.group is set; "
     "in Kubernetes, set singleProcessOOMKill: true for the kubelets of the agents' nodes; with systemd, "
     "OOMPolicy=continue"
 )
-_KILL_SINCE = (5, 14)
+_FIRST_KERNEL_WITH_KILL = (5, 14)
 """The first kernel version with cgroup.kill."""
 
 
@@ -37,15 +37,15 @@ class Hierarchy:
         if self.controllers:
             return False
         number = re.match(r"(\d+)\.(\d+)", kernel or os.uname().release)
-        known = number is not None and (int(number[1]), int(number[2])) >= _KILL_SINCE
+        known = number is not None and (int(number[1]), int(number[2])) >= _FIRST_KERNEL_WITH_KILL
         return known or (self.directory / "cgroup.kill").exists()
 
     def limits(self) -> set[str]:
-        """Return which of LIMITS it can enforce."""
+        """Return which of LIMIT_CONTROLLERS it can enforce."""
         if self.controllers:
-            return set(LIMITS) & self.controllers
+            return set(LIMIT_CONTROLLERS) & self.controllers
         try:
-            return set(LIMITS) & set((self.directory / "cgroup.controllers").read_text().split())
+            return set(LIMIT_CONTROLLERS) & set((self.directory / "cgroup.controllers").read_text().split())
         except OSError:
             return set()
 

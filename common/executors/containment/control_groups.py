@@ -35,9 +35,9 @@ from common.executors.containment.process_group import NO_LIMITS, P, PausedProce
 from common.executors.containment.processes import kill, read_process, send_signal, signal_group
 from common.executors.containment.slot import CgroupSlot, read_pids
 from common.executors.containment.stale_groups import (
-    GONE_WITHIN,
-    OWN,
-    PREFIX,
+    AGENT_CGROUP,
+    BOOT_CGROUP_PREFIX,
+    KILL_TIMEOUT,
     former_base,
     kill_groups,
     pids_in,
@@ -50,11 +50,11 @@ from common.executors.launch.program import LaunchedProgram, Program
 log = logging.getLogger("dts.executors")
 
 _POLL_INTERVAL = 0.001
-_LONGEST_USUAL = 64
+_QUICK_READ_BYTES = 64
 """A buffer size that exceeds the pids of an agent, its fence and its warm interpreters."""
-_KNOWN_FOR = 1.0
+_CHILDREN_CACHE_SECONDS = 1.0
 """Seconds for which the agent's own children are remembered. No pid is used again so soon."""
-_UNSUPPORTED = frozenset({errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EBUSY})
+_UNSUPPORTED_ERRNOS = frozenset({errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EBUSY})
 """Errors of a kernel that starts nothing inside a group."""
 
 
@@ -115,7 +115,7 @@ class ControlGroups:
             root = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.kills())
             former = former_base(root, self._own)
             self._root = former.parent if former else root
-            self._base = self._root / f"{PREFIX}{self._boot_id}"
+            self._base = self._root / f"{BOOT_CGROUP_PREFIX}{self._boot_id}"
             self._move_in(self._unknown_pids(root) if former else set())
         except StopIteration:
             raise NoControlGroups("this user can't create a control group that has cgroup.kill") from None
@@ -138,14 +138,14 @@ class ControlGroups:
         for slot in self._made:
             slot.close()
         with contextlib.suppress(OSError):
-            for pid in self._own | self._unknown_pids(self._base / OWN):
+            for pid in self._own | self._unknown_pids(self._base / AGENT_CGROUP):
                 _move(self._root, pid)
         if self._listed >= 0:
             os.close(self._listed)
             self._listed = -1
         for base in self.bases:
             # Groups with processes that can't be killed remain. The next boot removes them.
-            remove_groups(base, GONE_WITHIN)
+            remove_groups(base, KILL_TIMEOUT)
 
     def start(self, slot: CgroupSlot, spawn: Callable[[], P]) -> tuple[P, bool]:
         """Start a process in `slot`. Returns it, and whether it and all its children so far were moved there."""
@@ -165,13 +165,13 @@ class ControlGroups:
         if not (launcher and slot.complete):
             return None
         # First without the lock, for which all slots would queue up.
-        if not self._adopted.were_none and os.pread(self._listed, _LONGEST_USUAL, 0) != self._usual:
+        if not self._adopted.were_none and os.pread(self._listed, _QUICK_READ_BYTES, 0) != self._usual:
             with self._starting:
                 self._orphans()
         try:
             return launcher.launch(program, slot.group, slot.events, cancelled)
         except (OSError, ValueError) as error:
-            if isinstance(error, OSError) and error.errno in _UNSUPPORTED:
+            if isinstance(error, OSError) and error.errno in _UNSUPPORTED_ERRNOS:
                 log.warning(
                     "programs can't start in their control groups, so they are moved there afterwards: %s", error
                 )
@@ -180,12 +180,12 @@ class ControlGroups:
 
     def _orphans(self) -> set[int]:
         """Return the orphans that belong to no task. Call it while no process is being started or moved."""
-        seen, now = os.pread(self._listed, _LONGEST_USUAL, 0), time.monotonic()
+        seen, now = os.pread(self._listed, _QUICK_READ_BYTES, 0), time.monotonic()
         if seen == self._usual or (seen == self._known and now < self._known_until):
             return set()
         others = read_pids(self._listed) - self._own
-        if len(seen) < _LONGEST_USUAL and all(_is_child(pid) for pid in others):
-            self._known, self._known_until = seen, now + _KNOWN_FOR
+        if len(seen) < _QUICK_READ_BYTES and all(_is_child(pid) for pid in others):
+            self._known, self._known_until = seen, now + _CHILDREN_CACHE_SECONDS
             return set()
         orphans = {pid for pid in others if self._is_orphan(pid)}
         if orphans and not self._unclaimed:
@@ -195,7 +195,7 @@ class ControlGroups:
 
     def _followed(self, slot: CgroupSlot, main: int, orphans: set[int]) -> bool:
         """Move the processes into `slot` that `main` forked before it was moved itself."""
-        deadline = time.monotonic() + GONE_WITHIN
+        deadline = time.monotonic() + KILL_TIMEOUT
         while time.monotonic() < deadline:
             unknown_pids = read_pids(self._listed) - self._own - orphans
             ours = [pid for pid in unknown_pids if self._is_orphan(pid, main)]
@@ -246,7 +246,7 @@ class ControlGroups:
         return {pid for pid in pids_in(group) - self._own if not self._is_orphan(pid)}
 
     def _move_in(self, unknown_pids: set[int]) -> None:
-        leaf = self._base / OWN
+        leaf = self._base / AGENT_CGROUP
         leaf.mkdir(parents=True)
         for pid in self._own:
             _move(leaf, pid)
@@ -255,7 +255,7 @@ class ControlGroups:
                 _move(leaf, pid)
         self._listed = os.open(leaf / "cgroup.procs", os.O_RDONLY | os.O_CLOEXEC)
         if read_pids(self._listed) == self._own:
-            self._usual = os.pread(self._listed, _LONGEST_USUAL, 0)
+            self._usual = os.pread(self._listed, _QUICK_READ_BYTES, 0)
 
     def _find_launcher(self) -> None:
         try:
@@ -288,7 +288,7 @@ class ControlGroups:
 
     def _end_unclaimed(self) -> None:
         orphans = [pid for pid in read_pids(self._listed) - self._own if self._is_orphan(pid)]
-        self._unclaimed = not kill(orphans, GONE_WITHIN)
+        self._unclaimed = not kill(orphans, KILL_TIMEOUT)
         log.warning("killed processes of an unknown task: pid %s", _joined(orphans))
 
 
@@ -319,7 +319,7 @@ class ControlGroup:
         # Processes that it forked before it was moved here were not limited.
         self._exceeded = self._slot.exceeded()
         if any(self._exceeded):
-            self.kill(GONE_WITHIN)
+            self.kill(KILL_TIMEOUT)
         return process
 
     def launch(self, program: Program, cancelled: int) -> LaunchedProgram | None:

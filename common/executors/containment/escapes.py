@@ -31,16 +31,16 @@ from common.executors.containment.processes import (
     started_before,
     with_descendants,
 )
-from common.executors.containment.stale_groups import GONE_WITHIN, OWN, PREFIX, attempt_pids
+from common.executors.containment.stale_groups import AGENT_CGROUP, BOOT_CGROUP_PREFIX, KILL_TIMEOUT, attempt_pids
 from common.executors.containment.tags import NO_TAG, TAGS, read_tag
 
 log = logging.getLogger("dts.executors")
 
 _POLL_INTERVAL = 0.02
-_ROUNDS = 10
-_LISTED = 2048
+_MAX_SEARCH_ROUNDS = 10
+_QUICK_READ_BYTES = 2048
 """How many bytes of the fence's list of children the quick check compares."""
-_KNOWN_FOR = 1.0
+_CHILDREN_CACHE_SECONDS = 1.0
 """Seconds for which that list is remembered. No pid is used again so soon."""
 
 
@@ -70,12 +70,12 @@ class FenceOrphans:
         if self._adopted is None:
             return self._fence is None
         now = time.monotonic()
-        listed = os.pread(self._adopted, _LISTED, 0)
+        listed = os.pread(self._adopted, _QUICK_READ_BYTES, 0)
         self.last_seen = (listed, now)
         if listed == self._only_agent:
             return True
         listed_before, then = earlier
-        return listed == listed_before and 0 < len(listed) < _LISTED and now < then + _KNOWN_FOR
+        return listed == listed_before and 0 < len(listed) < _QUICK_READ_BYTES and now < then + _CHILDREN_CACHE_SECONDS
 
     def pids(self) -> set[int]:
         """Return the orphans, perhaps with zombies."""
@@ -147,11 +147,11 @@ class Escapes:
         killed = set(filter(is_in_container, found.escaped))
         send_signal(killed, signal.SIGKILL)
         _wait_for(found.escaped + found.orphans, patience)
-        for _ in range(_ROUNDS):
+        for _ in range(_MAX_SEARCH_ROUNDS):
             # A process can escape the search by forking at that moment, so repeat it until none is left.
             escaped = self.pids(main)
             killed.update(escaped)
-            if not escaped or not kill(escaped, GONE_WITHIN):
+            if not escaped or not kill(escaped, KILL_TIMEOUT):
                 break
         return len(killed)
 
@@ -168,7 +168,7 @@ class Escapes:
     def close(self) -> bool:
         """End the attempt. Returns whether it is certain that no escaped process is left."""
         # The tools that ran a container may still be removing it.
-        if survivors := self.survivors(GONE_WITHIN):
+        if survivors := self.survivors(KILL_TIMEOUT):
             log.warning(
                 "processes outside of the task's control group keep running until the agent stops: pid %s",
                 ", ".join(map(str, survivors)),
@@ -186,7 +186,7 @@ class Escapes:
         found = _Found()
         checked: set[int] = set()
         new = self._orphans.pids()
-        for _ in range(_ROUNDS):
+        for _ in range(_MAX_SEARCH_ROUNDS):
             for pid in new:
                 owned = self._owns(pid)
                 if owned:
@@ -214,7 +214,7 @@ class Escapes:
         if started_before(pid, self._began):
             return False
         slot = self._slot_of(pid)
-        if slot not in ("", OWN):
+        if slot not in ("", AGENT_CGROUP):
             return slot == self._group.name
         if self._mark and has_variables(pid, self._mark):
             return True
@@ -237,7 +237,7 @@ def abandoned_processes(since: float) -> list[int]:
     """Return the tagged processes that no fence or control group of dts can end, if they began after a Unix time."""
     moment = time.clock_gettime(time.CLOCK_BOOTTIME) - (time.time() - since)
     table = all_processes()
-    watched = with_descendants((pid for pid in table if f"/{PREFIX}" in control_group(pid)), table)
+    watched = with_descendants((pid for pid in table if f"/{BOOT_CGROUP_PREFIX}" in control_group(pid)), table)
     return [pid for pid in table.keys() - watched if read_tag(pid) and not started_before(pid, moment)]
 
 

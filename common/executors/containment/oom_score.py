@@ -9,9 +9,9 @@ from collections.abc import Iterable
 
 from common.executors.containment.processes import proc_file
 
-RAISE_AFTER = 0.02
+OOM_SCORE_CHECK_DELAY = 0.02
 """Seconds after a start until the agent looks for processes that were forked before their parent had the score."""
-_HIGHEST = b"1000\n"
+_MAX_SCORE = b"1000\n"
 
 
 def raise_oom_score(pid: int) -> bool:
@@ -19,7 +19,7 @@ def raise_oom_score(pid: int) -> bool:
     try:
         file = os.open(f"/proc/{pid}/oom_score_adj", os.O_WRONLY)
         try:
-            os.write(file, _HIGHEST)
+            os.write(file, _MAX_SCORE)
         finally:
             os.close(file)
     except OSError:
@@ -30,7 +30,7 @@ def raise_oom_score(pid: int) -> bool:
 def raise_inherited_oom_scores(pids: Iterable[int]) -> bool:
     """Raise the scores that still equal the agent's, and keep those that a task chose. Returns whether any changed."""
     own = proc_file(os.getpid(), "oom_score_adj")
-    if own == _HIGHEST:
+    if own == _MAX_SCORE:
         return False
     raised = [raise_oom_score(pid) for pid in pids if proc_file(pid, "oom_score_adj") == own]
     return any(raised)

@@ -4,11 +4,11 @@ import logging
 from collections.abc import Mapping
 
 from common.executors.containment.processes import all_pids, has_variables, kill
-from common.executors.containment.stale_groups import GONE_WITHIN
+from common.executors.containment.stale_groups import KILL_TIMEOUT
 
 log = logging.getLogger("dts.executors")
 
-_ROUNDS = 10
+_MAX_KILL_ROUNDS = 10
 
 
 def kill_marked(mark: Mapping[str, str], spare: int) -> int:
@@ -18,12 +18,12 @@ def kill_marked(mark: Mapping[str, str], spare: int) -> int:
     environment too. `spare` is the pid of a process to keep.
     """
     killed: set[int] = set()
-    for _ in range(_ROUNDS):
+    for _ in range(_MAX_KILL_ROUNDS):
         # A process can escape the search by forking at that moment, so repeat it until none is left.
         found = [pid for pid in all_pids() if pid != spare and has_variables(pid, mark)]
         if not found:
             return len(killed)
         killed.update(found)
-        kill(found, GONE_WITHIN)
-    log.warning("processes with the mark %s keep reappearing after %d kills", dict(mark), _ROUNDS)
+        kill(found, KILL_TIMEOUT)
+    log.warning("processes with the mark %s keep reappearing after %d kills", dict(mark), _MAX_KILL_ROUNDS)
     return len(killed)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 
 from common.executors.containment.process_group import NO_LIMITS, LimitNotEnforceable, P, TaskLimits
 from common.executors.containment.processes import (
-    SHOW_PROCESSES,
+    HIDEPID_ADVICE,
     ProcessInfo,
     all_processes,
     children,
@@ -32,7 +32,7 @@ from common.executors.launch.program import Program
 
 log = logging.getLogger("dts.executors")
 
-_ROUNDS = 10
+_MAX_KILL_ROUNDS = 10
 
 
 class ProcessTrees:
@@ -50,7 +50,7 @@ class ProcessTrees:
         if self.reaper is None:
             log.warning("no fence is running: a process that leaves its task's group and environment can't be found")
         elif is_hidden(self.reaper):
-            log.warning("/proc hides processes (hidepid), so the end of some tasks can't be proved: %s", SHOW_PROCESSES)
+            log.warning("/proc hides processes (hidepid), so the end of some tasks can't be proved: %s", HIDEPID_ADVICE)
 
     def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ProcessTree":
         if limits:
@@ -144,7 +144,7 @@ class ProcessTree:
 
     def kill(self, within: float) -> int:
         killed: set[int] = set()
-        for _ in range(_ROUNDS):
+        for _ in range(_MAX_KILL_ROUNDS):
             # A process can escape the search by forking at that moment, so repeat it until none is left.
             members = self._members()
             killed |= members.keys()

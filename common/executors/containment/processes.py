@@ -9,12 +9,12 @@ import time
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-SHOW_PROCESSES = "mount /proc without hidepid, or with gid= of one of the agent's groups, or give it control groups"
+HIDEPID_ADVICE = "mount /proc without hidepid, or with gid= of one of the agent's groups, or give it control groups"
 """What to do if /proc hides processes."""
-_CHUNK = 16_384
+_READ_SIZE = 16_384
 _POLL_INTERVAL = 0.001
 """Seconds between two checks of processes that are killed, or load a program."""
-_LOADED_WITHIN = 0.5
+_EXEC_TIMEOUT = 0.5
 """How long to wait for the environment of a process that loads a program, in seconds."""
 
 
@@ -34,9 +34,9 @@ def proc_file(pid: int, name: str) -> bytes:
         # With few system calls, because this is called for all processes of the machine.
         file = os.open(f"/proc/{pid}/{name}", os.O_RDONLY)
         try:
-            data = part = os.read(file, _CHUNK)
-            while len(part) == _CHUNK:
-                data += (part := os.read(file, _CHUNK))
+            data = part = os.read(file, _READ_SIZE)
+            while len(part) == _READ_SIZE:
+                data += (part := os.read(file, _READ_SIZE))
             return data
         finally:
             os.close(file)
@@ -148,7 +148,7 @@ def with_descendants(roots: Iterable[int], table: Mapping[int, ProcessInfo]) -> 
 
 def has_variables(pid: int, mark: Mapping[str, str]) -> bool:
     """Return whether a process was started with these variables. False if its environment can't be read."""
-    deadline = time.monotonic() + _LOADED_WITHIN
+    deadline = time.monotonic() + _EXEC_TIMEOUT
     while not (found := proc_file(pid, "environ")):
         if not _has_environment(pid) or time.monotonic() > deadline:
             return False

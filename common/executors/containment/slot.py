@@ -11,7 +11,7 @@ from common.executors.containment.limits import LimitController
 from common.executors.containment.stale_groups import remove_groups
 
 _POLL_INTERVAL = 0.001
-_CHUNK = 65536
+_READ_SIZE = 65536
 
 
 class CgroupSlot:
@@ -122,9 +122,9 @@ class CgroupSlot:
 
 def read_pids(procs: int) -> set[int]:
     """Return the pids in an open cgroup.procs."""
-    data = part = os.pread(procs, _CHUNK, 0)
+    data = part = os.pread(procs, _READ_SIZE, 0)
     while part:
         # A short read is the last one: only processes that joined meanwhile could follow.
-        part = os.pread(procs, _CHUNK, len(data)) if len(part) == _CHUNK else b""
+        part = os.pread(procs, _READ_SIZE, len(data)) if len(part) == _READ_SIZE else b""
         data += part
     return set(map(int, data.split()))

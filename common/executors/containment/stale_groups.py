@@ -16,13 +16,13 @@ from common.executors.containment.processes import (
     with_descendants,
 )
 
-PREFIX = "dts."
+BOOT_CGROUP_PREFIX = "dts."
 """The beginning of the name of a boot's parent group. The boot's id follows."""
-OWN = "agent"
+AGENT_CGROUP = "agent"
 """The group of the agent and its fence. Processes started by `kubectl exec` and the like can be in it too."""
-NOTE = ".groups"
+CGROUP_LIST_FILE = ".groups"
 """The file in a boot's directory that lists its parent groups, one per line."""
-GONE_WITHIN = 1.0
+KILL_TIMEOUT = 1.0
 """How long to wait for killed processes, in seconds. Usually they end within milliseconds."""
 _POLL_INTERVAL = 0.001
 
@@ -30,17 +30,17 @@ _POLL_INTERVAL = 0.001
 def record_groups(directory: Path, bases: Sequence[Path]) -> None:
     """Write the paths of a boot's parent groups, if it has any, to a file in its directory. Raises OSError."""
     if bases:
-        (directory / NOTE).write_text("".join(f"{base}\n" for base in bases))
+        (directory / CGROUP_LIST_FILE).write_text("".join(f"{base}\n" for base in bases))
 
 
 def kill_recorded_groups(directory: Path) -> None:
     """Kill all processes in the groups that a dead boot noted in its directory, and remove the groups."""
     try:
-        bases = [Path(line) for line in (directory / NOTE).read_text().splitlines()]
+        bases = [Path(line) for line in (directory / CGROUP_LIST_FILE).read_text().splitlines()]
     except (OSError, UnicodeError):
         return
     # Tasks can write to this file too, so ignore groups without this boot's name.
-    kill_groups(base for base in bases if base.name == f"{PREFIX}{directory.name}")
+    kill_groups(base for base in bases if base.name == f"{BOOT_CGROUP_PREFIX}{directory.name}")
 
 
 def kill_groups(bases: Iterable[Path]) -> None:
@@ -53,13 +53,13 @@ def kill_groups(bases: Iterable[Path]) -> None:
         # Tasks can write the record of the groups, so a list of pids counts only if the kernel confirms it.
         if members := [pid for pid in attempt_pids(base) if f"/{base.name}/" in control_group(pid)]:
             # Descendants that have left the groups can be found only while their parents live.
-            kill(with_descendants(members, all_processes()), GONE_WITHIN)
+            kill(with_descendants(members, all_processes()), KILL_TIMEOUT)
         with contextlib.suppress(OSError):
             for group in base.iterdir():
-                if group.is_dir() and group.name != OWN:
+                if group.is_dir() and group.name != AGENT_CGROUP:
                     with contextlib.suppress(OSError):
                         (group / "cgroup.kill").write_text("1")
-        remove_groups(base, GONE_WITHIN)
+        remove_groups(base, KILL_TIMEOUT)
 
 
 def remove_groups(base: Path, within: float = 0.0) -> bool:
@@ -90,7 +90,7 @@ def former_base(place: Path, own: Collection[int]) -> Path | None:
 
     `own` are the pids of this boot's agent and fence.
     """
-    if place.name != OWN or not place.parent.name.startswith(PREFIX):
+    if place.name != AGENT_CGROUP or not place.parent.name.startswith(BOOT_CGROUP_PREFIX):
         return None
     # If it has another agent, that one is alive, and we were started from its group.
     return None if any(_is_agent(pid) for pid in pids_in(place) - set(own)) else place.parent
@@ -106,7 +106,7 @@ def attempt_pids(base: Path) -> set[int]:
     pids: set[int] = set()
     with contextlib.suppress(OSError):
         for group in base.iterdir():
-            if group.name != OWN and group.is_dir():
+            if group.name != AGENT_CGROUP and group.is_dir():
                 with contextlib.suppress(OSError, ValueError):
                     pids |= pids_in(group)
     return pids

@@ -5,9 +5,9 @@ import time
 
 from common.domain.result import TerminationProof
 from common.executors.containment.process_group import ProcessGroup
-from common.executors.containment.stale_groups import GONE_WITHIN
+from common.executors.containment.stale_groups import KILL_TIMEOUT
 
-_ROUNDS = 10
+_MAX_KILL_ROUNDS = 10
 """How often `Terminator.clear` kills, about a second each."""
 
 
@@ -35,9 +35,9 @@ class Terminator:
         """Kill all processes. Blocks until none is left, for about a second at most."""
         now = time.monotonic()
         self._first, self._first_kill = self._first or now, self._first_kill or now
-        self._note("KILL", self._process_group.kill(GONE_WITHIN))
+        self._note("KILL", self._process_group.kill(KILL_TIMEOUT))
 
-    def kill_escaped(self, patience: float = GONE_WITHIN) -> None:
+    def kill_escaped(self, patience: float = KILL_TIMEOUT) -> None:
         """Kill the processes that have left the enclosure. See Enclosure.kill_escaped."""
         now = time.monotonic()
         if count := self._process_group.kill_escaped(patience):
@@ -47,7 +47,7 @@ class Terminator:
 
     def clear(self) -> int:
         """Kill the remaining processes repeatedly. Returns how many are left after about ten seconds."""
-        for _ in range(_ROUNDS):
+        for _ in range(_MAX_KILL_ROUNDS):
             if not self._process_group.left():
                 return 0
             self.kill()

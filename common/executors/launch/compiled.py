@@ -11,7 +11,7 @@ from pathlib import Path
 SOURCE = Path(__file__).with_name("launch.c")
 COMPILER = "cc"
 _OTHERS_MAY_WRITE = 0o022
-_COMPILE_WITHIN = 60.0
+_COMPILE_TIMEOUT = 60.0
 """The time limit for compiling, in seconds. It takes about 0.1 s on an idle machine."""
 
 
@@ -76,7 +76,7 @@ def _compile(file: Path) -> None:
             [compiler, "-O2", "-shared", "-fPIC", "-o", made, SOURCE],
             capture_output=True,
             text=True,
-            timeout=_COMPILE_WITHIN,
+            timeout=_COMPILE_TIMEOUT,
             check=False,
         )
         if done.returncode:

@@ -14,7 +14,7 @@ from common.executors.launch.program import LaunchedProgram, Program
 
 _CLONE3 = 435
 """The number of the system call, which is the same on all machines."""
-_LONGEST_WAIT = 0.01
+_MAX_LAUNCHER_WAIT = 0.01
 """Seconds, which launch.c waits twice. Then the agent takes over, and raises the program's oom_score_adj."""
 
 
@@ -53,7 +53,7 @@ class Launcher:
         argv = program.argv
         texts = join_with_nulls([*argv, *map("=".join, env.items())], len(argv) + len(env))
         path = os.fsencode(_path(argv[0], env))
-        within = int(1000 * min(program.timeout, _LONGEST_WAIT))
+        within = int(1000 * min(program.timeout, _MAX_LAUNCHER_WAIT))
         it = _Run()
         cwd = os.fsencode(program.cwd)
         user = program.user.ids if program.user else None

@@ -17,11 +17,11 @@ from common.executors.user import TaskUser
 from common.executors.written_file import NotOwnFile, read_written
 from dts_client.checkpoints import READ_BYTES, BadProgress, parse_value
 
-FILE = "progress"
+PROGRESS_FILE_NAME = "progress"
 """The file's name. It has a directory of its own, because commands like `git clone` expect an empty one to work in."""
-READ_EVERY = 1.0
+READ_INTERVAL = 1.0
 """Seconds between two reads of a file. So an attempt causes at most one write to the store in that time."""
-UNFINISHED_READS = 100
+MAX_UNFINISHED_READS = 100
 """After so many reads in a row that find no whole line, the task is not just in the middle of a write."""
 
 
@@ -83,7 +83,7 @@ class ProgressFiles:
         file = self._open.get(key)
         if file is None or (now := self._now()) < file.next_read:
             return None
-        file.next_read = now + READ_EVERY
+        file.next_read = now + READ_INTERVAL
         if not exists(file.path):
             return None
         with self._lock:
@@ -122,7 +122,7 @@ def exists(path: str) -> bool:
 
 def _read_while_written(file: _OpenFile) -> str | None:
     """Like `file.read`, but try again at the next poll if the task is writing. A fast loop does so most of the time."""
-    is_patient = file.unfinished_reads < UNFINISHED_READS
+    is_patient = file.unfinished_reads < MAX_UNFINISHED_READS
     try:
         text = file.read(lock=True)
     except BadProgress as error:

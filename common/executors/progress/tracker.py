@@ -3,10 +3,10 @@
 import math
 from dataclasses import replace
 
-from common.domain.progress import LONGEST_ESTIMATE, ProgressUpdate
+from common.domain.progress import MAX_SECONDS_LEFT, ProgressUpdate
 from dts_client.checkpoints import fraction_of
 
-AT_ONCE = 2.0
+INITIAL_VALUE_SECONDS = 2.0
 """A first value within so many seconds says where the attempt begins, and not how fast it is."""
 
 
@@ -43,8 +43,8 @@ class ProgressTracker:
             # Later estimates leave out the task's preparations, or an earlier phase with a count of its own.
             self._base_time = now
             self._base_fraction = fraction
-            if last is not None or seconds < AT_ONCE:
+            if last is not None or seconds < INITIAL_VALUE_SECONDS:
                 return None
         if gained <= 0:
             return None
-        return math.ceil(min(LONGEST_ESTIMATE, seconds * (1 - fraction) / gained))
+        return math.ceil(min(MAX_SECONDS_LEFT, seconds * (1 - fraction) / gained))

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from common.executors.directory import FREE, remove_directory
-from common.executors.progress.files import FILE
+from common.executors.directory import FREE_PREFIX, remove_directory
+from common.executors.progress.files import PROGRESS_FILE_NAME
 from common.executors.user import TaskUser
 
 _PASS_THROUGH = 0o711
@@ -19,10 +19,10 @@ class WorkerPlaces:
     def __init__(self, work_dir: Path, user: TaskUser | None, *, links: bool) -> None:
         self._user, self._links = user, ""
         work_dir.mkdir(0o700, parents=True, exist_ok=True)
-        self.private = tempfile.mkdtemp(prefix=FREE, dir=work_dir.absolute())
+        self.private = tempfile.mkdtemp(prefix=FREE_PREFIX, dir=work_dir.absolute())
         self.files, self._borrowed_from = f"{self.private}.files", ""
-        self._for_progress = f"{self.private}.{FILE}"
-        self.progress = f"{self._for_progress}/{FILE}"
+        self._for_progress = f"{self.private}.{PROGRESS_FILE_NAME}"
+        self.progress = f"{self._for_progress}/{PROGRESS_FILE_NAME}"
         """The file $TASK_PROGRESS."""
         try:
             self._create(self._for_progress)
@@ -30,7 +30,7 @@ class WorkerPlaces:
                 user.give(self.private)
             if links:
                 # It stays the agent's, so the task can't put anything where the agent writes.
-                self._links = tempfile.mkdtemp(prefix=FREE, dir=work_dir.absolute())
+                self._links = tempfile.mkdtemp(prefix=FREE_PREFIX, dir=work_dir.absolute())
                 Path(self._links).chmod(_PASS_THROUGH)
         except OSError:
             self.remove()

@@ -10,7 +10,7 @@ from pathlib import Path
 from common.domain.output import as_bytes
 from common.domain.result import Result
 from common.domain.task import Task, TaskSpec
-from common.executors.commands import NEEDS, CommandRunner, inherited_environment
+from common.executors.commands import NEEDS_VARIABLE, CommandRunner, inherited_environment
 from common.executors.containment.process_group import LimitNotEnforceable
 from common.executors.context import ExecutorContext
 from common.executors.failures import limit_failure, machine_failure, spawn_failure
@@ -33,7 +33,7 @@ _OF_A_CALL = (
     "TASK_NAME",
     "TRACEPARENT",
     "TRACESTATE",
-    NEEDS,
+    NEEDS_VARIABLE,
     *_ADDED_TO_ENV,
     *RUN_VARIABLES,
 )
@@ -88,7 +88,7 @@ def call_variables(task: Task, needs: str | None) -> dict[bytes, bytes | None]:
         task.spec.name,
         parent,
         state,
-        needs or env.get(NEEDS),
+        needs or env.get(NEEDS_VARIABLE),
         *map(env.get, _ADDED_TO_ENV),
         *(env.get(name, task.run_variables.get(name)) for name in RUN_VARIABLES),
     )

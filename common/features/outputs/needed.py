@@ -22,7 +22,7 @@ from dts_client.marks import plain_returned
 
 PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
-AT_ONCE = 50
+MAX_TASKS_PER_READ = 50
 """How many tasks to read with one request. Each task may have returned a value of 64 KiB."""
 FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes", "gaps", "type")
 
@@ -59,7 +59,7 @@ class NeededResults:
         whether it gets their output and values.
         """
         results: list[NeededResult] = []
-        for task_ids in batches(needs, AT_ONCE):
+        for task_ids in batches(needs, MAX_TASKS_PER_READ):
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for task_id in task_ids:
                     pipe.hmget(self._keys.task(task_id), *FIELDS)

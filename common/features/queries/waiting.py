@@ -16,7 +16,7 @@ from common.features.stage5.teams.indexes import ProjectIndexes
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
 from common.store.base import decode_valid_tasks
-from common.store.codec import BRIEF, decode_brief
+from common.store.codec import PLACEMENT_FIELDS, decode_brief
 from common.store.dependencies import limit_text, needs_text
 from common.store.keys import Keys
 from common.store.reasons import decode_wait_reason
@@ -99,11 +99,11 @@ class WaitingReader(AgentReader):
     def wait_queues(self, after: str = "", limit: int = 1000) -> list[WaitQueue]:
         """Return up to `limit` lines of tasks that wait for an agent, whose names come after `after`. Internal."""
         rows = self._scripts.call(
-            "lines", "", [self.keys.agent_wait_queues, self.keys.task_prefix], [after, limit, *BRIEF]
+            "lines", "", [self.keys.agent_wait_queues, self.keys.task_prefix], [after, limit, *PLACEMENT_FIELDS]
         )
         lines = []
         for name, size, reason, task_id, since, *values in rows:
-            task = decode_brief(task_id, [value or "" for value in values] or [""] * len(BRIEF))
+            task = decode_brief(task_id, [value or "" for value in values] or [""] * len(PLACEMENT_FIELDS))
             lines.append(WaitQueue(name, size, decode_wait_reason(reason).get("waiting", ""), task, since))
         return lines
 

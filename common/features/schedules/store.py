@@ -16,7 +16,7 @@ from common.features.schedules.schedule import Schedule
 from common.features.schedules.timing import format_time, parse_time
 from common.features.stage5.trust import UNTRUSTED, Trust, trust_of
 from common.features.workflows.workflow import Workflow
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import encode_epoch
 from common.store.reasons import decode_entry
 from common.text.phrases import encode_phrases
@@ -256,7 +256,9 @@ class ScheduleOperations(ResultReader):
             found = self._redis.hgetall(self.keys.schedule_outcomes)
         return {name: int(found.get(name) or 0) for name in OUTCOMES}
 
-    def due_schedules(self, actor: str, limit: int = BATCH) -> tuple[float, float | None, list[DueSchedule]]:
+    def due_schedules(
+        self, actor: str, limit: int = SCRIPT_BATCH_SIZE
+    ) -> tuple[float, float | None, list[DueSchedule]]:
         """Return the store's time, the time of the next check, and the schedules to check now.
 
         Times are seconds since 1970. The time of the next check is None if no check is planned.

@@ -11,7 +11,7 @@ from common.domain.batches import batches
 from common.features.stage5.rates import Rate
 from common.features.stage5.run_warnings import two_rates
 from common.features.stage5.teams.projects import written_limit
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.keys import Keys
 from common.store.scripts import STAGE5_SCRIPTS, Scripts
 from common.text.durations import rough_duration
@@ -67,7 +67,7 @@ def rate_of_line(line: str) -> str:
 def rate_reasons(redis: Redis, keys: Keys, task_ids: Sequence[str]) -> list[str]:
     """Return why each task waits; '' for one that waits for no rate. Raises Unavailable."""
     reasons = []
-    for batch in batches(task_ids, BATCH):
+    for batch in batches(task_ids, SCRIPT_BATCH_SIZE):
         rows = Scripts(redis, keys, STAGE5_SCRIPTS).call("rate_waits", "", [keys.rate_wait_queues], batch)
         reasons += [RateWait(*row).text if row else "" for row in rows]
     return reasons

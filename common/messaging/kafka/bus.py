@@ -23,7 +23,7 @@ from common.domain.messages import (
 )
 from common.messaging.kafka.dead_letters import DeadLetterReader
 from common.messaging.kafka.outbox import KafkaOutbox
-from common.messaging.kafka.queue import DEAD, Codec, Headers, KafkaQueue, dead_letter_topic
+from common.messaging.kafka.queue import DEAD_LETTER_SUFFIX, Codec, Headers, KafkaQueue, dead_letter_topic
 from common.messaging.kafka.replicas import Replicas, read_replicas
 from common.messaging.kafka.traffic import traffic
 from common.transports.kafka.client import KafkaConnections, Topic
@@ -31,18 +31,18 @@ from common.transports.kafka.errors import raise_group_error
 
 T = TypeVar("T")
 
-DISPATCH, STATUS, LOGS, HEARTBEATS = (
+DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC = (
     *("task-dispatch-topic", "task-status-update-topic", "task-log-topic"),
     "agent-heartbeat-topic",
 )
-MANAGERS = "task-manager"
+MANAGER_GROUP = "task-manager"
 """The consumer group of the task-managers, which share the agents' reports."""
 PARTITIONS = 4
 """The number of partitions, and so of task-managers that can share the work. Each agent's reports stay in order."""
-PARTITION_BYTES = 2**30
+MAX_PARTITION_BYTES = 2**30
 """The size limit for each partition of the two topics that carry output."""
 HOUR, DAY = 3600.0, 86_400.0
-BATCH_SIZE = 2000
+MAX_HEARTBEATS_PER_POLL = 2000
 
 
 class KafkaBus:
@@ -53,9 +53,9 @@ class KafkaBus:
         self._given: list[KafkaQueue[Any]] = []
         self._prefix = _prefix(namespace)
         self._status = status_topic(namespace)
-        self._logs = Topic(f"{self._prefix}{LOGS}", PARTITIONS, DAY, keep_bytes=PARTITION_BYTES)
-        self._beats = Topic(f"{self._prefix}{HEARTBEATS}", 1, HOUR)
-        self.logs_group = f"{self._prefix}{MANAGERS}-logs"
+        self._logs = Topic(f"{self._prefix}{LOG_TOPIC}", PARTITIONS, DAY, keep_bytes=MAX_PARTITION_BYTES)
+        self._beats = Topic(f"{self._prefix}{HEARTBEAT_TOPIC}", 1, HOUR)
+        self.logs_group = f"{self._prefix}{MANAGER_GROUP}-logs"
         self._letters, self._dead_letter_lock = DeadLetterReader(link, bodies=False), threading.Lock()
 
     def orders(self) -> Orders:
@@ -75,7 +75,7 @@ class KafkaBus:
         def key(update: StatusUpdate) -> str:
             return update.agent.removeprefix(MARKER)
 
-        return self._shared(self._status, Codec(StatusUpdate.encode, StatusUpdate.decode, key, headers), MANAGERS)
+        return self._shared(self._status, Codec(StatusUpdate.encode, StatusUpdate.decode, key, headers), MANAGER_GROUP)
 
     def logs(self, manager: str = "") -> Queue[LogUpdate]:
         def headers(update: LogUpdate) -> Headers:
@@ -84,7 +84,7 @@ class KafkaBus:
 
         # A separate group, because each new member causes a rebalance of the whole group.
         form = Codec(LogUpdate.encode, LogUpdate.decode, lambda one: one.chunk.task.agent, headers)
-        return self._shared(self._logs, form, f"{MANAGERS}-logs")
+        return self._shared(self._logs, form, f"{MANAGER_GROUP}-logs")
 
     def beat(self, beat: Heartbeat) -> None:
         self._link.make([self._beats])
@@ -96,11 +96,11 @@ class KafkaBus:
 
     def destinations(self) -> Sequence[str]:
         """Leaves out the topics that Kafka's operator manages, so that the leader does not delete them."""
-        prefix = f"{self._prefix}{DISPATCH}."
+        prefix = f"{self._prefix}{DISPATCH_TOPIC}."
         return [
             agent_of(name.removeprefix(prefix))
             for name in self._link.replaceable_topics()
-            if name.startswith(prefix) and not name.endswith(DEAD)
+            if name.startswith(prefix) and not name.endswith(DEAD_LETTER_SUFFIX)
         ]
 
     def forget(self, agents: Sequence[str]) -> None:
@@ -109,12 +109,12 @@ class KafkaBus:
         self._link.remove([topic.otherwise if topic.otherwise in there else topic.name for topic in inboxes])
 
     def traffic(self) -> Sequence[Traffic]:
-        topics = [f"{self._prefix}{name}" for name in (DISPATCH, STATUS, LOGS, HEARTBEATS)]
-        group = f"{self._prefix}{MANAGERS}"
+        topics = [f"{self._prefix}{name}" for name in (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC)]
+        group = f"{self._prefix}{MANAGER_GROUP}"
         seen = traffic(self._link, topics, {self._status.name: group, self._logs.name: self.logs_group})
         with self._dead_letter_lock:
             left = self._letters.unsettled(
-                [topic.name for topic in seen if topic.name.endswith(DEAD) and topic.waiting]
+                [topic.name for topic in seen if topic.name.endswith(DEAD_LETTER_SUFFIX) and topic.waiting]
             )
         return [replace(topic, waiting=left.get(topic.name, topic.waiting)) for topic in seen]
 
@@ -128,14 +128,16 @@ class KafkaBus:
 
     def needed_topics(self) -> list[Topic]:
         """Return the topics that all agents share, and all those for dead letters. Raises Unavailable. Internal."""
-        prefix = f"{self._prefix}{DISPATCH}."
-        inboxes = [name for name in self._link.topics() if name.startswith(prefix) and not name.endswith(DEAD)]
+        prefix = f"{self._prefix}{DISPATCH_TOPIC}."
+        inboxes = [
+            name for name in self._link.topics() if name.startswith(prefix) and not name.endswith(DEAD_LETTER_SUFFIX)
+        ]
         dead = map(dead_letter_topic, [self._status.name, self._logs.name, *inboxes])
         return [self._status, self._logs, self._beats, *dead]
 
     def replicas(self) -> Replicas:
         """Return the state of the brokers that store the topics of this bus. Raises Unavailable. Internal."""
-        ours = tuple(f"{self._prefix}{name}" for name in (DISPATCH, STATUS, LOGS, HEARTBEATS))
+        ours = tuple(f"{self._prefix}{name}" for name in (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC))
         with self._link.admin() as admin:
             return read_replicas(admin, ours, self._status.name)
 
@@ -148,7 +150,7 @@ class KafkaBus:
 
     def _inbox(self, agent: str) -> Topic:
         # Messages are only hints, and useless after an hour.
-        return inbox_topic(f"{self._prefix}{DISPATCH}.", agent, HOUR)
+        return inbox_topic(f"{self._prefix}{DISPATCH_TOPIC}.", agent, HOUR)
 
     def _shared(self, topic: Topic, form: Codec[T], group: str) -> Queue[T]:
         queue = KafkaQueue(self._link, topic, f"{self._prefix}{group}", form, shared=True, session=self._session)
@@ -196,7 +198,7 @@ class KafkaHeartbeats:
         """The parts of each agent's newest heartbeat, if it was sent in several messages."""
 
     def look(self, timeout: float) -> Mapping[str, tuple[Heartbeat, float]]:
-        for message in self._queue.take(BATCH_SIZE, timeout):
+        for message in self._queue.take(MAX_HEARTBEATS_PER_POLL, timeout):
             if message.body and (beat := self._whole(message.body)):
                 self._seen[beat.agent] = (beat, time.monotonic())
         now = time.monotonic()
@@ -217,13 +219,15 @@ class KafkaHeartbeats:
 def dead_letter_topics(namespace: str | None) -> re.Pattern[str]:
     """Return the pattern for names of dead-letter topics in this namespace, or in all if it is None."""
     prefix = ".*" if namespace is None else re.escape(_prefix(namespace))
-    return re.compile(rf"{prefix}(?:{STATUS}|{LOGS}|{HEARTBEATS}|{DISPATCH}\..+){re.escape(DEAD)}")
+    return re.compile(
+        rf"{prefix}(?:{STATUS_TOPIC}|{LOG_TOPIC}|{HEARTBEAT_TOPIC}|{DISPATCH_TOPIC}\..+){re.escape(DEAD_LETTER_SUFFIX)}"
+    )
 
 
 def inbox_topic(prefix: str, agent: str, keep: float) -> Topic:
     """Return an agent's topic: `prefix`, its id and, if another topic has a similar name, a checksum."""
     plain, marked = f"{prefix}{agent}", f"{prefix}{agent}-{_checksum(agent)}"
-    if agent.endswith((DEAD, DEAD.replace(".", "_"))):
+    if agent.endswith((DEAD_LETTER_SUFFIX, DEAD_LETTER_SUFFIX.replace(".", "_"))):
         # This name would be the dead-letter topic of another agent.
         return Topic(marked, 1, keep)
     return Topic(plain, 1, keep, marked if "." in agent or "_" in agent else "")
@@ -241,7 +245,7 @@ def _checksum(agent: str) -> str:
 
 def status_topic(namespace: str) -> Topic:
     """Return the topic for agents' reports."""
-    return Topic(f"{_prefix(namespace)}{STATUS}", PARTITIONS, 7 * DAY, keep_bytes=PARTITION_BYTES)
+    return Topic(f"{_prefix(namespace)}{STATUS_TOPIC}", PARTITIONS, 7 * DAY, keep_bytes=MAX_PARTITION_BYTES)
 
 
 def _prefix(namespace: str) -> str:

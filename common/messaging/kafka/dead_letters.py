@@ -14,17 +14,17 @@ from kafka import TopicPartition
 
 from common.domain.errors import Unavailable, Unready
 from common.domain.messages import split_batches
-from common.transports.kafka.client import ANSWER_WITHIN, KafkaConnections, end_offsets
+from common.transports.kafka.client import REQUEST_TIMEOUT, KafkaConnections, end_offsets
 from common.transports.kafka.errors import kafka_errors
 from common.transports.kafka.internals import Consumer
 
 log = logging.getLogger("dts.queue")
 
-SETTLED = "settled"
+TOMBSTONE_HEADER = "settled"
 """The header of a note."""
-FORMER = "dead-letters"
+LEGACY_GROUP = "dead-letters"
 """The consumer group in which earlier versions stored the settled letters. Its offsets expire."""
-MOST = 10_000
+MAX_LETTERS_PER_TOPIC = 10_000
 """For how many letters per topic the bodies are kept."""
 STALL_TIMEOUT = 10.0
 """Seconds without progress after which Kafka is considered unavailable."""
@@ -41,7 +41,7 @@ class Position(NamedTuple):
 class DeadLetterReader:
     """Follows dead-letter topics. Each call reads only new messages. Not thread-safe.
 
-    `bodies`: whether to keep the bodies of the newest MOST letters per topic, or only to count them.
+    `bodies`: whether to keep the bodies of the newest MAX_LETTERS_PER_TOPIC letters per topic, or only to count them.
     """
 
     def __init__(self, link: KafkaConnections, *, bodies: bool) -> None:
@@ -50,7 +50,7 @@ class DeadLetterReader:
         self._next: dict[TopicPartition, int] = {}
         self._left: dict[TopicPartition, dict[int, bytes]] = {}
         self._beyond: set[TopicPartition] = set()
-        """Topics with more than MOST letters, of which the older ones were dropped."""
+        """Topics with more than MAX_LETTERS_PER_TOPIC letters, of which the older ones were dropped."""
 
     def unsettled(self, topics: Collection[str], within: float = 1.0) -> Mapping[str, int]:
         """Return the number of letters in each topic. Those that can't be read within so many seconds are included."""
@@ -89,7 +89,7 @@ class DeadLetterReader:
 
     def close(self) -> None:
         if self._consumer is not None:
-            self._consumer.close(autocommit=False, timeout_ms=int(ANSWER_WITHIN * 500))
+            self._consumer.close(autocommit=False, timeout_ms=int(REQUEST_TIMEOUT * 500))
             self._consumer = None
 
     def _read(self, topics: Collection[str], within: float | None) -> Mapping[TopicPartition, int]:
@@ -102,7 +102,9 @@ class DeadLetterReader:
         with kafka_errors():
             numbers = {topic: consumer.partitions_for_topic(topic) or () for topic in topics}
             partitions = [TopicPartition(topic, number) for topic in topics for number in sorted(numbers[topic])]
-            begins = consumer.beginning_offsets(partitions, timeout_ms=int(ANSWER_WITHIN * 1000)) if partitions else {}
+            begins = (
+                consumer.beginning_offsets(partitions, timeout_ms=int(REQUEST_TIMEOUT * 1000)) if partitions else {}
+            )
         ends = end_offsets(consumer, partitions) if partitions else {}
         new = [partition for partition in partitions if partition not in self._next]
         for partition in partitions:
@@ -141,18 +143,18 @@ class DeadLetterReader:
                 self._take(partition, record.offset, record.value or b"", dict(record.headers))
         for partition in partitions:
             self._next[partition] = (
-                consumer.position(partition, timeout_ms=int(ANSWER_WITHIN * 1000)) or self._next[partition]
+                consumer.position(partition, timeout_ms=int(REQUEST_TIMEOUT * 1000)) or self._next[partition]
             )
         return bool(polled)
 
     def _take(self, partition: TopicPartition, offset: int, value: bytes, headers: Mapping[str, bytes]) -> None:
-        if SETTLED in headers:
-            for number, settled in json.loads(value)[SETTLED]:
+        if TOMBSTONE_HEADER in headers:
+            for number, settled in json.loads(value)[TOMBSTONE_HEADER]:
                 self._left.setdefault(TopicPartition(partition.topic, number), {}).pop(settled, None)
             return
         left = self._left[partition]
         left[offset] = value if self._bodies else b""
-        if self._bodies and len(left) > MOST:
+        if self._bodies and len(left) > MAX_LETTERS_PER_TOPIC:
             del left[min(left)]
             self._beyond.add(partition)
 
@@ -162,7 +164,7 @@ class DeadLetterReader:
             return
         try:
             with self._link.admin() as admin:
-                known = admin.list_group_offsets([FORMER]).get(FORMER, {})
+                known = admin.list_group_offsets([LEGACY_GROUP]).get(LEGACY_GROUP, {})
         except Unready as error:
             # A task-manager's user may lack access to that group. Users of `dts dlq` have it.
             log.debug("can't read the dead-letter offsets that earlier versions committed: %s", error)
@@ -191,4 +193,4 @@ def settled_beyond(metadata: str | None) -> set[int]:
 
 
 def _note(positions: Sequence[Position]) -> tuple[bytes, list[tuple[str, bytes]]]:
-    return json.dumps({SETTLED: positions}).encode(), [(SETTLED, str(len(positions)).encode())]
+    return json.dumps({TOMBSTONE_HEADER: positions}).encode(), [(TOMBSTONE_HEADER, str(len(positions)).encode())]

@@ -21,11 +21,11 @@ log = logging.getLogger("dts.outbox")
 
 UNREACHABLE_AFTER = 3.0
 """An agent is unreachable while an order for it has had no confirmation for so many seconds."""
-RECONNECT_AFTER = 10.0
+RECONNECT_INTERVAL = 10.0
 """Seconds between two new producers while an agent is unreachable. Its topic may be gone, or the brokers have moved."""
-EVERY = 0.5
+CHECK_INTERVAL = 0.5
 """Seconds between two checks of the confirmations."""
-LOOKUP_EVERY = 0.02
+METADATA_CHECK_INTERVAL = 0.02
 """The same while an order waits for the metadata of its topic."""
 
 
@@ -122,7 +122,7 @@ class KafkaOutbox(Service):
             cause = self._cause or "Kafka did not confirm"
             raise Unavailable(f"{len(unreachable)} agent(s) get no tasks, such as {min(unreachable)}: {cause}")
         self._cause = ""
-        return LOOKUP_EVERY if has_unsent else EVERY
+        return METADATA_CHECK_INTERVAL if has_unsent else CHECK_INTERVAL
 
     def close(self) -> None:
         """Drop all orders, because the next leader's scans repeat them. A later term may use the outbox again."""
@@ -167,7 +167,7 @@ class KafkaOutbox(Service):
         if not self._topic_names or (self._producer and not must_reconnect):
             return
         producer = self._link.producer(idempotent=False)
-        self._reconnect_at = self._clock.monotonic() + RECONNECT_AFTER
+        self._reconnect_at = self._clock.monotonic() + RECONNECT_INTERVAL
         with self._lock:
             self._replace_producer(producer)
             for agent in unreachable & self._topic_names.keys():

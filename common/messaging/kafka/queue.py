@@ -14,24 +14,31 @@ from common.contracts import Message
 from common.domain.errors import BadMessage, Unavailable
 from common.messaging.kafka.dead_letters import settled_beyond
 from common.text.timestamps import from_datetime
-from common.transports.kafka.client import ANSWER_WITHIN, LARGEST, STUCK_AFTER, KafkaConnections, Topic, end_offsets
+from common.transports.kafka.client import (
+    MAX_MESSAGE_BYTES,
+    REQUEST_TIMEOUT,
+    STUCK_MEMBER_TIMEOUT,
+    KafkaConnections,
+    Topic,
+    end_offsets,
+)
 from common.transports.kafka.errors import kafka_errors
 from common.transports.kafka.internals import Consumer
 
 T = TypeVar("T")
 log = logging.getLogger("dts.queue")
 
-MIN_POLL = 0.05
+MIN_POLL_TIMEOUT = 0.05
 """The shortest poll in seconds, because messages have to be fetched first."""
-DEAD = ".dlq"
+DEAD_LETTER_SUFFIX = ".dlq"
 """The suffix of dead-letter topics."""
 DEAD_LETTER_RETENTION = 30 * 86_400.0
 """Seconds."""
-EXCERPT = 65_536
+EXCERPT_BYTES = 65_536
 """How many bytes to keep of a message that is too large for the dead-letter topic."""
-LONGEST_REASON = 2_000
+MAX_REASON_CHARS = 2_000
 """Characters."""
-MOST_METADATA = 4_000
+MAX_METADATA_BYTES = 4_000
 """The largest metadata of an offset, in bytes: Kafka's default for offset.metadata.max.bytes."""
 Headers = list[tuple[str, bytes]]
 _Unreadable = tuple[TopicPartition, int, bytes, str]
@@ -132,10 +139,10 @@ class KafkaQueue(Generic[T]):
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
         consumer = self._opened()
         with kafka_errors():
-            polled = consumer.poll(int(max(timeout, MIN_POLL) * 1000), max_records=limit)
-            if not polled and timeout < MIN_POLL and self._left(consumer):
+            polled = consumer.poll(int(max(timeout, MIN_POLL_TIMEOUT) * 1000), max_records=limit)
+            if not polled and timeout < MIN_POLL_TIMEOUT and self._left(consumer):
                 # Existing messages are returned even with a timeout of 0; they only have to be fetched.
-                polled = consumer.poll(int(ANSWER_WITHIN * 1000), max_records=limit)
+                polled = consumer.poll(int(REQUEST_TIMEOUT * 1000), max_records=limit)
         self._notice(consumer, brought=bool(polled))
         messages, unreadable = self._decoded(polled)
         try:
@@ -164,7 +171,7 @@ class KafkaQueue(Generic[T]):
                     # Catch unexpected errors of `decode` too: the message would be delivered again and block the
                     # reader for ever.
                     reason = str(error) if isinstance(error, BadMessage) else repr(error)
-                    unreadable.append((partition, record.offset, body, reason[:LONGEST_REASON]))
+                    unreadable.append((partition, record.offset, body, reason[:MAX_REASON_CHARS]))
         return messages, unreadable
 
     def ack(self) -> None:
@@ -175,7 +182,7 @@ class KafkaQueue(Generic[T]):
             # Partitions that moved to another handle are acknowledged there.
             self._taken &= self._consumer.assignment()
             # Don't use the remembered offset: another handle may have had the partition meanwhile and committed more.
-            within = int(ANSWER_WITHIN * 1000)
+            within = int(REQUEST_TIMEOUT * 1000)
             reached = {partition: self._consumer.position(partition, timeout_ms=within) for partition in self._taken}
             moved = {
                 partition: at
@@ -207,14 +214,14 @@ class KafkaQueue(Generic[T]):
 
     def close(self) -> None:
         if self._consumer is not None:
-            self._consumer.close(autocommit=False, timeout_ms=int(ANSWER_WITHIN * 500))
+            self._consumer.close(autocommit=False, timeout_ms=int(REQUEST_TIMEOUT * 500))
             self._consumer = None
 
     def _set_start_offset(self, consumer: Consumer) -> None:
         if self._shared:
             consumer.subscribe([self._name])
             return
-        within = int(ANSWER_WITHIN * 1000)
+        within = int(REQUEST_TIMEOUT * 1000)
         partitions = self._link.partitions(self._topic)
         consumer.assign(partitions)
         if not self._reader:
@@ -239,7 +246,7 @@ class KafkaQueue(Generic[T]):
             self._joining_since = None
         elif self._joining_since is None:
             self._joining_since = time.monotonic()
-        elif time.monotonic() - self._joining_since > self._session + 2 * STUCK_AFTER:
+        elif time.monotonic() - self._joining_since > self._session + 2 * STUCK_MEMBER_TIMEOUT:
             raise Unavailable(
                 f"Kafka answers, but does not form the consumer group {self._reader}; its log says why. "
                 "If its disk was full, see `dts docs troubleshooting#after-kafkas-disk-was-full`"
@@ -273,7 +280,7 @@ class KafkaQueue(Generic[T]):
         except BadMessage:
             # A topic that was created by hand may have a lower limit.
             for letter in found:
-                self._link.send([(self._dead.name, None, letter.excerpt(LONGEST_REASON), [])])
+                self._link.send([(self._dead.name, None, letter.excerpt(MAX_REASON_CHARS), [])])
         self.rejected += len(letters)
         for partition, offset, _, reason in letters:
             number = f"{partition.partition}-{offset}"
@@ -297,7 +304,7 @@ class KafkaQueue(Generic[T]):
                 gone.discard(at)
                 at += 1  # noqa: PLW2901
             offsets[partition] = OffsetAndMetadata(at, _noted(gone), -1)
-        consumer.commit(offsets, timeout_ms=int(ANSWER_WITHIN * 1000))
+        consumer.commit(offsets, timeout_ms=int(REQUEST_TIMEOUT * 1000))
         self._settled |= {partition: position.offset for partition, position in offsets.items()}
 
 
@@ -313,7 +320,7 @@ class _DeadLetter:
     def encode(self) -> bytes:
         """Encode it as JSON, shortened if it is too large for Kafka."""
         whole = self._encoded(self.reason, self.body)
-        return whole if len(whole) < LARGEST - 1_000 else self.excerpt(EXCERPT)
+        return whole if len(whole) < MAX_MESSAGE_BYTES - 1_000 else self.excerpt(EXCERPT_BYTES)
 
     def excerpt(self, most: int) -> bytes:
         """Return the letter with only the first `most` bytes of its body."""
@@ -339,11 +346,11 @@ def _noted(offsets: set[int]) -> str:
             runs[-1][1] = offset
         else:
             runs.append([offset, offset])
-    while len(text := json.dumps(runs, separators=(",", ":"))) > MOST_METADATA:
-        runs = runs[: len(runs) * MOST_METADATA // len(text)]
+    while len(text := json.dumps(runs, separators=(",", ":"))) > MAX_METADATA_BYTES:
+        runs = runs[: len(runs) * MAX_METADATA_BYTES // len(text)]
     return text if runs else ""
 
 
 def dead_letter_topic(name: str) -> Topic:
     """Return the topic for the invalid messages of the topic `name`. Internal."""
-    return Topic(f"{name}{DEAD}", 1, DEAD_LETTER_RETENTION)
+    return Topic(f"{name}{DEAD_LETTER_SUFFIX}", 1, DEAD_LETTER_RETENTION)

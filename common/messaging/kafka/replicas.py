@@ -8,7 +8,7 @@ from kafka import KafkaAdminClient
 from kafka.admin import ConfigResource
 from kafka.errors import BrokerResponseError, KafkaError, RequestTimedOutError
 
-MINIMUM = "min.insync.replicas"
+MIN_IN_SYNC_SETTING = "min.insync.replicas"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +64,9 @@ def _is_writable(partition: Mapping[str, Any], live: set[int], minimum: int) -> 
 
 def _minimum_in_sync(admin: KafkaAdminClient, topic: str) -> int:
     """Returns 1 if our user may not read the topic's settings."""
-    found = admin.describe_configs([ConfigResource("topic", topic, [MINIMUM])], config_filter="all")
+    found = admin.describe_configs([ConfigResource("topic", topic, [MIN_IN_SYNC_SETTING])], config_filter="all")
     settings = found.get("topic", {}).get(topic, {})
-    return int(settings[MINIMUM]["value"]) if MINIMUM in settings else 1
+    return int(settings[MIN_IN_SYNC_SETTING]["value"]) if MIN_IN_SYNC_SETTING in settings else 1
 
 
 def _is_responding(admin: KafkaAdminClient, broker: int) -> bool:

@@ -20,9 +20,9 @@ from common.transports.redis.client import redis_errors
 
 T = TypeVar("T")
 
-MANAGERS = "managers"
+MANAGER_CONSUMER = "managers"
 """The consumer name for agents' reports. All task-managers share it."""
-STANDBY_EVERY = 0.3
+STANDBY_RETRY_INTERVAL = 0.3
 """The most seconds between two tries to become the reader."""
 
 
@@ -74,8 +74,8 @@ class RedisBus:
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for queue in queues:
                 pipe.llen(queue)
-                pipe.llen(self._keys.moving(queue, MANAGERS))
-                pipe.hlen(self._keys.in_flight_messages(queue, MANAGERS))
+                pipe.llen(self._keys.moving(queue, MANAGER_CONSUMER))
+                pipe.hlen(self._keys.in_flight_messages(queue, MANAGER_CONSUMER))
                 pipe.llen(self._keys.dead_letters(queue))
             found = pipe.execute()
         seen = []
@@ -91,7 +91,7 @@ class RedisBus:
     def _shared(
         self, name: str, manager: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
     ) -> Queue[T]:
-        queue = self._queue(name, MANAGERS, encode, decode)
+        queue = self._queue(name, MANAGER_CONSUMER, encode, decode)
         if not manager:
             return queue
         return ExclusiveReader(queue, Scripts(self._redis, self._keys), self._keys.reader(name), manager, self._session)
@@ -133,7 +133,7 @@ class ExclusiveReader(Queue[T]):
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
         if not self._reads():
-            threading.Event().wait(min(timeout, STANDBY_EVERY, self._session / 10))
+            threading.Event().wait(min(timeout, STANDBY_RETRY_INTERVAL, self._session / 10))
             return []
         # The lock has to be renewed in time.
         return self._queue.take(limit, min(timeout, self._session / 5))

@@ -29,11 +29,11 @@ T = TypeVar("T")
 log = logging.getLogger("dts.queue")
 
 MAX_DEAD_LETTERS = 10_000
-FEW = 8
+MIN_BATCH_SIZE = 8
 """The least number of messages to request."""
 CHECK_AFTER_EMPTY_ACKS = 8
 """If there is nothing to acknowledge so many times in a row, check whether the server has taken messages."""
-SHORT_WAIT = 0.5
+MAX_WAIT_WITHOUT_TAKEOVER = 0.5
 """A wait of so many seconds ends before another reader can take over."""
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
@@ -71,7 +71,7 @@ class RedisListQueue(Generic[T]):
         self._in_doubt = True
         self._quiet = False
         """Whether the last wait ended without a message. Then `take` waits first, and reads afterwards."""
-        self._expected = FEW
+        self._expected = MIN_BATCH_SIZE
         """How many messages to request first: about as many as the last time."""
         self._settled = 0
         """How many times in a row there was nothing to acknowledge."""
@@ -144,7 +144,7 @@ class RedisListQueue(Generic[T]):
             if len(flat) < 2 * len(ids):
                 break
             wanted *= 4
-        self._expected = max(FEW, len(taken))
+        self._expected = max(MIN_BATCH_SIZE, len(taken))
         return taken
 
     def _wait(self, timeout: float) -> bool:
@@ -152,7 +152,7 @@ class RedisListQueue(Generic[T]):
             return False
         with redis_errors():
             moved = self._blocking.move(self._name, self._moving, min(timeout, LONGEST_BLOCK))
-            if moved is None and timeout > SHORT_WAIT:
+            if moved is None and timeout > MAX_WAIT_WITHOUT_TAKEOVER:
                 # The last wait of a frozen or disconnected reader may have moved a message after this one took over.
                 return bool(self._redis.exists(self._moving))
         return moved is not None

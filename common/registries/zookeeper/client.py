@@ -23,11 +23,11 @@ from common.registries.zookeeper.connection import Kazoo
 from common.registries.zookeeper.errors import zookeeper_errors
 from common.text.decoding import strip_credentials
 
-ANSWER_WITHIN = 3.0
+REQUEST_TIMEOUT = 3.0
 """The time limit of a request in seconds; less for short sessions."""
 USUAL_CONNECT_TIME = 0.5
 """How long connecting usually takes at most, in seconds."""
-CLOSE_WITHIN = 2.0
+CLOSE_TIMEOUT = 2.0
 """The time limit for closing a session, in seconds. Without an answer, the session expires later."""
 
 log = logging.getLogger("dts.registry")
@@ -194,14 +194,14 @@ class ZooKeeperClient:
         Raises Unanswered if the request may still be carried out. It will then run before all later requests.
         """
         with zookeeper_errors():
-            return pending.get(timeout=min(ANSWER_WITHIN, 2 / 3 * self.zk.session_seconds))
+            return pending.get(timeout=min(REQUEST_TIMEOUT, 2 / 3 * self.zk.session_seconds))
 
     def close(self) -> None:
-        """End the session, which deletes all its ephemeral nodes. Blocks for up to CLOSE_WITHIN seconds."""
+        """End the session, which deletes all its ephemeral nodes. Blocks for up to CLOSE_TIMEOUT seconds."""
         self._closing = True
         closing = threading.Thread(target=self._stop, name="end of a ZooKeeper session", daemon=True)
         closing.start()
-        closing.join(CLOSE_WITHIN)
+        closing.join(CLOSE_TIMEOUT)
 
     def _stop(self) -> None:
         with self._lock:

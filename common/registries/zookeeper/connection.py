@@ -25,7 +25,7 @@ A follower may fail before it has reported our last ping to its leader. Then a q
 """
 SILENCE_OF_ONLY_SERVER = 2 / 3
 """The limit if there is no other server. It is longer, because each reconnect ends the term of a leader."""
-FIRST_SERVER_WITHIN = 1.5
+FIRST_SERVER_TIMEOUT = 1.5
 """Seconds for the first server that a new client tries, so that a command has time left for a second one."""
 
 _POLL = SimpleNamespace(
@@ -70,7 +70,7 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         self.handler.answer_due = math.inf
         self.handler.silence_limit = self._silence_limit()
         if self._has_other_servers and self._last_server is None:
-            self.handler.silence_limit = min(FIRST_SERVER_WITHIN, self._silence_limit())
+            self.handler.silence_limit = min(FIRST_SERVER_TIMEOUT, self._silence_limit())
         self._last_server = (host, address, port)
         if time.monotonic() - self._heard_at > self.client.session_seconds:
             # A server silently refuses clients that have seen newer data than its own: for ever, if it has lost data.

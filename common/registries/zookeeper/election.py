@@ -12,7 +12,7 @@ from common.registries.campaign import Leadership
 from common.registries.polling import unique_token
 from common.registries.zookeeper.client import Node, ZooKeeperClient
 
-TRUSTED = 2 / 3
+VALID_SESSION_FRACTION = 2 / 3
 """The part of a session for which leadership is certain. A lost connection ends it earlier."""
 
 _NUMBERED = re.compile(r"-(\d{10})$", re.ASCII)
@@ -49,7 +49,7 @@ class Election:
             # A live candidate has a lower number.
             return None
         # The epoch is the id of the transaction that created the node, so each leader has a larger one.
-        return Leadership(_epoch(self._link, self._election, ours), sent + TRUSTED * session.seconds)
+        return Leadership(_epoch(self._link, self._election, ours), sent + VALID_SESSION_FRACTION * session.seconds)
 
     def resign(self) -> None:
         # The prefix stays, so that we recognize a deleted node if ZooKeeper is restored from a backup.

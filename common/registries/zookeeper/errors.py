@@ -9,7 +9,7 @@ from kazoo.handlers.threading import KazooTimeoutError
 
 from common.domain.errors import Unanswered, Unavailable, Unready
 
-OF_NODES = (
+NODE_ERRORS = (
     exceptions.NoNodeError,
     exceptions.NodeExistsError,
     exceptions.NotEmptyError,
@@ -88,7 +88,7 @@ def zookeeper_errors() -> Iterator[None]:
     """
     try:
         yield
-    except OF_NODES:
+    except NODE_ERRORS:
         raise
     except (KazooException, KazooTimeoutError) as error:
         raise translate_error(error) from error

@@ -11,7 +11,7 @@ from kazoo.protocol.serialization import Close, Connect, int_int_struct, int_str
 
 from common.process.settings import Settings
 
-ANSWER_WITHIN = 3.0
+REQUEST_TIMEOUT = 3.0
 """Seconds."""
 
 
@@ -44,10 +44,10 @@ def _serves(host: str, port: int, tls: ssl.SSLContext | None) -> bool:
     """Open a session and close it. Only a node in a quorum grants one, and it needs no login or four-letter word."""
     answered = False
     with suppress(OSError), ExitStack() as opened:
-        connection = opened.enter_context(socket.create_connection((host, port), ANSWER_WITHIN))
+        connection = opened.enter_context(socket.create_connection((host, port), REQUEST_TIMEOUT))
         if tls:
             connection = opened.enter_context(tls.wrap_socket(connection, server_hostname=host))
-        new_session = Connect(0, 0, int(1000 * ANSWER_WITHIN), session_id=0, passwd=bytes(16), read_only=False)
+        new_session = Connect(0, 0, int(1000 * REQUEST_TIMEOUT), session_id=0, passwd=bytes(16), read_only=False)
         answered = bool(_ask(connection, new_session.serialize()))
         _ask(connection, int_int_struct.pack(1, Close.type))
     return answered

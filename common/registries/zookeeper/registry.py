@@ -24,10 +24,10 @@ from common.registries.info import decode
 from common.registries.polling import PollingRegistry
 from common.registries.presence import RegistryEntry
 from common.registries.watching import GroupView
-from common.registries.zookeeper.client import ANSWER_WITHIN, Node, Session, Watch, ZooKeeperClient
+from common.registries.zookeeper.client import REQUEST_TIMEOUT, Node, Session, Watch, ZooKeeperClient
 from common.registries.zookeeper.election import Election, election_nodes, leader_of, raise_epochs
 
-REREAD_EVERY = 60.0
+REREAD_INTERVAL = 60.0
 """Seconds after which all members are read again without a notification, because watches can be missed."""
 
 
@@ -50,12 +50,12 @@ class ZooKeeperRegistry(PollingRegistry):
         self._link.before_create = check
 
     def leader(self, office: str) -> tuple[str, int] | None:
-        self._link.session(within=ANSWER_WITHIN)
+        self._link.session(within=REQUEST_TIMEOUT)
         return leader_of(self._link, office)
 
     def election(self, office: str) -> Mapping[str, Node]:
         """Return the candidates' nodes by name, lowest first. Raises Unavailable. Internal."""
-        self._link.session(within=ANSWER_WITHIN)
+        self._link.session(within=REQUEST_TIMEOUT)
         return election_nodes(self._link, office)
 
     def raise_epochs(self, office: str, above: int) -> None:
@@ -63,7 +63,7 @@ class ZooKeeperRegistry(PollingRegistry):
         raise_epochs(self._link, office, above)
 
     def members(self, group: str) -> Mapping[str, Info]:
-        self._link.session(within=ANSWER_WITHIN)
+        self._link.session(within=REQUEST_TIMEOUT)
         return super().members(group)
 
     def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
@@ -172,7 +172,7 @@ class _View:
         """Return the members that need not be read again. Later changes trigger the new watch."""
         changed = [self._changed.popleft() for _ in range(len(self._changed))]
         now = self._clock.monotonic()
-        if None in changed or now >= self._read_at + REREAD_EVERY:
+        if None in changed or now >= self._read_at + REREAD_INTERVAL:
             self._read_at = now
             return {}
         old = {str(path).rpartition("/")[2] for path in changed}

@@ -57,7 +57,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
       if task.expiresAt and Deadlines.too_late(task.startedAt, task.expiresAt) then
         Ending.expire(id, key, task.history, 'PENDING', attempt, task.expiresAt)
       elseif not Hooks.pass_or_hold.claim(task) then
-        redis.call('ZADD', space .. 'queue:delayed', Time.now + Queue.LOOK_AGAIN, id)
+        redis.call('ZADD', space .. 'queue:delayed', Time.now + Queue.RECHECK_MS, id)
         parked = parked + 1
       elseif task.limits and not Limits.take_places(key, id, task.limits, score) then
         parked = parked + 1

@@ -316,7 +316,7 @@ end
 -- The needs of the task would be checked.
 function Hooks.pass_or_hold.before_judging(task)
   if task.parked then
-    Queue.check_later(task.id, 12 * Queue.LOOK_AGAIN)
+    Queue.check_later(task.id, 12 * Queue.RECHECK_MS)
   elseif task.itemOf then
     task.needs, task.when = '[]', 'success' -- Its step has judged them.
   end

@@ -19,32 +19,38 @@ from common.domain.errors import BadMessage, BadSetting, Unanswered, Unavailable
 from common.transports.kafka.bootstrap import bootstrap
 from common.transports.kafka.errors import kafka_errors, translate_error
 from common.transports.kafka.internals import Consumer, Producer
-from common.transports.kafka.topic_settings import NEEDED, add_size_limit, correct_settings, is_replaceable, size_limit
+from common.transports.kafka.topic_settings import (
+    REQUIRED_SETTINGS,
+    add_size_limit,
+    correct_settings,
+    is_replaceable,
+    size_limit,
+)
 
-CONNECT_WITHIN = 3.0
+CONNECT_TIMEOUT = 3.0
 """The time limit for the first connection, in seconds."""
-ANSWER_WITHIN = 4.0
+REQUEST_TIMEOUT = 4.0
 """The time limit for a request, in seconds."""
-SAFE_WITHIN = 5.0
+DELIVERY_TIMEOUT = 5.0
 """The time limit for storing a message, in seconds. It may still be stored after that."""
-FETCH_WITHIN, FETCH_SHARED_WITHIN = 2.0, 1.0
+FETCH_MAX_WAIT, GROUP_FETCH_MAX_WAIT = 2.0, 1.0
 """How long the broker waits for a message before it answers that there is none, in seconds. Each answer costs both
 sides time. A member of a group gets messages from newly assigned partitions only after the last answer.
 """
-STUCK_AFTER = 10.0
+STUCK_MEMBER_TIMEOUT = 10.0
 """How much longer than its session a group waits for a member that does not poll, in seconds.
 
 After its start, a broker may wait that long even for a member that is gone. Meanwhile nobody in the group reads.
 """
-LARGEST = 2 * 1_048_576
+MAX_MESSAGE_BYTES = 2 * 1_048_576
 """The largest message, in bytes."""
 
 # The client would log each lost connection and each attempt. dts logs an outage once.
 logging.getLogger("kafka").setLevel(logging.CRITICAL)
 
 _COMMON: Mapping[str, Any] = {
-    "bootstrap_timeout_ms": int(CONNECT_WITHIN * 1000),
-    "request_timeout_ms": int(ANSWER_WITHIN * 1000),
+    "bootstrap_timeout_ms": int(CONNECT_TIMEOUT * 1000),
+    "request_timeout_ms": int(REQUEST_TIMEOUT * 1000),
     # The default of 30 s would delay the reconnect by up to that long after the broker is back.
     "reconnect_backoff_max_ms": 1_000,
 }
@@ -76,11 +82,11 @@ class Topic:
             # Use the broker's default, because the possible replication factor depends on the cluster.
             "replication_factor": -1,
             "configs": {
-                **NEEDED,
+                **REQUIRED_SETTINGS,
                 "retention.ms": retention_ms,
                 # Kafka deletes whole segments, so with segments of a week, messages would be kept for a week.
                 "segment.ms": max(60_000, retention_ms // 4),
-                "max.message.bytes": LARGEST,
+                "max.message.bytes": MAX_MESSAGE_BYTES,
                 **size_limit(self.keep_bytes),
             },
         }
@@ -123,7 +129,7 @@ class KafkaConnections:
                 confirmations.append(producer.send(topic, value, key, headers))
                 sent += 1
             for confirmation in confirmations:
-                confirmation.get(SAFE_WITHIN + 1)
+                confirmation.get(DELIVERY_TIMEOUT + 1)
         except KafkaError as error:
             converted = translate_error(error)
             # A too large message is refused by the client, or by the broker, which then misses its sequence number.
@@ -141,7 +147,7 @@ class KafkaConnections:
             for thread in threads:
                 thread.start()
             for thread in threads:
-                thread.join(CONNECT_WITHIN)
+                thread.join(CONNECT_TIMEOUT)
 
     def producer(self, *, idempotent: bool) -> Producer:
         """Create a producer, which the caller must discard. Raises Unavailable. Internal.
@@ -155,9 +161,9 @@ class KafkaConnections:
                 client_id=self._name,
                 acks="all",
                 enable_idempotence=idempotent,
-                delivery_timeout_ms=int(SAFE_WITHIN * 1000),
-                max_block_ms=int(CONNECT_WITHIN * 1000),
-                max_request_size=LARGEST,
+                delivery_timeout_ms=int(DELIVERY_TIMEOUT * 1000),
+                max_block_ms=int(CONNECT_TIMEOUT * 1000),
+                max_request_size=MAX_MESSAGE_BYTES,
                 batch_size=131_072,
                 linger_ms=0,
                 allow_auto_create_topics=False,
@@ -169,7 +175,7 @@ class KafkaConnections:
         """Create a consumer, which the caller must close. It is not thread-safe. Raises Unavailable.
 
         `group` is the consumer group, which stores offsets and shares partitions. A member that is silent for `session`
-        seconds loses its partitions to the others, and so does one that is stuck (see STUCK_AFTER).
+        seconds loses its partitions to the others, and so does one that is stuck (see STUCK_MEMBER_TIMEOUT).
         """
         with kafka_errors():
             return bootstrap(
@@ -181,12 +187,12 @@ class KafkaConnections:
                 auto_offset_reset="earliest",
                 session_timeout_ms=int(session * 1000),
                 heartbeat_interval_ms=int(session * 1000 / 5),
-                max_poll_interval_ms=int((session + STUCK_AFTER) * 1000),
-                fetch_max_wait_ms=int(1000 * (FETCH_SHARED_WITHIN if group else FETCH_WITHIN)),
+                max_poll_interval_ms=int((session + STUCK_MEMBER_TIMEOUT) * 1000),
+                fetch_max_wait_ms=int(1000 * (GROUP_FETCH_MAX_WAIT if group else FETCH_MAX_WAIT)),
                 allow_auto_create_topics=False,
                 # Notice soon if a topic is deleted and created again.
                 metadata_max_age_ms=5_000,
-                max_partition_fetch_bytes=2 * LARGEST,
+                max_partition_fetch_bytes=2 * MAX_MESSAGE_BYTES,
                 **self._options,
                 **_QUIET,
             )
@@ -208,9 +214,9 @@ class KafkaConnections:
             # A wait for an offline partition would hold back all other partitions and topics.
             offline = {found["name"] for found in described for part in found["partitions"] if part["leader_id"] < 0}
             # A client that asks for the topic before all brokers know it would cache the answer that it does not exist.
-            admin.wait_for_topics(set(names) - offline, timeout_ms=int(ANSWER_WITHIN * 1000))
+            admin.wait_for_topics(set(names) - offline, timeout_ms=int(REQUEST_TIMEOUT * 1000))
             if existing:
-                correct_settings(admin, existing, LARGEST, self._servers[0])
+                correct_settings(admin, existing, MAX_MESSAGE_BYTES, self._servers[0])
             for topic in missing:
                 if topic.keep_bytes and topic.name in existing:
                     add_size_limit(admin, topic.name, topic.settings["configs"], self._servers[0])
@@ -354,6 +360,6 @@ def end_offsets(consumer: Consumer, partitions: Collection[TopicPartition]) -> M
     """Return the offset after the last message of each partition. Raises Unavailable."""
     with kafka_errors():
         found: Mapping[TopicPartition, int] = consumer.end_offsets(
-            list(partitions), timeout_ms=int(ANSWER_WITHIN * 1000)
+            list(partitions), timeout_ms=int(REQUEST_TIMEOUT * 1000)
         )
         return found

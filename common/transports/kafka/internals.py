@@ -14,9 +14,9 @@ from kafka import KafkaConsumer, KafkaProducer
 from kafka.errors import KafkaConnectionError, KafkaError, KafkaTimeoutError, UnknownTopicOrPartitionError
 from kafka.net.manager import KafkaConnectionManager
 
-SHORTEST = 50
+MIN_GROUP_WAIT_MS = 50
 """The least time to wait for an answer of the group, in milliseconds."""
-RECONNECT_EVERY = 100
+MAX_RECONNECT_DELAY_MS = 100
 """The longest pause of a producer that waits to connect again, in milliseconds."""
 
 
@@ -79,7 +79,7 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         if self._quiet and timeout_ms and self._is_waiting():
             if not self._answered.wait(timeout_ms / 1000):
                 return {}
-            timeout_ms = max(SHORTEST, timeout_ms - int(1000 * (time.monotonic() - begun)))
+            timeout_ms = max(MIN_GROUP_WAIT_MS, timeout_ms - int(1000 * (time.monotonic() - begun)))
         polled = self._poll(timeout_ms, **options)
         self._quiet = not polled
         return polled
@@ -105,7 +105,7 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         if member is not None and member._join_task is not None:  # noqa: SLF001
             if not member.need_rejoin():
                 member.request_rejoin()
-            self._net.run(self._take_up, member, max(timeout_ms, SHORTEST))
+            self._net.run(self._take_up, member, max(timeout_ms, MIN_GROUP_WAIT_MS))
             if member._join_task is not None:  # noqa: SLF001
                 # If the answer arrives just now, the poll of kafka-python would discard it.
                 return {}
@@ -151,7 +151,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
         client = self._sender._client  # noqa: SLF001
         delay = client.connection_delay
         # kafka-python (3.0.13) treats these seconds as milliseconds, and would check a thousand times a second.
-        client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
+        client.connection_delay = lambda node: min(1000 * delay(node), MAX_RECONNECT_DELAY_MS)
 
     def send(self, topic: str, *message: Any) -> Any:
         """See KafkaProducer.send. Raises KafkaError also if the producer or the topic goes away during the call."""

@@ -12,7 +12,7 @@ from kafka.admin import ConfigResource
 
 log = logging.getLogger("dts.queue")
 
-NEEDED: Mapping[str, str] = {
+REQUIRED_SETTINGS: Mapping[str, str] = {
     # Otherwise the broker compresses messages itself, and reading most formats takes another library.
     "compression.type": "producer",
     # A compacted topic refuses messages without a key, and keeps only the last report of each agent.
@@ -23,12 +23,12 @@ NEEDED: Mapping[str, str] = {
 
 
 def correct_settings(admin: KafkaAdminClient, names: Sequence[str], largest: int, broker: str = "BROKER") -> None:
-    """Set NEEDED on existing topics, and log a warning where Kafka does not allow that. Raises KafkaError.
+    """Set REQUIRED_SETTINGS on existing topics, and log a warning where Kafka does not allow that. Raises KafkaError.
 
     Topics without their own limit also get `largest` as the size of their largest message, in bytes.
     `broker` is the address in the command that the warning suggests.
     """
-    queries = [ConfigResource("topic", name, [*NEEDED, "max.message.bytes"]) for name in names]
+    queries = [ConfigResource("topic", name, [*REQUIRED_SETTINGS, "max.message.bytes"]) for name in names]
     # A topic whose settings we may not read is listed without any.
     found = admin.describe_configs(queries, config_filter="all").get("topic", {})
     changes = {name: wanted for name, has in found.items() if has and (wanted := _changes(has, largest))}
@@ -81,7 +81,7 @@ def _alter(admin: KafkaAdminClient, changes: Mapping[str, dict[str, str]], broke
 
 
 def _changes(has: Mapping[str, Mapping[str, Any]], largest: int) -> dict[str, str]:
-    changes = {key: value for key, value in NEEDED.items() if key in has and has[key]["value"] != value}
+    changes = {key: value for key, value in REQUIRED_SETTINGS.items() if key in has and has[key]["value"] != value}
     limit = has.get("max.message.bytes")
     if limit and limit["config_source"] != "DYNAMIC_TOPIC_CONFIG" and int(limit["value"]) < largest:
         changes["max.message.bytes"] = str(largest)

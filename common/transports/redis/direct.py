@@ -9,7 +9,7 @@ from typing import Any
 from hiredis import pack_command
 from redis import ConnectionPool, exceptions
 
-MOST_KEPT = 32
+MAX_IDLE_CONNECTIONS = 32
 """After a burst, further connections go back to the pool. Its other users could otherwise find it empty."""
 
 
@@ -82,7 +82,7 @@ class DirectExecutor:
 
     def release(self, connection: Any) -> None:
         """Take back a connection of `get_connection`."""
-        if self._keeps and len(self._idle) < MOST_KEPT and not connection.should_reconnect():
+        if self._keeps and len(self._idle) < MAX_IDLE_CONNECTIONS and not connection.should_reconnect():
             self._idle.append(connection)
         else:
             # This closes the connection if the server has announced its shutdown.

@@ -12,7 +12,7 @@ from common.transports.redis.client import redis_errors
 from common.transports.redis.internals import on_invalidation
 from common.transports.redis.replication import ReplicatedClient
 
-AFTER_LOSS, AFTER_REFUSAL = 10.0, 600.0
+PAUSE_AFTER_DISCONNECT, PAUSE_AFTER_REFUSAL = 10.0, 600.0
 """After how many seconds to ask for hints again."""
 
 
@@ -85,5 +85,5 @@ class KeyWatch:
                 yield
             except (RedisError, OSError) as error:
                 self.close()
-                pause = AFTER_REFUSAL if isinstance(error, ResponseError) else AFTER_LOSS
+                pause = PAUSE_AFTER_REFUSAL if isinstance(error, ResponseError) else PAUSE_AFTER_DISCONNECT
                 self._ask_at = self._clock.monotonic() + pause

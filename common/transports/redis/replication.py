@@ -24,20 +24,20 @@ from common.transports.redis.direct import DirectExecutor
 from common.transports.redis.errors import redis_errors
 
 REPLICAS_OPTION = "replicas"
-MOST = 10
+MAX_REPLICAS = 10
 AUTO = "auto"
 """For the Valkeys of `dts server`: wait for as many replicas as the primary's min-replicas-to-write says. Internal."""
 AS_PRIMARY_SAYS = -1
 PROGRESS, PROGRESS_DATABASE = "progress", 1
 """With AUTO, this hash counts the changes in each epoch of the Sentinels. It is apart from the data and its backups."""
-FREQUENT = {"EVALSHA", "BRPOP", "EXISTS", "LRANGE"}
+RAW_REPLY_COMMANDS = {"EVALSHA", "BRPOP", "EXISTS", "LRANGE"}
 """Commands whose answers redis-py does not convert."""
-COMMON = {
+DIRECT_COMMANDS = {
     *("BLMPOP", "GET", "HGET", "HGETALL", "HMGET", "HSET", "SMEMBERS"),
     *("TIME", "XADD", "XREAD", "ZCARD", "ZMSCORE", "ZRANGE"),
 }
 """Other commands that are sent for each task or each second. redis-py converts some of their answers."""
-WRITES = {
+WRITE_COMMANDS = {
     *("SET", "APPEND", "DEL", "UNLINK", "RENAME", "PERSIST", "HSET", "HSETNX", "HDEL", "HINCRBY"),
     *("LPUSH", "RPUSH", "LREM", "LTRIM", "SADD", "SREM", "ZADD", "ZREM", "XADD"),
 }
@@ -82,13 +82,13 @@ class ReplicatedClient(Redis):
                 return connection.read_response()
             return None  # type: ignore[unreachable]
         # Reads name their keys for redis-py's cache, which is not used.
-        if args[0] in FREQUENT and (not options or options.keys() == {"keys"}) and not self.connection:
+        if args[0] in RAW_REPLY_COMMANDS and (not options or options.keys() == {"keys"}) and not self.connection:
             return self.direct.run(args, after, meanwhile)
         if after:
             super().execute_command(*after)  # type: ignore[no-untyped-call]
-        if self.copies and len(args) > 1 and str(args[0]).upper() in WRITES:
+        if self.copies and len(args) > 1 and str(args[0]).upper() in WRITE_COMMANDS:
             return _confirmed(self, args[1], args, **options)
-        if args[0] in COMMON and NEVER_DECODE not in options and not self.connection:
+        if args[0] in DIRECT_COMMANDS and NEVER_DECODE not in options and not self.connection:
             options.pop("keys", None)
             answer = self.direct.run(args)
             convert = self.response_callbacks.get(args[0])  # type: ignore[no-untyped-call]
@@ -121,8 +121,8 @@ def split_replicas_option(url: str) -> tuple[str, int]:
     plain = parts._replace(query=urlencode([pair for pair in query if pair[0] != REPLICAS_OPTION])).geturl()
     if values[-1] == AUTO:
         return plain, AS_PRIMARY_SAYS
-    if not values[-1].isdigit() or int(values[-1]) > MOST:
-        raise ValueError(f"replicas={values[-1]} is not a number from 0 to {MOST}")
+    if not values[-1].isdigit() or int(values[-1]) > MAX_REPLICAS:
+        raise ValueError(f"replicas={values[-1]} is not a number from 0 to {MAX_REPLICAS}")
     return plain, int(values[-1])
 
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from dts_tools.demo.engine.snapshot import SystemSnapshot, TopicSnapshot
     from dts_tools.demo.engine.texts import Texts
 
-EVERY = 0.2
+REFRESH_INTERVAL = 0.2
 """Seconds between two updates."""
 FRESH = 1.5
 """Seconds for which a change is highlighted."""
@@ -103,7 +103,7 @@ def _show_live(there: "AttachedSystem", phrases: "Texts") -> None:
         with keyboard() as pressed, Live(console=console, screen=True, auto_refresh=False) as live:
             while True:
                 live.update(frame(), refresh=True)
-                if pressed(EVERY) in QUIT:
+                if pressed(REFRESH_INTERVAL) in QUIT:
                     return
     except KeyboardInterrupt:
         return

@@ -21,7 +21,7 @@ from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import END, JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 
-EVERY = 0.5
+SUBMIT_INTERVAL = 0.5
 """Seconds between two tasks."""
 MOST = 1000
 """More tasks than are submitted in this time."""
@@ -142,7 +142,7 @@ def _load(trial: CheckRun, tasks: Sequence[JournaledTask]) -> Iterator[TaskMonit
 
     def go_on() -> None:
         for task in tasks:
-            if over.wait(EVERY) or monitor.broken:
+            if over.wait(SUBMIT_INTERVAL) or monitor.broken:
                 return
             with suppress(CheckFailed):
                 # A task that was not accepted need not run.

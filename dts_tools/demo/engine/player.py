@@ -11,7 +11,7 @@ from dts_tools.demo.engine.actions import Action
 from dts_tools.demo.engine.observer import Observer
 from dts_tools.demo.engine.probe import Probe
 from dts_tools.demo.engine.repair import Repair, has_recovered
-from dts_tools.demo.engine.scenario import AT_ONCE, Beat, Claim, Disrupt, Do, Gap, Step
+from dts_tools.demo.engine.scenario import IMMEDIATE_TIMEOUT, Beat, Claim, Disrupt, Do, Gap, Step
 from dts_tools.demo.engine.slow_machine import wait_until
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.engine.worlds import World
@@ -219,7 +219,7 @@ class Player:
         held, picture = self._await(
             lambda now: probe.passes(now) or bool(never and never.passes(now)),
             claim.within,
-            exact=claim.within <= AT_ONCE,
+            exact=claim.within <= IMMEDIATE_TIMEOUT,
         )
         held = held and probe.passes(picture)
         if held and claim.lasts:

@@ -24,7 +24,7 @@ REAL_PROCESSES = "processes"
 
 WITHIN = 15.0
 """The time limit for a claim in seconds. It grows on a busy machine."""
-AT_ONCE = 0.7
+IMMEDIATE_TIMEOUT = 0.7
 """The time limit for a claim that would also become true when a lease or a session expires, in seconds."""
 A_WHILE = 0.5
 """For how many seconds a claim like "still runs" must stay true."""

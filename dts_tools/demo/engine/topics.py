@@ -27,8 +27,8 @@ def read_topics(world: World, keys: Keys, agents: Sequence[str]) -> Sequence[Top
 
 def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
     # Imported here, because the other profile does not need the Kafka client.
-    from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS, agent_of
-    from common.messaging.kafka.queue import DEAD
+    from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC, agent_of
+    from common.messaging.kafka.queue import DEAD_LETTER_SUFFIX
 
     partitions = tap.partitions()
     if partitions is None:
@@ -40,7 +40,7 @@ def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
     def topic(kind: str, name: str, readers: Sequence[str]) -> TopicSnapshot:
         own = by_topic.get(name, [])
         group = own[0].group if own else ""
-        dead = f"{name}{DEAD}"
+        dead = f"{name}{DEAD_LETTER_SUFFIX}"
         return TopicSnapshot(
             kind,
             name,
@@ -53,16 +53,16 @@ def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
             partitions=[_snapshot(partition) for partition in own],
         )
 
-    inboxes = {agent: f"{DISPATCH}.{agent}" for agent in agents}
+    inboxes = {agent: f"{DISPATCH_TOPIC}.{agent}" for agent in agents}
     for name in by_topic:
-        if name.startswith(DISPATCH) and not name.endswith(DEAD):
-            inboxes[agent_of(name.removeprefix(f"{DISPATCH}."))] = name
+        if name.startswith(DISPATCH_TOPIC) and not name.endswith(DEAD_LETTER_SUFFIX):
+            inboxes[agent_of(name.removeprefix(f"{DISPATCH_TOPIC}."))] = name
     managers = tap.readers() if partitions else {}
     return [
         *(topic("orders", name, (agent,)) for agent, name in inboxes.items()),
-        topic("heartbeats", HEARTBEATS, ()),
-        topic("status", STATUS, managers.get("status", ())),
-        topic("logs", LOGS, managers.get("logs", ())),
+        topic("heartbeats", HEARTBEAT_TOPIC, ()),
+        topic("status", STATUS_TOPIC, managers.get("status", ())),
+        topic("logs", LOG_TOPIC, managers.get("logs", ())),
     ]
 
 

@@ -13,7 +13,7 @@ from dts_tools.lab.cluster.manual_faults import ManualFaults
 
 TASKS = 8
 """How many tasks follow a fault."""
-EVERY = 1.0
+SUBMIT_INTERVAL = 1.0
 """Seconds between two tasks."""
 
 
@@ -27,7 +27,7 @@ def sending_extra_tasks(world: World, manual: ManualFaults, view: ProjectorView)
         names = view.look().names
         numbers = itertools.count(1)
         known = left = 0
-        while not ended.wait(EVERY):
+        while not ended.wait(SUBMIT_INTERVAL):
             if not view.waits:
                 left = 0
                 continue

@@ -14,7 +14,7 @@ from dts_tools.demo.engine.snapshot import MemberSnapshot, SystemSnapshot
 from dts_tools.demo.projector.scene import SceneBuilder
 from dts_tools.demo.terminal.pace import Pace
 
-EVERY = 0.1
+MIN_REFRESH_INTERVAL = 0.1
 """The shortest time between two documents that differ only in the picture, in seconds."""
 STALE = 0.25
 """Seconds after which a new picture is taken although nobody asked for one."""
@@ -128,7 +128,7 @@ class ProjectorView:
         self._add({"kind": "claim", "text": f"{beat.id}.{step.id}", "verdict": "awaited", "about": {}})
 
     def saw(self, picture: SystemSnapshot) -> None:
-        if time.monotonic() - self._taken >= EVERY:
+        if time.monotonic() - self._taken >= MIN_REFRESH_INTERVAL:
             self._draw(picture)
 
     def judged(self, outcome: ClaimOutcome) -> None:
@@ -171,7 +171,7 @@ class ProjectorView:
         return self._first + len(self._documents)
 
     def _watch(self) -> None:
-        while not self._closed.wait(EVERY):
+        while not self._closed.wait(MIN_REFRESH_INTERVAL):
             if time.monotonic() - self._taken > STALE:
                 # Redis may be unavailable, or the cluster in the middle of a restart. Then the last picture stays.
                 with suppress(DtsError):

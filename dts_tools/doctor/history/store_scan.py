@@ -21,7 +21,7 @@ from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.history.revocations import read_revocations
 from dts_tools.doctor.history.schedule_times import read_schedules
 
-EVERY = 20 * BATCH
+TASKS_PER_PROGRESS_REPORT = 20 * BATCH
 """After how many tasks to report the progress."""
 
 
@@ -81,7 +81,7 @@ def check_all_histories(
     expected += archive.count() if archive else 0
 
     def progress() -> None:
-        if checker.looked % EVERY == 0:
+        if checker.looked % TASKS_PER_PROGRESS_REPORT == 0:
             told(f"checking histories: {checker.looked:,} of about {expected:,} tasks …")
 
     for life in lives.all():

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from dts_tools.lab.kafka_view.connections import ReadOnlyConnections
     from dts_tools.lab.kafka_view.reader import Partition, TopicReader
 
-EVERY = 0.25
+MIN_READ_INTERVAL = 0.25
 """The shortest time between two reads of the same kind, in seconds."""
 NAME = "onlooker"
 
@@ -69,7 +69,7 @@ class BusTap:
                     self._reached = True
                 except Unavailable:
                     self._heartbeats, self._reached = {}, False
-                self._look_at = time.monotonic() + EVERY
+                self._look_at = time.monotonic() + MIN_READ_INTERVAL
             return self._heartbeats
 
     def traffic(self) -> Sequence[Traffic]:
@@ -81,7 +81,7 @@ class BusTap:
             if self._reached and time.monotonic() >= self._count_at:
                 with contextlib.suppress(Unavailable):
                     self._traffic = self._breaker.call(self._bus.traffic)
-                self._count_at = time.monotonic() + EVERY
+                self._count_at = time.monotonic() + MIN_READ_INTERVAL
             return self._traffic
 
     def readers(self) -> Mapping[str, Sequence[str]]:
@@ -94,7 +94,7 @@ class BusTap:
                 with contextlib.suppress(Unavailable):
                     read = self._topics.group_members if self._settings.kafka else self._lock_holders
                     self._readers = self._breaker.call(read)
-                self._readers_at = time.monotonic() + EVERY
+                self._readers_at = time.monotonic() + MIN_READ_INTERVAL
             return self._readers
 
     def partitions(self) -> "Sequence[Partition] | None":
@@ -107,7 +107,7 @@ class BusTap:
                     self._partitions = self._breaker.call(self._topics.partitions)
                 except Unavailable:
                     self._partitions = None
-                self._partitions_at = time.monotonic() + EVERY
+                self._partitions_at = time.monotonic() + MIN_READ_INTERVAL
             return self._partitions
 
     def tell(self, raw: Sequence[bytes]) -> None:

@@ -7,9 +7,16 @@ from dataclasses import dataclass, field, replace
 from kafka import TopicPartition
 from kafka.admin import OffsetSpec
 
-from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, MANAGERS, STATUS, status_topic
-from common.messaging.kafka.queue import DEAD
-from common.transports.kafka.client import ANSWER_WITHIN
+from common.messaging.kafka.bus import (
+    DISPATCH_TOPIC,
+    HEARTBEAT_TOPIC,
+    LOG_TOPIC,
+    MANAGER_GROUP,
+    STATUS_TOPIC,
+    status_topic,
+)
+from common.messaging.kafka.queue import DEAD_LETTER_SUFFIX
+from common.transports.kafka.client import REQUEST_TIMEOUT
 from common.transports.kafka.errors import kafka_errors
 from common.transports.kafka.internals import Consumer
 from dts_tools.lab.kafka_view.connections import ReadOnlyConnections
@@ -42,7 +49,7 @@ class Partition:
     @property
     def shown_offsets(self) -> list[int]:
         """The offsets of the first uncommitted message and of the last ones. Dead letters are only counted."""
-        if self.topic.endswith(DEAD):
+        if self.topic.endswith(DEAD_LETTER_SUFFIX):
             return []
         offsets = set(range(max(self.begin, self.end - LAST), self.end))
         if self.lag:
@@ -55,8 +62,11 @@ class TopicReader:
 
     def __init__(self, link: ReadOnlyConnections, namespace: str) -> None:
         self._link = link
-        self._prefix = status_topic(namespace).name.removesuffix(STATUS)
-        self._groups = {STATUS: f"{self._prefix}{MANAGERS}", LOGS: f"{self._prefix}{MANAGERS}-logs"}
+        self._prefix = status_topic(namespace).name.removesuffix(STATUS_TOPIC)
+        self._groups = {
+            STATUS_TOPIC: f"{self._prefix}{MANAGER_GROUP}",
+            LOG_TOPIC: f"{self._prefix}{MANAGER_GROUP}-logs",
+        }
         self._consumer: Consumer | None = None
         self._known: dict[TopicPartition, Partition] = {}
         self._has_heartbeats = False
@@ -64,12 +74,12 @@ class TopicReader:
     def has_heartbeats(self) -> bool:
         """Return whether the topic for heartbeats has been created."""
         if not self._has_heartbeats:
-            self._has_heartbeats = f"{self._prefix}{HEARTBEATS}" in self._link.topics()
+            self._has_heartbeats = f"{self._prefix}{HEARTBEAT_TOPIC}" in self._link.topics()
         return self._has_heartbeats
 
     def group_members(self) -> dict[str, list[str]]:
         """Return the task-managers that get "status" and "logs"."""
-        groups = {"status": self._groups[STATUS], "logs": self._groups[LOGS]}
+        groups = {"status": self._groups[STATUS_TOPIC], "logs": self._groups[LOG_TOPIC]}
         with self._link.admin() as admin:
             found = admin.describe_groups(list(groups.values()))
         return {
@@ -121,8 +131,8 @@ class TopicReader:
         return found
 
     def _is_ours(self, name: str) -> bool:
-        shared = [f"{self._prefix}{topic}" for topic in (STATUS, LOGS, HEARTBEATS)]
-        return name.removesuffix(DEAD) in shared or name.startswith(f"{self._prefix}{DISPATCH}.")
+        shared = [f"{self._prefix}{topic}" for topic in (STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC)]
+        return name.removesuffix(DEAD_LETTER_SUFFIX) in shared or name.startswith(f"{self._prefix}{DISPATCH_TOPIC}.")
 
     def _known_summaries(self, place: TopicPartition, partition: Partition) -> dict[int, str]:
         before = self._known.get(place)
@@ -138,7 +148,7 @@ class TopicReader:
         consumer = self._consumer
         found = []
         left = dict(wanted)
-        deadline = time.monotonic() + ANSWER_WITHIN
+        deadline = time.monotonic() + REQUEST_TIMEOUT
         if left:
             consumer.assign(list(left))
         for place, offsets in left.items():

@@ -5,14 +5,16 @@ from collections.abc import Sequence
 from common.domain.attempt import FinishedAttempt
 from common.domain.messages import MARKER, Heartbeat, LogUpdate, StartedAttempt, StatusUpdate, Update, decode_order
 from common.domain.status import Status
-from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
+from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
 
 LONGEST = 100
 
 
 def summarize(topic: str, raw: bytes) -> str:
     """Describe a message of `topic`, a name without namespace. Of an invalid message, only the size is shown."""
-    describe = {STATUS: _report, LOGS: _output, HEARTBEATS: _heartbeat, DISPATCH: _order}[topic.partition(".")[0]]
+    describe = {STATUS_TOPIC: _report, LOG_TOPIC: _output, HEARTBEAT_TOPIC: _heartbeat, DISPATCH_TOPIC: _order}[
+        topic.partition(".")[0]
+    ]
     try:
         summary = describe(raw)
     except Exception:  # noqa: BLE001  anybody can write anything to a topic

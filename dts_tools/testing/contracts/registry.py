@@ -24,7 +24,7 @@ LONG_SESSION = 60.0
 """The session time of all other handles. A busy machine does not make them miss it."""
 GONE = 2 * SESSION + 2
 """Seconds until a silent member is noticed: ZooKeeper checks twice a second, and the machine may be busy."""
-AT_ONCE = LONG_SESSION / 3
+IMMEDIATE_TIMEOUT = LONG_SESSION / 3
 """Seconds; far less than the session time."""
 
 
@@ -76,10 +76,10 @@ class RegistryContract(Contract):
         registry.register(GROUP, "agent-2", agent("b2"))
         until(sees(other, agent_1="b1", agent_2="b2"))
         leaving.close()
-        until(sees(other, agent_2="b2"), within=AT_ONCE)
+        until(sees(other, agent_2="b2"), within=IMMEDIATE_TIMEOUT)
         leaving.close()
         again = registry.register(GROUP, "agent-1", agent("b3"))
-        until(sees(other, agent_1="b3", agent_2="b2"), within=AT_ONCE)
+        until(sees(other, agent_1="b3", agent_2="b2"), within=IMMEDIATE_TIMEOUT)
         again.close()
 
     def test_closing_a_handle_removes_all_its_registrations_at_once(self, backend: RegistryBackend) -> None:
@@ -91,14 +91,14 @@ class RegistryContract(Contract):
         registry.close()
         assert leading.terms[0].lost.is_set()
         assert leading.now == 0
-        until(lambda: (other.leader(ELECTION), boots(other)) == (None, {}), within=AT_ONCE)
+        until(lambda: (other.leader(ELECTION), boots(other)) == (None, {}), within=IMMEDIATE_TIMEOUT)
 
     def test_a_new_boot_replaces_the_old_one_permanently(self, backend: RegistryBackend) -> None:
         old, new, other = backend.handle(), backend.handle(), backend.handle()
         first = old.register(GROUP, "agent-1", agent("b1"))
         until(sees(other, agent_1="b1"))
         new.register(GROUP, "agent-1", agent("b2"))
-        until(sees(other, agent_1="b2"), within=AT_ONCE)
+        until(sees(other, agent_1="b2"), within=IMMEDIATE_TIMEOUT)
         until(lambda: first.proved_until == 0.0, what="the replaced member to notice")
         first.close()
         assert boots(other) == {"agent-1": "b2"}
@@ -122,7 +122,7 @@ class RegistryContract(Contract):
         until(sees(other, agent_1="b1"))
         backend.cut(dead)
         new.register(GROUP, "agent-1", agent("b2"))
-        until(sees(other, agent_1="b2"), within=AT_ONCE)
+        until(sees(other, agent_1="b2"), within=IMMEDIATE_TIMEOUT)
         over = time.monotonic() + 1.7 * SESSION
         while time.monotonic() < over:
             threading.Event().wait(0.05)
@@ -238,7 +238,7 @@ class RegistryContract(Contract):
         campaign.close()
         assert first.terms[0].lost.is_set()
         assert first.now == 0
-        until(lambda: second.leads, within=AT_ONCE)
+        until(lambda: second.leads, within=IMMEDIATE_TIMEOUT)
         assert second.terms[0].epoch > first.terms[0].epoch
         campaign.close()
 
@@ -250,7 +250,7 @@ class RegistryContract(Contract):
         until(lambda: first.leads)
         there.campaign(ELECTION, "scheduler-2", second)
         first.enough.set()
-        until(lambda: second.leads, within=AT_ONCE)
+        until(lambda: second.leads, within=IMMEDIATE_TIMEOUT)
         first.enough.clear()
         second.enough.set()
         until(lambda: first.leads)

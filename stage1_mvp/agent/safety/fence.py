@@ -32,21 +32,21 @@ log = logging.getLogger("dts.fence")
 PR_SET_DUMPABLE = 4
 PR_SET_NAME = 15
 PR_SET_CHILD_SUBREAPER = 36
-FENCE = b"dts-fence"
+FENCE_PROCESS_NAME = b"dts-fence"
 """The name of the fence's process in `ps -e` and /proc/PID/comm."""
-AGENT = b"dts-agent"
+AGENT_PROCESS_NAME = b"dts-agent"
 """The name of the agent's process."""
 HANDLED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
-DEADLINE = struct.Struct("<d")
+DEADLINE_MESSAGE = struct.Struct("<d")
 """The format of a deadline message: the monotonic time at which all tasks must be dead, or infinity if no task runs."""
-BY = "fence"
+TERMINATION_MEANS = "fence"
 """The value of TerminationProof.means if the fence has ended the processes of a boot."""
-NAME = 128
+MAX_MESSAGE_BYTES = 128
 """The size of the longest message, in bytes. A message whose size differs from a deadline's is the id of the boot."""
-CHILDREN = "/proc/thread-self/children"
+CHILDREN_FILE = "/proc/thread-self/children"
 RESTART_PAUSE = 0.5
 """Seconds to wait before the agent is started again."""
-GONE_WITHIN = 10.0
+KILL_TIMEOUT = 10.0
 """How many seconds to wait for killed processes. A process that still exists after that time is stuck in the kernel."""
 
 
@@ -88,7 +88,7 @@ class Fence:
         self._agent_pid = 0
         self.children: int | None = None
         with contextlib.suppress(OSError):
-            self.children = os.open(CHILDREN, os.O_RDONLY | os.O_CLOEXEC)
+            self.children = os.open(CHILDREN_FILE, os.O_RDONLY | os.O_CLOEXEC)
         # Signals arrive as bytes in a pipe, so that one `select` waits for them, the agent and the deadline.
         self._signal_reader, self._signal_writer = os.pipe()
         os.set_blocking(self._signal_reader, False)
@@ -156,7 +156,7 @@ class Fence:
             agent_end.close()
             return fence_end
         fence_end.close()
-        set_process_name(AGENT)
+        set_process_name(AGENT_PROCESS_NAME)
         # In its own process group, the agent gets Ctrl-C only from the fence, and not also from the terminal.
         os.setpgid(0, 0)
         # Undo the fence's signal handling, which the fork has copied.
@@ -175,12 +175,12 @@ class Fence:
             if self._signal_reader in ready:
                 self._forward_signals()
             if link.fileno() in ready:
-                message = link.recv(NAME)
+                message = link.recv(MAX_MESSAGE_BYTES)
                 if not message:
                     # The socket is closed, so the agent has exited or was killed.
                     return _WatchResult(self._wait_for_agent(), "the agent died")
-                if len(message) == DEADLINE.size:
-                    (deadline,) = DEADLINE.unpack(message)  # later with each renewal of the lease
+                if len(message) == DEADLINE_MESSAGE.size:
+                    (deadline,) = DEADLINE_MESSAGE.unpack(message)  # later with each renewal of the lease
                 else:
                     self._boot_id = message.decode()
             elif time.monotonic() >= deadline:
@@ -246,7 +246,7 @@ def _timeout_until(deadline: float) -> float | None:
 
 
 def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
-    """Kill all descendants of this process until none is left. Blocks for up to GONE_WITHIN seconds.
+    """Kill all descendants of this process until none is left. Blocks for up to KILL_TIMEOUT seconds.
 
     `known` are the ids of children to kill first, before the slower search of /proc.
 
@@ -258,7 +258,7 @@ def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
     alive = set(known)
     while True:
         all_gone = _reap_and_check_childless()
-        if all_gone or time.monotonic() >= began + GONE_WITHIN:
+        if all_gone or time.monotonic() >= began + KILL_TIMEOUT:
             break
         for pid in alive:
             # Skip processes of other users, which can't be killed.
@@ -267,10 +267,10 @@ def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
         killed |= alive
         alive = _descendants(os.getpid())
     if not killed:
-        return TerminationProof(BY, certain=all_gone)
+        return TerminationProof(TERMINATION_MEANS, certain=all_gone)
     seconds = time.monotonic() - began
     signals = (("KILL", len(killed)),)
-    return TerminationProof(BY, certain=all_gone, signals=signals, seconds=seconds, after_kill=seconds)
+    return TerminationProof(TERMINATION_MEANS, certain=all_gone, signals=signals, seconds=seconds, after_kill=seconds)
 
 
 def _descendants(root: int) -> set[int]:
@@ -315,7 +315,7 @@ def own_children() -> list[int]:
     The list is empty if the kernel doesn't offer it.
     """
     try:
-        with open(CHILDREN, "rb") as listed:
+        with open(CHILDREN_FILE, "rb") as listed:
             return list(map(int, listed.read().split()))
     except OSError:
         return []

@@ -61,7 +61,7 @@ class FenceLink:
 
     def send_deadline(self, deadline: float) -> None:
         """Send the monotonic time after which no task may run here, because the lease is over."""
-        self._send(fence.DEADLINE.pack(deadline))
+        self._send(fence.DEADLINE_MESSAGE.pack(deadline))
 
     def report_idle(self) -> None:
         """Notify the fence that no task runs, so that it enforces no deadline until it gets the next one."""
@@ -105,7 +105,7 @@ def start_fence() -> FenceLink:
         return FenceLink()
     fork_from_init()
     fence.make_undumpable()
-    fence.set_process_name(fence.FENCE)
+    fence.set_process_name(fence.FENCE_PROCESS_NAME)
     # Freeze all objects. Otherwise the agent's garbage collector would write to the memory that the agent shares with
     # the fence, and the kernel would copy that memory.
     gc.collect()

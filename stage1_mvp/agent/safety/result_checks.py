@@ -11,13 +11,13 @@ from common.domain.status import Status
 from common.domain.task import Task
 from common.executors.lost_options import with_lost_options
 
-LONGEST_ERROR = 4096
+MAX_ERROR_CHARACTERS = 4096
 """The longest error to store, in characters."""
 
 _SUCCESS = success()
-SHORT = Repr()
+SHORT_REPR = Repr()
 """A repr of limited length that never raises."""
-SHORT.maxother = LONGEST_ERROR
+SHORT_REPR.maxother = MAX_ERROR_CHARACTERS
 
 
 def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
@@ -90,9 +90,9 @@ def _with_valid_fields(returned: Any, task: Task) -> Result:
     except (AttributeError, TypeError, ValueError) as invalid:
         if isinstance(returned, Result):
             return _invalid_result_failure(task, f"an invalid value ({invalid})")
-        return _invalid_result_failure(task, SHORT.repr(returned))
+        return _invalid_result_failure(task, SHORT_REPR.repr(returned))
     if not status.final:
-        return _invalid_result_failure(task, SHORT.repr(returned))
+        return _invalid_result_failure(task, SHORT_REPR.repr(returned))
     if status is Status.SUCCESS:
         return Result(status, None, exit_code)
     return Result(status, reason or Reason.EXECUTOR_ERROR, exit_code, error)
@@ -125,8 +125,8 @@ def _with_stop_reason(result: Result, task: Task, cancelled: Cancellation) -> Re
 
 
 def _storable_text(value: object) -> str:
-    """Return the value as text that can be stored: valid Unicode of at most LONGEST_ERROR characters."""
+    """Return the value as text that can be stored: valid Unicode of at most MAX_ERROR_CHARACTERS characters."""
     text = str(value)
-    if len(text) > LONGEST_ERROR:
-        text = f"{text[: LONGEST_ERROR - 3]}..."
+    if len(text) > MAX_ERROR_CHARACTERS:
+        text = f"{text[: MAX_ERROR_CHARACTERS - 3]}..."
     return text.encode(errors="replace").decode()

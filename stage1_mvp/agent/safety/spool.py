@@ -27,9 +27,9 @@ from common.process.logs import task_fields
 
 log = logging.getLogger("dts.spool")
 
-STORED = b"\n"
+ALL_STORED_MARKER = b"\n"
 """The empty line that marks all results before it as stored."""
-LONGEST = 4_194_304
+MAX_FILE_BYTES = 4_194_304
 """The size at which the file is emptied even if the agent is busy, in bytes."""
 
 
@@ -56,7 +56,7 @@ class Spool:
         lines = b"".join(to_json(encode_finished(finished)) + b"\n" for finished in results)
         if self._all_stored and self._size:
             # Write the mark that `settle` has put off, so that a later boot skips the older results.
-            lines = STORED + lines
+            lines = ALL_STORED_MARKER + lines
         self._all_stored = False
         try:
             self._append(lines)
@@ -85,7 +85,7 @@ class Spool:
     @property
     def large(self) -> bool:
         """Whether the file should be emptied even if the agent is busy."""
-        return self._size > LONGEST
+        return self._size > MAX_FILE_BYTES
 
     def settle(self) -> None:
         """Note that all results are stored. The file records that later: with the next results, or in `tidy`."""
@@ -146,10 +146,10 @@ class Spool:
 
 
 def _read_unstored(file: IO[bytes], path: Path) -> list[FinishedAttempt]:
-    """Return the results after the file's last STORED line."""
+    """Return the results after the file's last ALL_STORED_MARKER line."""
     unstored: list[tuple[int, bytes]] = []
     for number, line in enumerate(file, 1):
-        if line == STORED:
+        if line == ALL_STORED_MARKER:
             unstored.clear()
         else:
             unstored.append((number, line))

@@ -1,8 +1,8 @@
 """Watchdog: enforces the time limit of tasks with a custom executor. Built-in executors do that themselves. Internal.
 
 1. At the time limit, the watchdog sets `cancelled`.
-2. If the executor still runs DTS_GRACE + MARGIN seconds later, the watchdog raises Interrupted in its thread.
-3. If it still runs after another MARGIN, the watchdog parks the thread (blocks it for ever), and the task ends.
+2. If the executor still runs DTS_GRACE + ESCALATION_DELAY seconds later, the watchdog raises Interrupted in its thread.
+3. If it still runs after another ESCALATION_DELAY, the watchdog parks the thread (blocks it for ever), and the task ends.
 """
 
 import logging
@@ -17,17 +17,19 @@ from pathlib import Path
 
 from common.domain.result import Reason, Result, stopped_result
 from common.executors.containment.processes import descendants, proc_file, send_signal
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.process.threads import raise_in
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 
 log = logging.getLogger("dts.agent")
 
-EVERY = 0.1
+CHECK_INTERVAL = 0.1
 """Seconds between two checks while tasks run."""
-MARGIN = 2.0
+ESCALATION_DELAY = 2.0
 """Seconds that an executor gets beyond the grace period, and again after it was interrupted."""
-HANGS = "Its executor ignores `cancelled` and still hangs. Correct it, and restart the agent to free its thread"
+HUNG_EXECUTOR_HINT = (
+    "Its executor ignores `cancelled` and still hangs. Correct it, and restart the agent to free its thread"
+)
 
 
 class Interrupted(BaseException):
@@ -95,17 +97,17 @@ class Watchdog(Service):
                 if attempt.cancelled.is_set() and attempt in self._calls:
                     self._escalate(attempt, call, time.monotonic())
         if self._running_attempts.quiet(self.wakeup):
-            return UNTIL_WOKEN
-        return EVERY
+            return SLEEP_UNTIL_WOKEN
+        return CHECK_INTERVAL
 
     def _escalate(self, attempt: RunningAttempt, call: _Call, now: float) -> None:
         """Take the next step against the executor of a cancelled attempt, if that step is due."""
         if not call.deadline:
-            call.deadline = now + self._grace + MARGIN
+            call.deadline = now + self._grace + ESCALATION_DELAY
         if now < call.deadline:
             return
         if not call.interrupted:
-            call.deadline = now + MARGIN
+            call.deadline = now + ESCALATION_DELAY
             call.interrupted = True
             _interrupt(attempt, call.thread, Interrupted)
             return
@@ -116,7 +118,9 @@ class Watchdog(Service):
         log.error("executor %s hangs", attempt.task.spec.type, extra={"task_id": attempt.task.task_id})
         del self._calls[attempt]
         _interrupt(attempt, call.thread, _Parked)
-        self._running_attempts.ended(attempt, replace(stopped, error=f"{stopped.error}. {HANGS}", retryable=False))
+        self._running_attempts.ended(
+            attempt, replace(stopped, error=f"{stopped.error}. {HUNG_EXECUTOR_HINT}", retryable=False)
+        )
 
     def _stop_watching(self, attempt: RunningAttempt, call: _Call) -> None:
         with call.lock:

@@ -12,12 +12,12 @@ from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.5
+SCAN_INTERVAL = 0.5
 """Seconds between two checks."""
-BOOTS = 4
-"""An agent that restarts this many times within WITHIN seconds is in a crash loop."""
-WITHIN = 60.0
-QUARANTINE_FOR = 60.0
+CRASH_LOOP_RESTARTS = 4
+"""An agent that restarts this many times within CRASH_LOOP_PERIOD seconds is in a crash loop."""
+CRASH_LOOP_PERIOD = 60.0
+QUARANTINE_DURATION = 60.0
 """Seconds of quarantine; `dts agent resume` ends it sooner."""
 
 
@@ -50,20 +50,20 @@ class CrashLoopScan(Service):
             lease = self._store.leases([agent.agent])[agent.agent]
             if "lapsedAt" not in lease:
                 self._count_restart(agent.agent, now)
-        return EVERY
+        return SCAN_INTERVAL
 
     def _count_restart(self, agent: str, now: float) -> None:
         restarts = self._restarts[agent]
         restarts.append(now)
-        while restarts[0] < now - WITHIN:
+        while restarts[0] < now - CRASH_LOOP_PERIOD:
             restarts.popleft()
-        if len(restarts) >= BOOTS:
-            self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
+        if len(restarts) >= CRASH_LOOP_RESTARTS:
+            self._store.quarantine(agent, QUARANTINE_DURATION, self._term.leader)
             log.warning(
                 "%s gets no tasks for %g s: it restarted %d times within %g s",
                 agent,
-                QUARANTINE_FOR,
+                QUARANTINE_DURATION,
                 len(restarts),
-                WITHIN,
+                CRASH_LOOP_PERIOD,
             )
             restarts.clear()

@@ -15,19 +15,19 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.live_agents import GROUP
+from stage2_zk.scheduler.live_agents import AGENT_GROUP
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.25
+SCAN_INTERVAL = 0.25
 """Seconds between two checks."""
-KNOWN_EVERY = 2.0
+KNOWN_AGENTS_POLL_INTERVAL = 2.0
 """How often, in seconds, to read the list of known agents while the live agents stay the same."""
-HOLDERS_EVERY = 20.0
+UNLISTED_AGENTS_SEARCH_INTERVAL = 20.0
 """How often, in seconds, to search the tasks for agents that are missing in the list of known agents."""
-WAITING_EVERY = 1.0
+WAITING_RETRY_INTERVAL = 1.0
 """How often, in seconds, to try again to take back attempts with `onAgentLost: wait`."""
 
 
@@ -35,7 +35,7 @@ class LostAgentScan(Service):
     """Takes back the tasks of boots that have neither a registration nor a lease.
 
     A registration alone, or a lease alone, proves that a boot is alive. The tasks of a live boot are read only
-    once, so healthy agents cost nothing. At most BATCH tasks are taken back at once.
+    once, so healthy agents cost nothing. At most SCRIPT_BATCH_SIZE tasks are taken back at once.
 
     The store may refuse for days to take back attempts with `onAgentLost: wait`, so these attempts take turns in a
     batch of their own.
@@ -87,14 +87,14 @@ class LostAgentScan(Service):
             self._healthy = {agent: boot_id for agent, boot_id in self._healthy.items() if live.get(agent) == boot_id}
             self._doubtful = [agent for agent in self._list_known_agents() if agent not in self._healthy]
             self._live = agents
-            self._read_known_at = self._clock.monotonic() + KNOWN_EVERY
+            self._read_known_at = self._clock.monotonic() + KNOWN_AGENTS_POLL_INTERVAL
         # Read the tasks before the leases. Otherwise a task that is assigned in between would count as lost.
         suspects = self._find_suspects(live) if self._doubtful else []
         if suspects:
-            self._take_back(self._gone(suspects[:BATCH]))
+            self._take_back(self._gone(suspects[:SCRIPT_BATCH_SIZE]))
         if self._waiting and self._clock.monotonic() >= self._try_waiting_at:
             self._try_waiting(live)
-        return EVERY
+        return SCAN_INTERVAL
 
     def may_idle(self) -> bool:
         return not (self._doubtful or self._waiting)
@@ -115,7 +115,7 @@ class LostAgentScan(Service):
             self._waiting |= {task.task_id: task for task in of_other_boots if task.wait_until}
             if not of_other_boots:
                 cleared.add(agent)
-            if len(suspects) >= BATCH:
+            if len(suspects) >= SCRIPT_BATCH_SIZE:
                 break
         self._healthy |= {agent: live[agent] for agent in cleared if agent in live}
         self._doubtful = [agent for agent in self._doubtful if agent not in cleared]
@@ -123,13 +123,13 @@ class LostAgentScan(Service):
 
     def _try_waiting(self, live: Mapping[str, str]) -> None:
         """Try to take back the next batch of attempts with `onAgentLost: wait`. Refused ones go to the end."""
-        batch = list(islice(self._waiting.values(), BATCH))
+        batch = list(islice(self._waiting.values(), SCRIPT_BATCH_SIZE))
         ended_ids = self._take_back(self._gone(batch))
         for task in batch:
             del self._waiting[task.task_id]
             if task.task_id not in ended_ids and task.boot != live.get(task.agent):
                 self._waiting[task.task_id] = task
-        pause = WAITING_EVERY if len(batch) < BATCH else 0
+        pause = WAITING_RETRY_INTERVAL if len(batch) < SCRIPT_BATCH_SIZE else 0
         self._try_waiting_at = self._clock.monotonic() + pause
 
     def _list_known_agents(self) -> list[str]:
@@ -137,7 +137,7 @@ class LostAgentScan(Service):
         now = self._clock.monotonic()
         if now >= self._next_search_at:
             self._holders = self._store.agents_with_tasks()
-            self._next_search_at = now + HOLDERS_EVERY
+            self._next_search_at = now + UNLISTED_AGENTS_SEARCH_INTERVAL
         return sorted({*self._store.agents(), *self._holders})
 
     def _gone(self, suspects: Sequence[Task]) -> list[Task]:
@@ -147,7 +147,7 @@ class LostAgentScan(Service):
         if not unleased:
             return []
         # Read the registry without a cache, and only now, because reading many members takes time.
-        registered = self._registry.members(GROUP)
+        registered = self._registry.members(AGENT_GROUP)
         gone = [task for task in unleased if task.boot != _registered_boot(registered, task.agent)]
         if not gone:
             return []

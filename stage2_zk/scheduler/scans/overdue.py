@@ -9,15 +9,15 @@ from common.domain.term import Term
 from common.features.queries.reader import overdue_at
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two checks. Each long task adds two milliseconds."""
-MARGIN = 30.0
+EVICTION_MARGIN = 30.0
 """How many more seconds an agent has to stop a task, after the task's time limit and the grace period."""
 
 
@@ -37,7 +37,7 @@ class OverdueTaskScan(Service):
         term: Term,
         *,
         grace: float,
-        margin: float = MARGIN,
+        margin: float = EVICTION_MARGIN,
         server_delay: Callable[[], float] = lambda: 0.0,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
@@ -59,10 +59,10 @@ class OverdueTaskScan(Service):
         long_attempts = self._store.running_since(now - self._extra_time)
         self._read_at = {attempt: self._read_at.get(attempt, 0.0) for attempt in long_attempts}
         due = [attempt for attempt, read_at in self._read_at.items() if read_at < now]
-        for first in range(0, len(due), BATCH):
-            overdue = self._find_overdue(due[first : first + BATCH], now)
+        for first in range(0, len(due), SCRIPT_BATCH_SIZE):
+            overdue = self._find_overdue(due[first : first + SCRIPT_BATCH_SIZE], now)
             self._evict(self._may_blame(overdue))
-        return EVERY + len(self._read_at) / 500
+        return SCAN_INTERVAL + len(self._read_at) / 500
 
     def _find_overdue(self, attempts: list[tuple[str, float]], now: float) -> list[Task]:
         """Read these tasks, note when their time limits end, and return the overdue ones."""

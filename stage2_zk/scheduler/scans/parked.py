@@ -13,17 +13,17 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.features.queries.waiting import WaitQueue
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.assign import Wake
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Narrow, Placement, digest_of
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two checks of the agents. If they have changed, all lines are checked."""
-SLOW_CHECK = 5.0
+RECHECK_INTERVAL = 5.0
 """Seconds between two checks of a batch of lines while the agents stay the same."""
-BETWEEN_BATCHES = 0.1
+URGENT_BATCH_INTERVAL = 0.1
 
 
 class ParkedTaskScan(Service):
@@ -63,14 +63,14 @@ class ParkedTaskScan(Service):
         if self._urgent_rounds or self._clock.monotonic() >= self._check_at:
             self._check_next_wait_queues()
         if self._urgent_rounds:
-            return BETWEEN_BATCHES
-        return EVERY
+            return URGENT_BATCH_INTERVAL
+        return SCAN_INTERVAL
 
     def _check_next_wait_queues(self) -> None:
-        wait_queues = self._store.wait_queues(self._cursor, BATCH)
-        is_end_of_round = len(wait_queues) < BATCH
+        wait_queues = self._store.wait_queues(self._cursor, SCRIPT_BATCH_SIZE)
+        is_end_of_round = len(wait_queues) < SCRIPT_BATCH_SIZE
         self._cursor = "" if is_end_of_round else wait_queues[-1].name
-        self._check_at = self._clock.monotonic() + SLOW_CHECK
+        self._check_at = self._clock.monotonic() + RECHECK_INTERVAL
         if self._urgent_rounds and is_end_of_round:
             self._urgent_rounds -= 1
         wakes = self._judge(wait_queues)
@@ -88,7 +88,7 @@ class ParkedTaskScan(Service):
             why = obstacles.get(wait_queue.first.task_id)
             if wait_queue.name not in samples:
                 # Its first task has changed or left. The assigner parks the woken tasks in the right lines.
-                wakes.append(Wake(wait_queue.name, BATCH, wait_queue.why))
+                wakes.append(Wake(wait_queue.name, SCRIPT_BATCH_SIZE, wait_queue.why))
                 self._check_at = 0.0
             elif not why:
                 self._parking.open(wait_queue.name, requirements[wait_queue.first.task_id])

@@ -20,9 +20,9 @@ from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two checks."""
-AT_ONCE = 1000
+MAX_TASKS_PER_SCAN = 1000
 """About how many tasks one check fails."""
 GRACE_PERIOD = 30.0
 """Seconds that an agent may be away, for example to restart."""
@@ -66,8 +66,8 @@ class PinnedTaskScan(Service):
         overdue = self._find_overdue(waiting)
         if not overdue:
             # Reading a thousand tasks each second would slow the leader's other work.
-            return EVERY * (1 + len(waiting) // 200)
-        tasks_per_wait_queue = 1 + AT_ONCE // len(overdue)
+            return SCAN_INTERVAL * (1 + len(waiting) // 200)
+        tasks_per_wait_queue = 1 + MAX_TASKS_PER_SCAN // len(overdue)
         abandoned = []
         for task, agent in overdue:
             task_ids = self._store.parked_with(task.task_id, tasks_per_wait_queue)
@@ -75,7 +75,7 @@ class PinnedTaskScan(Service):
         answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)
         self._term.check(answers)
         log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
-        return EVERY
+        return SCAN_INTERVAL
 
     def _find_overdue(self, waiting: Sequence[Task]) -> list[tuple[Task, str]]:
         """Note which agents are missing. Returns each task whose agent has been missing too long, with that agent."""

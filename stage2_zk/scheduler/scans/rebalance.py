@@ -9,18 +9,18 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.strategies.pool import fits, requirements_of
 from stage2_zk.scheduler.placement import Narrow
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.2
+SCAN_INTERVAL = 0.2
 """Seconds between two checks."""
 MAX_WAIT = 0.4
 """How many seconds a task may wait at a full agent. Agents get work for a tenth of a second in advance."""
-MAX_WAIT_ALONE = 5.0
+MAX_WAIT_WITHOUT_ALTERNATIVE = 5.0
 """The same for a task that fits no other agent. In the queue, it has a reason for waiting, and its priority counts."""
 
 
@@ -58,19 +58,22 @@ class RebalanceScan(Service):
         self._taking_back = taking_back
 
     def step(self) -> float:
-        late = self._store.lingering(Status.DISPATCHED, MAX_WAIT + self._server_delay(), BATCH)
+        late = self._store.lingering(Status.DISPATCHED, MAX_WAIT + self._server_delay(), SCRIPT_BATCH_SIZE)
         if not late:
-            return EVERY
+            return SCAN_INTERVAL
         full_agents = self._full_agents({task.agent for task in late})
         if full_agents:
             self._take_back(self._choose_tasks(late, full_agents))
-        return EVERY
+        return SCAN_INTERVAL
 
     def _choose_tasks(self, late: Sequence[Task], full_agents: set[str]) -> list[Task]:
-        """Return the late tasks of full agents that fit another agent, or have waited for MAX_WAIT_ALONE seconds."""
+        """Return the late tasks of full agents that fit another agent, or have waited for MAX_WAIT_WITHOUT_ALTERNATIVE seconds."""
         other_agents = [agent for agent in self._agents() if agent.agent not in full_agents and not agent.shut]
         narrowed = self._narrow(late)
-        overdue_ids = {task.task_id for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_ALONE, BATCH)}
+        overdue_ids = {
+            task.task_id
+            for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_WITHOUT_ALTERNATIVE, SCRIPT_BATCH_SIZE)
+        }
         chosen = []
         for stored in late:
             # Some tasks need more labels than they have themselves. `narrowed` has copies with those labels.

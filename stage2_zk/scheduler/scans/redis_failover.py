@@ -8,7 +8,7 @@ from common.store.leases import Leases
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two checks."""
 
 
@@ -36,4 +36,4 @@ class RedisFailoverScan(Service):
             )
             self._term.end("another Redis answers")
         self._server = server
-        return EVERY
+        return SCAN_INTERVAL

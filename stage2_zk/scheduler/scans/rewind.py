@@ -12,7 +12,7 @@ from common.features.schedules import stage5
 from common.features.schedules.decision import ON_TIME, initial_decision
 from common.features.schedules.store import DueSchedule, StoredSchedule
 from common.features.schedules.timing import format_time, parse_time
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.clock import DAY
 from common.store.tasks import TaskStore
 
@@ -45,12 +45,12 @@ class Rewinder:
         self._last_time = now
         if not self._unchecked:
             return False
-        ahead = self._store.schedules_ahead(self._unchecked[:BATCH], now)
+        ahead = self._store.schedules_ahead(self._unchecked[:SCRIPT_BATCH_SIZE], now)
         for stored in self._read_schedules(ahead):
             # A schedule that can't be read is reported when it is due.
             with suppress(InvalidSchedule):
                 self._rewind(stored, now)
-        del self._unchecked[:BATCH]
+        del self._unchecked[:SCRIPT_BATCH_SIZE]
         return bool(ahead or self._unchecked)
 
     def undo(self, all_due: Sequence[DueSchedule], now: float) -> bool:

@@ -14,27 +14,27 @@ from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
 from common.features.stage5.teams.names import Names
 from common.process.logs import task_fields
-from common.process.service import LONG_WAIT, Service
+from common.process.service import INTERRUPTIBLE_WAIT, Service
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage2_zk.scheduler.scans.rewind import Rewinder
 
 log = logging.getLogger("dts.schedules")
 
-EVERY = 0.1
+POLL_INTERVAL = 0.1
 """The longest pause between two checks, in seconds, while the service does not wait for the bell.
 
 The pause is short, because a new schedule may be due before all others.
 """
-LISTEN = 1.0
+WAKEUP_TIMEOUT = 1.0
 """How long one step waits for the bell, in seconds. The wait is limited, because somebody may set the store's clock."""
-INEXACT = 0.15
+REDIS_TIMEOUT_SLACK = 0.15
 """How many seconds later than requested Redis may end a wait for the bell."""
-REMEMBERED = 10_000
+MAX_CACHED_DEFINITIONS = 10_000
 """How many definitions of schedules to keep in memory."""
-REVIEWED = 50
+RECOMPUTE_BATCH_SIZE = 50
 """After an election, the next times of all schedules are computed again, for this many schedules at once."""
-REVIEW_EVERY = 1.0
+RECOMPUTE_INTERVAL = 1.0
 """Seconds between two such batches."""
 
 
@@ -69,9 +69,9 @@ class ScheduleScan(Service):
             return 0
         if all_due:
             self._act(all_due, now)
-            return EVERY if self._term.lost.is_set() else 0
+            return POLL_INTERVAL if self._term.lost.is_set() else 0
         if self._clock.monotonic() >= self._next_review:
-            self._next_review = self._clock.monotonic() + REVIEW_EVERY
+            self._next_review = self._clock.monotonic() + RECOMPUTE_INTERVAL
             self._review()
         return self._wait(now, next_due_at)
 
@@ -81,16 +81,16 @@ class ScheduleScan(Service):
 
     def _wait(self, now: float, next_due_at: float | None) -> float:
         """Wait for the bell, unless a schedule is due soon. Returns the seconds to rest afterwards."""
-        longest_wait = LISTEN
+        longest_wait = WAKEUP_TIMEOUT
         if self.interrupt and not self._unreviewed:
-            longest_wait = LONG_WAIT
+            longest_wait = INTERRUPTIBLE_WAIT
         seconds_left = longest_wait
         if next_due_at is not None:
             seconds_left = max(0.001, next_due_at - now)
-        if self._wait_for_wakeup is None or seconds_left <= EVERY + INEXACT:
-            return min(EVERY, seconds_left)
+        if self._wait_for_wakeup is None or seconds_left <= POLL_INTERVAL + REDIS_TIMEOUT_SLACK:
+            return min(POLL_INTERVAL, seconds_left)
         # Stop waiting early, because Redis may end the wait late. The next step rests for the remaining time.
-        self._wait_for_wakeup(min(longest_wait, seconds_left - INEXACT))
+        self._wait_for_wakeup(min(longest_wait, seconds_left - REDIS_TIMEOUT_SLACK))
         return 0
 
     def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:
@@ -149,15 +149,15 @@ class ScheduleScan(Service):
                 self._definitions[due.schedule_id, due.revisions] = stored.schedule.loaded(calendars)
             except InvalidSchedule as error:
                 log.warning("schedule %s can't be read: %s", due.schedule_id, error)
-        while len(self._definitions) > max(REMEMBERED, len(all_due)):
+        while len(self._definitions) > max(MAX_CACHED_DEFINITIONS, len(all_due)):
             self._definitions.popitem(last=False)
 
     def _review(self) -> None:
         """Compute the next times of some schedules again, because this scheduler may have newer time zone rules."""
         if self._unreviewed is None:
             self._unreviewed = self._store.schedule_ids()
-        batch = self._unreviewed[:REVIEWED]
-        self._unreviewed = self._unreviewed[REVIEWED:]
+        batch = self._unreviewed[:RECOMPUTE_BATCH_SIZE]
+        self._unreviewed = self._unreviewed[RECOMPUTE_BATCH_SIZE:]
         if not batch:
             return
         found = self._store.schedules(batch)

@@ -12,21 +12,21 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.5
+SCAN_INTERVAL = 0.5
 """Seconds between two checks."""
 RESEND_AFTER = 2.0
 """After how many seconds to send a task again.
 
 Its message may be lost, or the leader may have died before sending it.
 """
-TAKE_BACK = 10.0
+REQUEUE_AFTER = 10.0
 """After how many seconds to take a task back, because its agent receives no messages or has no free slot."""
-QUARANTINE_FOR = 30.0
+QUARANTINE_DURATION = 30.0
 """Seconds of quarantine for an agent that starts no tasks."""
 
 
@@ -45,7 +45,7 @@ class StuckTaskScan(Service):
         term: Term,
         *,
         tell_again: float = RESEND_AFTER,
-        take_back: float = TAKE_BACK,
+        take_back: float = REQUEUE_AFTER,
         spare: Callable[[Task], bool] = lambda _: False,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
@@ -64,17 +64,17 @@ class StuckTaskScan(Service):
         """DISPATCHED attempts that were sent again already."""
 
     def step(self) -> float:
-        unsent = self._store.lingering(Status.SCHEDULED, self._resend_after, BATCH)
-        unstarted = self._store.lingering(Status.DISPATCHED, self._resend_after, BATCH)
+        unsent = self._store.lingering(Status.SCHEDULED, self._resend_after, SCRIPT_BATCH_SIZE)
+        unstarted = self._store.lingering(Status.DISPATCHED, self._resend_after, SCRIPT_BATCH_SIZE)
         sent_once = [task for task in unstarted if (task.task_id, task.attempt) not in self._resent]
         self._send([*unsent, *sent_once])
         self._resent = {(task.task_id, task.attempt) for task in unstarted}
-        late = self._store.lingering(Status.DISPATCHED, self._take_back_after, BATCH)
+        late = self._store.lingering(Status.DISPATCHED, self._take_back_after, SCRIPT_BATCH_SIZE)
         # Ask before the tasks are late, because the answer takes some seconds.
         blamed = self._may_blame([task for task in unstarted + late if not self._may_have_started(task)])
         attempts = set(map(Attempt.of, blamed))
         self._take_back([task for task in late if Attempt.of(task) in attempts])
-        return EVERY
+        return SCAN_INTERVAL
 
     def _send(self, tasks: Sequence[Task]) -> None:
         if not tasks:
@@ -95,8 +95,8 @@ class StuckTaskScan(Service):
         for agent in sorted({task.agent for task in tasks}):
             if self._has_free_slots(agent):
                 # The agent has free slots but receives nothing. Because it looks idle, it would get all new tasks.
-                self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
-                log.warning("%s gets no tasks for %g s: it does not start them", agent, QUARANTINE_FOR)
+                self._store.quarantine(agent, QUARANTINE_DURATION, self._term.leader)
+                log.warning("%s gets no tasks for %g s: it does not start them", agent, QUARANTINE_DURATION)
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
         for task, (answer, new_status) in zip(tasks, answers, strict=True):

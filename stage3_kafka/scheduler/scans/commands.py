@@ -8,15 +8,15 @@ from common.contracts import Dispatches
 from common.domain.messages import Cancel, Drain, Order
 from common.domain.task import Task
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
-EVERY = 0.1
+SCAN_INTERVAL = 0.1
 """Seconds between two checks."""
-DRAINS_EVERY = 0.5
+DRAIN_SCAN_INTERVAL = 0.5
 """Seconds between two checks for drained agents, which are less urgent."""
-AGAIN = 1.0
+RESEND_INTERVAL = 1.0
 """After how many seconds to send an order again, in case it was lost."""
 
 
@@ -46,12 +46,14 @@ class CommandSender(Service):
         messages = [*self._collect_cancels(now), *self._collect_drains(now)]
         if messages:
             self._dispatches.publish(messages)
-        self._sent_at = {subject: sent_at for subject, sent_at in self._sent_at.items() if now < sent_at + AGAIN}
-        return EVERY
+        self._sent_at = {
+            subject: sent_at for subject, sent_at in self._sent_at.items() if now < sent_at + RESEND_INTERVAL
+        }
+        return SCAN_INTERVAL
 
     def _collect_cancels(self, now: float) -> list[Order]:
         due = []
-        for task in self._store.cancelling(BATCH):
+        for task in self._store.cancelling(SCRIPT_BATCH_SIZE):
             attempt = (task.task_id, task.attempt)
             if self._is_due(attempt, now):
                 self._sent_at[attempt] = now
@@ -65,7 +67,7 @@ class CommandSender(Service):
     def _collect_drains(self, now: float) -> list[Order]:
         if now < self._drains_at or not self._heartbeats.fresh():
             return []
-        self._drains_at = now + DRAINS_EVERY
+        self._drains_at = now + DRAIN_SCAN_INTERVAL
         # For each agent that gets no new tasks, this has the reason: "drained" or "quarantined".
         cordoned = self._store.cordoned_agents()
         messages: list[Order] = []
@@ -77,7 +79,7 @@ class CommandSender(Service):
         return messages
 
     def _is_due(self, subject: tuple[str, int] | str, now: float) -> bool:
-        return subject not in self._sent_at or now >= self._sent_at[subject] + AGAIN
+        return subject not in self._sent_at or now >= self._sent_at[subject] + RESEND_INTERVAL
 
 
 def _agent_and_boot(task: Task) -> tuple[str, str]:

@@ -12,18 +12,18 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds_or_zero
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two checks."""
-SETTLE = 6.0
+GRACE_PERIOD = 6.0
 """For how many seconds a difference must last before the scan acts. That is longer than a message can take."""
-BEATS = 2
+CONFIRMING_HEARTBEATS = 2
 """How many more heartbeats must arrive after a difference was first seen, before the scan acts."""
 
 Attempt = tuple[str, int]
@@ -101,10 +101,10 @@ class ReconciliationScan(Service):
         long_missing = _track_differences(self._missing, missing, now)
         # Until all updates of its agent are stored, a missing task may have ended, with its result still on the way.
         lost = [task for task in long_missing if self._heartbeats.told_all(missing[task])]
-        self._take_back(lost[:BATCH])
+        self._take_back(lost[:SCRIPT_BATCH_SIZE])
         long_stray = _track_differences(self._stray, stray, now)
-        self._stop(long_stray[:BATCH])
-        return EVERY
+        self._stop(long_stray[:SCRIPT_BATCH_SIZE])
+        return SCAN_INTERVAL
 
     def _take_back(self, suspects: list[_MissingTask]) -> None:
         if not suspects:
@@ -157,7 +157,7 @@ def _is_lost(task: Task, suspect: _MissingTask, now: float) -> bool:
         return False
     # The task may have been missing only because its order was late. Then the heartbeat can be older than the task's
     # start.
-    return to_seconds_or_zero(task.started_at) + SETTLE <= now
+    return to_seconds_or_zero(task.started_at) + GRACE_PERIOD <= now
 
 
 def _is_current_attempt(task: Task, suspect: _StrayAttempt) -> bool:
@@ -172,8 +172,8 @@ def _track_differences(known: dict[K, _FirstSeen], found: Mapping[K, Heartbeat],
     lasting = []
     for difference, beat in found.items():
         first_seen = known.setdefault(difference, _FirstSeen(now, beat.number))
-        is_old = now - first_seen.monotonic_time >= SETTLE
-        is_confirmed = beat.number >= first_seen.heartbeat_number + BEATS
+        is_old = now - first_seen.monotonic_time >= GRACE_PERIOD
+        is_confirmed = beat.number >= first_seen.heartbeat_number + CONFIRMING_HEARTBEATS
         if is_old and is_confirmed:
             lasting.append(difference)
     return lasting

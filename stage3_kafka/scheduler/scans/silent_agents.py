@@ -10,14 +10,14 @@ from common.domain.status import Answer
 from common.domain.term import Term
 from common.process.service import Service
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.scans.crash_loops import QUARANTINE_FOR
+from stage2_zk.scheduler.scans.crash_loops import QUARANTINE_DURATION
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two checks."""
-EVICT_AFTER = 15.0
+HEARTBEAT_TIMEOUT = 15.0
 """An agent is silent if its last heartbeat is older than so many seconds. It is evicted after as many more."""
 
 
@@ -48,24 +48,26 @@ class SilentAgentScan(Service):
 
     def step(self) -> float:
         now = self._clock.monotonic()
-        suspects = [agent for agent in self._agents() if self._heartbeats.age(agent.agent, agent.boot) > EVICT_AFTER]
+        suspects = [
+            agent for agent in self._agents() if self._heartbeats.age(agent.agent, agent.boot) > HEARTBEAT_TIMEOUT
+        ]
         silent = {(agent.agent, agent.boot) for agent in self._may_blame(suspects)}
         # The second wait counts from the first check, so a new agent has time for its first heartbeat.
         self._silent_since = {agent_boot: self._silent_since.get(agent_boot, now) for agent_boot in silent}
         for (agent, boot_id), since in self._silent_since.items():
-            if now - since <= EVICT_AFTER:
+            if now - since <= HEARTBEAT_TIMEOUT:
                 continue
             answer = self._store.evict(agent, boot_id, self._term.leader, self._term.epoch)
             self._term.check([answer])
             if answer is Answer.OK:
                 log.warning("%s is evicted: it sends no heartbeats", agent, extra={"boot": boot_id})
                 self._quarantine_if_never_heard(agent, boot_id)
-        return EVERY
+        return SCAN_INTERVAL
 
     def _quarantine_if_never_heard(self, agent: str, boot_id: str) -> None:
         """An agent on another bus looks idle after each restart, so it would get the same tasks for ever."""
         has_restarted = self._last_evicted.get(agent, boot_id) != boot_id
         self._last_evicted[agent] = boot_id
         if has_restarted and math.isinf(self._heartbeats.age(agent, boot_id)):
-            self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
+            self._store.quarantine(agent, QUARANTINE_DURATION, self._term.leader)
             log.warning("%s gets no tasks: it is silent after a restart, too. Check its DTS_KAFKA", agent)

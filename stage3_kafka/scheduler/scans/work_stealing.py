@@ -12,11 +12,11 @@ from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.2
+SCAN_INTERVAL = 0.2
 """Seconds between two checks."""
-MAX_WAIT = 0.4
+MAX_TASK_WAIT = 0.4
 """How many seconds a task may wait at a full agent."""
-ANSWER_WITHIN = 1.5
+RESEND_INTERVAL = 1.5
 """After how many seconds to ask an agent again."""
 
 Attempt = tuple[str, int]
@@ -63,14 +63,14 @@ class WorkStealing(Service):
         overloaded = {agent for agent, beat in beats.items() if beat.free == 0 and self._waits_long(beat, now)}
         targets = [beats[agent] for agent in sorted(overloaded) if not self._was_just_asked(agent, now)]
         if not targets:
-            return EVERY
+            return SCAN_INTERVAL
         another_agent_can_help = any(agent not in overloaded and not live[agent].shut for agent in beats)
         if another_agent_can_help:
             self._ask_to_return(targets, now)
-        return EVERY
+        return SCAN_INTERVAL
 
     def _was_just_asked(self, agent: str, now: float) -> bool:
-        return agent in self._requested_at and now - self._requested_at[agent] < ANSWER_WITHIN
+        return agent in self._requested_at and now - self._requested_at[agent] < RESEND_INTERVAL
 
     def _ask_to_return(self, targets: Sequence[Heartbeat], now: float) -> None:
         for beat in targets:
@@ -81,10 +81,10 @@ class WorkStealing(Service):
             log.info("asked %s to return its waiting tasks", beat.agent, extra=task_fields(sorted(beat.waiting)))
 
     def _waits_long(self, beat: Heartbeat, now: float) -> bool:
-        """Return whether a task has waited at this agent for MAX_WAIT seconds."""
+        """Return whether a task has waited at this agent for MAX_TASK_WAIT seconds."""
         if not beat.waiting:
             return False
-        if beat.idle >= MAX_WAIT:
+        if beat.idle >= MAX_TASK_WAIT:
             # The agent has started no task for that long, so there is no need to wait for another heartbeat.
             return True
-        return any(now - self._waiting_since[attempt] >= MAX_WAIT for attempt in beat.waiting)
+        return any(now - self._waiting_since[attempt] >= MAX_TASK_WAIT for attempt in beat.waiting)

@@ -13,7 +13,7 @@ from common.features.stage5.teams.scope import scope
 from common.features.stage5.teams.store import read_ownerships
 from common.features.upgrades.versions import SECRETS
 from common.process.tokens import Role
-from common.rpc.privacy import SECRET
+from common.rpc.privacy import SECRET_ARGUMENT
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from dts_client.secrets import KEY_PATH, PATH
@@ -107,8 +107,8 @@ class StoreSecrets(Operations):
         project=From.NEW_NAME,
         repeatable=False,
         check=_storable,
-        forms={SECRET: CHANGE},
-        private=lambda call: "value" in call[SECRET],
+        forms={SECRET_ARGUMENT: CHANGE},
+        private=lambda call: "value" in call[SECRET_ARGUMENT],
     )
     def put_secret(self, name: str, secret_change: SecretChange, by: str) -> StoredSecret | None:
         """Create or change a secret. Returns it without its value; None if it does not exist and gets no value."""

@@ -21,7 +21,7 @@ from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.executors.commands import DEFAULT_PATH, CommandRunner, inherited_environment
 from common.executors.context import ExecutorContext
-from common.executors.directory import FREE, remove_directory
+from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.failures import machine_failure
 from common.executors.written_file import read_written
 from common.features.stage5.http_call import method_of
@@ -69,7 +69,7 @@ class HttpExecutor:
                 if not (launcher := self._launcher_for(task, context)):
                     return failure(Reason.SPAWN_ERROR, _NO_PYTHON)
                 context.work_dir.mkdir(0o700, parents=True, exist_ok=True)
-                directory = Path(tempfile.mkdtemp(prefix=f"{FREE}http.", dir=context.work_dir.absolute()))
+                directory = Path(tempfile.mkdtemp(prefix=f"{FREE_PREFIX}http.", dir=context.work_dir.absolute()))
                 cleanup.callback(remove_directory, directory)
                 (directory / _PROGRAM_FILE).write_bytes(launcher.program)
                 (directory / CALL_FILE).write_text(json.dumps(asdict(_call_of(task.spec))))

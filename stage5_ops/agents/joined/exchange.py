@@ -15,7 +15,7 @@ from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.backend import GatewayBackend, read_grants
 from stage5_ops.agents.joined.client import GatewayClient, Revoked
-from stage5_ops.agents.joined.orders import FEW
+from stage5_ops.agents.joined.orders import BACKLOG_THRESHOLD
 from stage5_ops.agents.joined.report import log_answers
 from stage5_ops.base.agent_api.conversion import attempt_ids, end_to_wire
 from stage5_ops.base.agent_api.errors import Refused
@@ -40,7 +40,7 @@ class Exchange:
         self._client, self._backend = client, backend
         self._assigned, self._running_attempts, self._reporter = assigned, running_attempts, reporter
         self.on_few_left: Callable[[], None] = lambda: None
-        """Called when the gate has answered and the number of waiting attempts has fallen to FEW, or to 0."""
+        """Called when the gate has answered and the number of waiting attempts has fallen to BACKLOG_THRESHOLD, or to 0."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts, and report what has ended. Raises Unavailable."""
@@ -52,7 +52,7 @@ class Exchange:
             if another_follows and all(task.get("reuse") for _, task in grants):
                 self._running_attempts.expect_short()
             left = len(self._assigned)
-            if not left or left <= FEW < left + len(attempts):
+            if not left or left <= BACKLOG_THRESHOLD < left + len(attempts):
                 self.on_few_left()
             return grants
         finally:

@@ -24,16 +24,16 @@ log = logging.getLogger("dts.orders")
 SHORTEST_WAIT = 0.5
 WATCHED_WAIT = 5.0
 """The longest wait while somebody reads a log. Only the next poll shows that the reader has left."""
-LATE = 10.0
+REPLY_TIMEOUT = 10.0
 """How many seconds after the end of its wait a poll counts as unanswered."""
-REST = 0.3
+STEP_INTERVAL = 0.3
 """Seconds between two steps of Orders."""
-IDLE_REST = 1.0
+IDLE_STEP_INTERVAL = 1.0
 """Seconds between two steps while nothing is to be cancelled or returned."""
-BUSY_REST = 0.03
+BUSY_POLL_INTERVAL = 0.03
 """Seconds between two polls while attempts wait here. Each start changes the answer, so polls would not wait."""
-FEW, BACKLOG_REST = 8, 0.1
-"""While more than FEW attempts wait here, polls are only needed for cancels, and come every BACKLOG_REST seconds."""
+BACKLOG_THRESHOLD, BACKLOG_POLL_INTERVAL = 8, 0.1
+"""While more than BACKLOG_THRESHOLD attempts wait here, polls are only needed for cancels, and come every BACKLOG_POLL_INTERVAL seconds."""
 
 
 class DesiredStateSync(Service):
@@ -51,7 +51,7 @@ class DesiredStateSync(Service):
         self._cancel: list[tuple[str, int]] = []
         self.draining = False
         self.wakeup: threading.Event = threading.Event()
-        self._idle_interval = IDLE_REST if forward(stop, self.wakeup) else REST
+        self._idle_interval = IDLE_STEP_INTERVAL if forward(stop, self.wakeup) else STEP_INTERVAL
         self.hang_up: Callable[[], None] = lambda: None
         self.on_stop: Callable[[], None] = lambda: None
         """Called at each step after `stop` was set."""
@@ -82,8 +82,8 @@ class DesiredStateSync(Service):
             self.on_stop()
         if self.draining or self._stop.is_set():
             self.release_unstarted()
-            return REST
-        return REST if self._cancel else next_tick(self._idle_interval)
+            return STEP_INTERVAL
+        return STEP_INTERVAL if self._cancel else next_tick(self._idle_interval)
 
     def release_unstarted(self) -> None:
         """Return the attempts that have not started."""
@@ -110,7 +110,7 @@ class DesiredStatePoller(Service):
         self.watched = False
         """As in the server's last answer."""
         self.wakeup: threading.Event = threading.Event()
-        """Set it when only FEW attempts are left to start, and when none is."""
+        """Set it when only BACKLOG_THRESHOLD attempts are left to start, and when none is."""
         self.waiting: Sized = ()
         """The attempts that wait here."""
 
@@ -122,13 +122,13 @@ class DesiredStatePoller(Service):
         wait = min(self.wait, WATCHED_WAIT) if self.watched else self.wait
         request = protocol.PollRequest(boot=self._boot, version=version, wait=wait if version else 0.0)
         try:
-            state = self._client.call(protocol.POLL, request, request.wait + LATE)
+            state = self._client.call(protocol.POLL, request, request.wait + REPLY_TIMEOUT)
         except Revoked:
             return 1.0
         except Refused as error:
             # Without a lease. The LeaseKeeper notices that too, and takes it again or ends this boot.
             self._client.back_off(str(error))
-            return max(REST, self._client.pause)
+            return max(STEP_INTERVAL, self._client.pause)
         except Overloaded:
             self._version = version
             return self._client.pause
@@ -144,7 +144,7 @@ class DesiredStatePoller(Service):
         self._version = state.version
         if state.version == version:
             return self._unchanged(self._clock.monotonic() - began, wait)
-        interval = BACKLOG_REST if len(self.waiting) > FEW else BUSY_REST
+        interval = BACKLOG_POLL_INTERVAL if len(self.waiting) > BACKLOG_THRESHOLD else BUSY_POLL_INTERVAL
         return interval if state.assigned else 0
 
     def _shorten_wait(self, error: Unavailable, waited: float) -> None:
@@ -155,7 +155,7 @@ class DesiredStatePoller(Service):
     def _unchanged(self, waited: float, wait: float) -> float:
         if waited < wait / 2:
             # The server did not let it wait.
-            return REST
+            return STEP_INTERVAL
         self.wait = max(self.wait, min(LONGEST_WAIT, wait * 1.05))
         return 0
 

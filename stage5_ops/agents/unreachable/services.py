@@ -7,7 +7,7 @@ from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage5_ops.agents.unreachable.store import UnreachableStore
 
-EVERY = 2.0
+SCAN_INTERVAL = 2.0
 """Seconds between two rounds."""
 
 
@@ -21,7 +21,7 @@ class UnreachableScan(Service):
 
     def step(self) -> float:
         self._store.forget_returned()
-        return EVERY
+        return SCAN_INTERVAL
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:

@@ -5,8 +5,8 @@ from redis import Redis
 from common.domain.batches import batches
 from common.domain.status import Answer, Status
 from common.features.queries.overview import UnreachableAgent
-from common.store import BATCH
-from common.store.assign import EVICTED_FOR
+from common.store import SCRIPT_BATCH_SIZE
+from common.store.assign import EVICTION_TTL
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -27,14 +27,14 @@ class UnreachableStore:
     def forget_returned(self) -> None:
         """Remove the tasks from tasks:unreachable that don't wait for their agents any more."""
         used = [self._keys.unreachable, self._keys.task_prefix, self._keys.agent("")]
-        for batch in batches(_waiting_ids(self._redis, self._keys), BATCH):
+        for batch in batches(_waiting_ids(self._redis, self._keys), SCRIPT_BATCH_SIZE):
             self._scripts.call("forget_unreachable", "", used, batch)
 
     def declare_lost(self, agent: str, by: str, spare: str) -> tuple[Answer, list[str]]:
         """Release the tasks that wait for an agent. Returns the answer of declare_lost.lua, and their ids."""
         keys = self._keys
         used = [keys.agent(agent), keys.in_flight_tasks(agent), keys.evicted, keys.task_prefix]
-        answer, *task_ids = self._scripts.call("declare_lost", by, used, [agent, EVICTED_FOR * 1000, spare])
+        answer, *task_ids = self._scripts.call("declare_lost", by, used, [agent, EVICTION_TTL * 1000, spare])
         return Answer(answer), task_ids
 
 

@@ -11,7 +11,7 @@ from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Reason, Result
 from common.domain.status import Status
 from common.domain.task import CALL, Task
-from common.executors.directory import FREE, remove_directory
+from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
 from common.features.admission.variable_mistakes import return_warning
@@ -49,7 +49,7 @@ class ValuesExecutor:
         with ExitStack() as cleanup:
             try:
                 self.work_dir.mkdir(0o700, parents=True, exist_ok=True)
-                directory = Path(tempfile.mkdtemp(prefix=f"{FREE}values.", dir=self.work_dir))
+                directory = Path(tempfile.mkdtemp(prefix=f"{FREE_PREFIX}values.", dir=self.work_dir))
                 cleanup.callback(remove_directory, directory)
                 given = _prepared(task, directory, owner)
             except OSError as error:

@@ -32,7 +32,7 @@ from stage5_ops.automation.jobs.references.checks import BrokenReference
 LOCK_SECONDS = 15
 """How long the lock outlasts a task-api that was killed."""
 PAGE = 500
-AT_ONCE = 16
+MAX_PARALLEL_CHANGES = 16
 """How many changes are made at once. Each waits for the disk, and Redis syncs it once for all that arrive together."""
 WORK_SECONDS = 0.5
 """How long one call goes on with changes; far less than the time limit of RPC."""
@@ -134,7 +134,7 @@ class StoreApply(Operations):
         entries = [] if progress[0] else [audit_entry("apply", [steps[0]["source"].partition("//")[0]], by)]
         group: list[Step] = []
         try:
-            with ThreadPoolExecutor(AT_ONCE, "apply") as threads:
+            with ThreadPoolExecutor(MAX_PARALLEL_CHANGES, "apply") as threads:
                 while steps[done:] and not problems and (not done or time.monotonic() < end):
                     if group := list(takewhile(_puts_schedule, steps[done:])):
                         results = list(map(_problem_of, group, put_schedules(caller, group)))
@@ -142,7 +142,11 @@ class StoreApply(Operations):
                         group = [steps[done]]
                         results = [self._carry_out(steps[done], caller)]
                     else:
-                        group = [step for step in steps[done : done + AT_ONCE] if step["rank"] == steps[done]["rank"]]
+                        group = [
+                            step
+                            for step in steps[done : done + MAX_PARALLEL_CHANGES]
+                            if step["rank"] == steps[done]["rank"]
+                        ]
                         results = list(threads.map(partial(as_caller(self._carry_out), caller=caller), group))
                     problems = list(filter(None, results))
                     made, group = [step for step, problem in zip(group, results, strict=False) if not problem], []

@@ -13,7 +13,7 @@ from common.features.stage5.teams.stored_run import StoredRun
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.startup.resources import Resources
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.late_runs.keys import LateKeys
@@ -26,7 +26,7 @@ from stage5_ops.history.runs.reader import RunReader
 
 log = logging.getLogger("dts.late")
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two looks at the store."""
 CHECKS_PER_SECOND = 200
 """At most so many late runs a second are checked for their end."""
@@ -44,13 +44,13 @@ class LateScan(Service):
         self._runs, self._schedules = RunReader(store), ScheduleChecks(store, self._late)
 
     def step(self) -> float:
-        now, checks = self._late.due(BATCH)
+        now, checks = self._late.due(SCRIPT_BATCH_SIZE)
         if not checks or self._store.hold():
-            return EVERY
+            return SCAN_INTERVAL
         if any(check.kind == "job" for check in checks):
             # The job may also be a step in the workflow of another job, so all these schedules are checked.
             self._late.watch_schedules(self._schedules.with_jobs(), now)
-        again = now + max(EVERY, self._late.count_open() / CHECKS_PER_SECOND)
+        again = now + max(SCAN_INTERVAL, self._late.count_open() / CHECKS_PER_SECOND)
         entries = self._late.entries([check.name for check in checks])
         refs = [check.run for check in checks if check.run]
         hashes = dict(zip(refs, read_runs(self._store, refs, *FIELDS, strict=False), strict=True))
@@ -66,7 +66,7 @@ class LateScan(Service):
                 log.warning("can't check whether %s %s is late: %s", check.kind, check.id, error)
                 results.append(Checked(check, now + AFTER_DAMAGE))
         self._late.check_again(results)
-        return 0 if len(checks) == BATCH else EVERY
+        return 0 if len(checks) == SCRIPT_BATCH_SIZE else SCAN_INTERVAL
 
     def _follow(self, check: Check, entry: LateRun, stored: StoredRun, again: float) -> Checked:
         """Check whether a run that was reported has ended, or was retried."""

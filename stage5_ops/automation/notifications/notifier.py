@@ -21,8 +21,8 @@ from stage5_ops.automation.notifications.streaks import REMINDER, TEST
 
 log = logging.getLogger("dts.notifications")
 
-AT_ONCE, AT_ONCE_IN_ALL = 32, 160
-"""Each project can always have AT_ONCE senders, and gets more while the total allows. Each holds two open files."""
+SENDERS_PER_PROJECT, MAX_TOTAL_SENDERS = 32, 160
+"""Each project can always have SENDERS_PER_PROJECT senders, and gets more while the total allows. Each holds two open files."""
 HELD, RENEW_EVERY, LONGEST_CLAIM = 15.0, 4.0, 60.0
 """A sender's claim on a queue lasts HELD seconds. It is renewed, but not for a sender that hangs.
 
@@ -79,7 +79,9 @@ class Notifier(Service):
         self._threads = {thread: project for thread, project in self._threads.items() if thread.is_alive()}
         busy = Counter(self._threads.values())
         for project in ("", *self._store.waiting_projects()):
-            free = min(AT_ONCE, max(0, AT_ONCE - busy[project], AT_ONCE_IN_ALL - len(self._threads)))
+            free = min(
+                SENDERS_PER_PROJECT, max(0, SENDERS_PER_PROJECT - busy[project], MAX_TOTAL_SENDERS - len(self._threads))
+            )
             taken = self._store.deliver(free, HELD, self._by, project) if free else []
             for stored in map(StoredNotification, taken):
                 thread = threading.Thread(

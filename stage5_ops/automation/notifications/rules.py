@@ -32,7 +32,7 @@ from common.features.workflows.dependencies import workflow_status
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import failed_steps
 from common.features.workflows.store import StoredWorkflow
-from common.store.clock import SMALL_STEP
+from common.store.clock import CLOCK_JUMP_THRESHOLD
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
@@ -408,7 +408,7 @@ class NotificationRules:
         """Return whether the store's clock jumped ahead at this timestamp."""
         self._store.retention_time()  # It notices a long jump that no process has seen yet.
         jump = self._store.last_clock_jump()
-        return jump is not None and jump.kind != "back" and abs(to_seconds(at) - jump.after) <= SMALL_STEP
+        return jump is not None and jump.kind != "back" and abs(to_seconds(at) - jump.after) <= CLOCK_JUMP_THRESHOLD
 
     def _reported(self, payload: Mapping[str, Any]) -> Plan:
         """Return what follows from an event that is not an end (stage5_ops.automation.notifications.audience)."""

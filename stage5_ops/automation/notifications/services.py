@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from common.process.service import UNTIL_WOKEN, Service, next_tick
+from common.process.service import SLEEP_UNTIL_WOKEN, Service, next_tick
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.vault import Vault
@@ -73,7 +73,7 @@ class ReceiverCheck(Service):
             for refusal in self._sender.refused_defaults():
                 log.warning("%s", refusal)
             self._checked = True
-        return UNTIL_WOKEN
+        return SLEEP_UNTIL_WOKEN
 
 
 class Notifications(Service):

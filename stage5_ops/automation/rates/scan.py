@@ -2,7 +2,7 @@
 
 import threading
 
-from common.process.service import LONG_WAIT, Service
+from common.process.service import INTERRUPTIBLE_WAIT, Service
 from common.store.tasks import TaskStore
 from stage5_ops.automation.rates.store import RateLines
 
@@ -22,7 +22,7 @@ class RateScan(Service):
         wait = self._lines.wake(self._by)
         self._has_lines = wait is not None
         # A longer sleep would miss a step of the store's clock.
-        return LONG_WAIT if wait is None else min(wait, LONG_WAIT)
+        return INTERRUPTIBLE_WAIT if wait is None else min(wait, INTERRUPTIBLE_WAIT)
 
     def may_idle(self) -> bool:
         return not self._has_lines

@@ -7,7 +7,7 @@ from common.features.stage5.jobs.answers import RetryCheck
 from common.process.tokens import Role
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.problems import INVALID_BODY
-from stage4_api.api.requests import LARGEST_BULK, json_body
+from stage4_api.api.requests import MAX_BULK_SIZE, json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
 
@@ -15,8 +15,8 @@ from stage5_ops.automation.retry_checks.operations import StoreRetryChecks
 class CheckedRuns(ApiModel):
     """The runs to check."""
 
-    task_ids: list[TaskId] = Field(default_factory=list, max_length=LARGEST_BULK)
-    workflow_ids: list[TaskId] = Field(default_factory=list, max_length=LARGEST_BULK)
+    task_ids: list[TaskId] = Field(default_factory=list, max_length=MAX_BULK_SIZE)
+    workflow_ids: list[TaskId] = Field(default_factory=list, max_length=MAX_BULK_SIZE)
 
 
 @fields_from(RetryCheck)

@@ -18,13 +18,13 @@ from stage5_ops.automation.webhooks.documents import INVALID_PARAMS, HookAnswer,
 from stage5_ops.automation.webhooks.operations import StoreHooks
 from stage5_ops.automation.webhooks.senders import read_delivery
 
-AT_ONCE, WAIT_FOR_TURN = 8, 5.0
+MAX_PARALLEL_DELIVERIES, SLOT_TIMEOUT = 8, 5.0
 """How many deliveries a process passes on at once, and how many seconds others wait. Strangers can occupy no more."""
 REFUSAL_TAKES = 0.1
 """Seconds. Checking a signature takes longer than finding no job, which would tell a stranger that the job exists."""
 _NOT_NOW = "the server can't handle deliveries now. Deliver it again; that never starts a second run"
 _UNCHECKED = "dts is reachable. This test has no signature, so neither the job nor the secret was checked"
-_turns = threading.BoundedSemaphore(AT_ONCE)
+_turns = threading.BoundedSemaphore(MAX_PARALLEL_DELIVERIES)
 
 
 class HookBody(BaseModel):
@@ -42,7 +42,7 @@ def deliver_hook(context: Context, request: Request) -> Reply:
     if delivery.sender == UNSIGNED and delivery.event == PING:
         # Bitbucket Server does not sign its test. The answer must not reveal whether the job exists.
         return Reply({"outcome": "ping", "reason": _UNCHECKED})
-    if not _turns.acquire(timeout=WAIT_FOR_TURN):
+    if not _turns.acquire(timeout=SLOT_TIMEOUT):
         raise Problem(problems.UNAVAILABLE, _NOT_NOW)
     begun, hooks, arrival_id = context.clock.monotonic(), StoreHooks.on(context.service), context.ids.new()
     try:

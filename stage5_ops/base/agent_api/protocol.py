@@ -13,7 +13,7 @@ from pydantic.alias_generators import to_camel
 
 from common.domain.output import LAST_POSITION
 from common.domain.parsing.names import TaskId, TypeName
-from common.domain.progress import LONGEST_ESTIMATE
+from common.domain.progress import MAX_SECONDS_LEFT
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
 from common.domain.task import LARGEST_OUTPUT
@@ -258,7 +258,7 @@ class ReportedProgress(Model):
 
     number: int = Field(ge=1, lt=2**31)
     text: str = Field(default="", max_length=LONGEST, pattern=r"^[^\n\x00]*$")
-    seconds_left: int | None = Field(default=None, ge=0, le=LONGEST_ESTIMATE)
+    seconds_left: int | None = Field(default=None, ge=0, le=MAX_SECONDS_LEFT)
     flaw: str = Field(default="", max_length=64)
 
 

@@ -6,7 +6,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.base.settings.record import IN_STORE, SettingsRecord
 from stage5_ops.base.settings.store import UNKNOWN, SharedSettings
 
-EVERY = 5.0
+SYNC_INTERVAL = 5.0
 
 
 class SettingsSync(Service):
@@ -29,4 +29,4 @@ class SettingsSync(Service):
             tasks, audit, entries = map(shared.store_retention, IN_STORE)
             self._store.change_limits(retention=max(tasks, MIN_RETENTION), audit_retention=audit, audit_entries=entries)
         shared.publish()
-        return EVERY
+        return SYNC_INTERVAL

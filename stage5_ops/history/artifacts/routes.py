@@ -6,7 +6,7 @@ from common.features.operations.declarations import role_of
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import CORRUPT_TASK, NOT_FOUND, STILL_UPLOADING, TOO_MANY_STREAMS, Problem
 from stage4_api.api.requests import RawLog
-from stage4_api.api.routes import IN_PATH, Context, Reply, Request, ResponseSpec, Route
+from stage4_api.api.routes import PATH_PARAMETERS, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.base.agent_api.artifact_paths import LONGEST_PATH
 from stage5_ops.base.attachments import attachment_response
 from stage5_ops.history.artifacts.documents import Artifacts
@@ -59,6 +59,6 @@ ROUTES = [
         query=RawLog,
         answers={200: ResponseSpec("The file.", content_type="application/octet-stream")},
         problems=(NOT_FOUND, STILL_UPLOADING, CORRUPT_TASK, TOO_MANY_STREAMS),
-        ids={**IN_PATH, "path": (rf"^.{{1,{LONGEST_PATH}}}$", "file")},
+        ids={**PATH_PARAMETERS, "path": (rf"^.{{1,{LONGEST_PATH}}}$", "file")},
     ),
 ]

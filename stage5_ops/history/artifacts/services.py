@@ -6,12 +6,12 @@ from common.clock import Clock
 from common.domain.errors import DtsError
 from common.process.service import Service
 from common.startup.resources import Resources
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.artifacts.manager.upload_store import UploadStore
 
-EVERY = 30.0
+SCAN_INTERVAL = 30.0
 
 
 class LostUploadScan(Service):
@@ -26,12 +26,12 @@ class LostUploadScan(Service):
     def step(self) -> float:
         try:
             if not self._uploads.any_files_due() or self._clock.monotonic() - self._working_since < self._wait:
-                return EVERY
-            checked = self._uploads.warn_of_lost_files(self._wait, BATCH)
+                return SCAN_INTERVAL
+            checked = self._uploads.warn_of_lost_files(self._wait, SCRIPT_BATCH_SIZE)
         except DtsError:
             self._working_since = self._clock.monotonic()
             raise
-        return 0.0 if checked == BATCH else EVERY
+        return 0.0 if checked == SCRIPT_BATCH_SIZE else SCAN_INTERVAL
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:

@@ -1,6 +1,6 @@
 """Internal. BundleCleanup: deletes the bundles that nothing names, and notices lost ones.
 
-A bundle goes in two steps, each after GRACE:
+A bundle goes in two steps, each after GRACE_PERIOD:
 
 1. It leaves the index if nothing names it. Upload and admission renew it before they store a name, and the script that
    removes it checks that. So work that arrives meanwhile either keeps its bundle or is refused.
@@ -19,7 +19,7 @@ from stage5_ops.history.archive.store.binding import bound_id
 from stage5_ops.history.bundles.reference_store import named_in_store
 from stage5_ops.history.bundles.store import BundleIndex, BundleObject
 
-EVERY, GRACE = 600.0, 86_400.0
+CLEANUP_INTERVAL, GRACE_PERIOD = 600.0, 86_400.0
 
 
 class BundleCleanup(Service):
@@ -35,7 +35,7 @@ class BundleCleanup(Service):
         # An error ends the round, too.
         if (rest := next(self._steps, None)) is None:
             self._steps = self._round()
-            return EVERY
+            return CLEANUP_INTERVAL
         return rest
 
     def _round(self) -> Iterator[float]:
@@ -50,8 +50,8 @@ class BundleCleanup(Service):
             yield 5
         yield from self._compare(indexed, listed)
         if not read_hold(store.redis, store.keys) and (now := store.retention_time()):
-            objects.delete(piece.name for piece in pieces if piece.modified < now - GRACE)
-            before = round(1000 * (now - GRACE))
+            objects.delete(piece.name for piece in pieces if piece.modified < now - GRACE_PERIOD)
+            before = round(1000 * (now - GRACE_PERIOD))
             for name in self._index.trash(before):
                 objects.delete([name])
                 self._index.note_deleted(name)

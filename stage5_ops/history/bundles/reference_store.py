@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 
 from common.features.schedules.store import StoredSchedule
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -58,7 +58,7 @@ def definitions_with(store: TaskStore, bundle_ids: set[str]) -> tuple[list[str],
 
 def _named_by_jobs(store: TaskStore, pattern: str | None = None) -> Iterator[list[str]]:
     jobs = JobKeys(store.keys)
-    for job_id in store.redis.sscan_iter(jobs.all, pattern, BATCH):
+    for job_id in store.redis.sscan_iter(jobs.all, pattern, SCRIPT_BATCH_SIZE):
         yield _ids_in(str(store.redis.hget(jobs.job(job_id), JobHash.spec_json.name)))
         yield [found for _, text in store.redis.hscan_iter(jobs.revisions(job_id)) for found in _ids_in(text)]
 
@@ -67,7 +67,7 @@ def _field_of_each(
     store: TaskStore, index: str, key: Callable[[str], str], field: Field[str]
 ) -> Iterator[dict[str, str]]:
     """Yield batches of an index's members, with a field of each. Unlike a range, a scan skips no member that stays."""
-    members = store.redis.zscan_iter(index, count=BATCH)
+    members = store.redis.zscan_iter(index, count=SCRIPT_BATCH_SIZE)
     scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
-    while names := [name for name, _ in islice(members, BATCH)]:
+    while names := [name for name, _ in islice(members, SCRIPT_BATCH_SIZE)]:
         yield dict(zip(names, scripts.call("read_field", "", list(map(key, names)), [field.name]), strict=True))

@@ -8,7 +8,7 @@ from common.domain.task import Task
 from common.domain.tracing import caller
 from common.features.admission.admit import admit, admit_retry
 from common.features.workflows.steps import step_name
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.bundles.documents import ReplacedFiles
@@ -53,7 +53,7 @@ def replace_files(store: TaskStore, task: Task, bundle_id: str, by: str) -> Repl
     others = [name for name, member in stored if (member.item_of or name) in step_ids and name != task.task_id]
     index, answers = BundleIndex(store), dict[str, Answer]()
     # The named task comes last, so that a repeat after a crash still finds the old bundle there.
-    for ids in batches([*others, task.task_id], BATCH):
+    for ids in batches([*others, task.task_id], SCRIPT_BATCH_SIZE):
         answers |= index.replace(ids, task.created_at, bundle_id, by, admin=caller.get().trusted)
     if Answer.FENCED in answers.values():
         raise NeedsAdmin(_TRUSTED)

@@ -24,7 +24,7 @@ from stage5_ops.history.log_search.archived import is_lost_log
 from stage5_ops.history.log_search.results import Match
 from stage5_ops.history.runs.finder import find_in_runs
 
-AT_ONCE, BYTES_AT_ONCE = 50, 8 * 2**20
+MAX_TASKS_PER_READ, MAX_BYTES_PER_READ = 50, 8 * 2**20
 """How many tasks, with how much output, are read before the time is checked again."""
 
 
@@ -38,8 +38,8 @@ class LiveSearch:
 
     def listed(self, query: Query, limit: int, cursor: str) -> tuple[list[Match], str]:
         """Search the next tasks that match the query."""
-        page = self._find(query, min(limit, AT_ONCE), cursor)
-        while len(page.tasks) > 1 and total_log_size(self._store, page.tasks) > BYTES_AT_ONCE:
+        page = self._find(query, min(limit, MAX_TASKS_PER_READ), cursor)
+        while len(page.tasks) > 1 and total_log_size(self._store, page.tasks) > MAX_BYTES_PER_READ:
             page = self._find(query, len(page.tasks) // 2, cursor)
         return [match for task in page.tasks if (match := self._match(task))], page.next_cursor
 
@@ -49,7 +49,7 @@ class LiveSearch:
         if cursor:
             after = entry_of(cursor)
             entries = [at for at in entries if (at > after if self._request.query.oldest_first else at < after)]
-        for batch in batches(entries, AT_ONCE):
+        for batch in batches(entries, MAX_TASKS_PER_READ):
             for entry, task in zip(batch, self._store.each([task_id for _, task_id in batch]), strict=True):
                 if isinstance(task, Task) and self._is_selected(task) and (match := self._match(task)):
                     found.append(match)
@@ -66,7 +66,7 @@ class LiveSearch:
             ids = [task_id for task_id, origin in zip(ids, origins, strict=True) if scope.has(origin)]
         if patterns is not None:
             # Not even a cursor may name a task of another job.
-            tasks = [task for batch in batches(ids, AT_ONCE) for task in self._store.each(batch)]
+            tasks = [task for batch in batches(ids, MAX_TASKS_PER_READ) for task in self._store.each(batch)]
             jobs = {task.task_id: task.job.job_id for task in tasks if isinstance(task, Task) and task.job}
             ids = [task_id for task_id, job in jobs.items() if matches(patterns, job)]
         return sorted(((int(scores[id_]), id_) for id_ in ids), reverse=not self._request.query.oldest_first)

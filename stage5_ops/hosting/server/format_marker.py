@@ -1,7 +1,7 @@
 """FormatMarker: raises the format of a data directory when its store gets the first project. Internal."""
 
 from common.features.upgrades.versions import PROJECTS
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.startup.resources import Resources
 from stage5_ops.base.data_directory import PROJECTS_FORMAT, DataDirectory
 
@@ -19,4 +19,4 @@ class FormatMarker(Service):
         if PROJECTS not in self._used:
             return 0.5
         self._directory.update(format=PROJECTS_FORMAT)
-        return UNTIL_WOKEN
+        return SLEEP_UNTIL_WOKEN

@@ -6,7 +6,7 @@ from weakref import WeakValueDictionary
 from redis import Redis
 
 from common.domain.status import Status
-from common.process.service import LONG_WAIT, Service
+from common.process.service import INTERRUPTIBLE_WAIT, Service
 from common.process.settings import Settings
 from common.registries.polling import PollingRegistry
 from common.startup.resources import Resources
@@ -62,7 +62,7 @@ class RestWatch(Service):
         self._works, self._hz = (resources.waker.tasks, resources.waker.schedules), 0
         self._clock_offset = self._clock.time() - self._clock.monotonic()
         for work in self._works:
-            work.wakes(self, LONG_WAIT, alone=LONG_WAIT)
+            work.wakes(self, INTERRUPTIBLE_WAIT, alone=INTERRUPTIBLE_WAIT)
 
     def step(self) -> float:
         before, self._clock_offset = self._clock_offset, self._clock.time() - self._clock.monotonic()
@@ -73,4 +73,4 @@ class RestWatch(Service):
             self._hz = 0
             self._store.set_hz(hz)
             self._hz = hz
-        return LONG_WAIT
+        return INTERRUPTIBLE_WAIT

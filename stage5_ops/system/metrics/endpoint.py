@@ -16,7 +16,7 @@ from common.contracts import Registration, Registry
 from common.domain.errors import BadSetting
 from common.domain.tracing import as_server
 from common.process.linux import is_linux
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.process.settings import Settings
 from common.rpc.providers import register_provider
 from common.startup.resources import Resources
@@ -64,7 +64,7 @@ class MetricsEndpoint(Service):
         host, port = self._server.server_address[:2]
         self.address = f"{host!s}:{port}"
         if is_linux():
-            self.interrupt, self._server.timeout = self._stop_listening, UNTIL_WOKEN
+            self.interrupt, self._server.timeout = self._stop_listening, SLEEP_UNTIL_WOKEN
 
     def step(self) -> float:
         if self._offer is None:

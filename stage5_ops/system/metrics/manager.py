@@ -12,7 +12,7 @@ from prometheus_client.registry import Collector
 from common.clock import Clock
 from common.contracts import Bus, Message, Queue, Traffic
 from common.domain.errors import DtsError
-from common.process.service import UNTIL_WOKEN, Service, interrupt_of
+from common.process.service import SLEEP_UNTIL_WOKEN, Service, interrupt_of
 from common.rpc.server import Methods
 from common.store.tasks import TaskStore
 from stage4_api.manager.poller import Poller
@@ -110,7 +110,7 @@ class SystemCollector(Service):
             self._read_at = self._clock.monotonic()
             self._resting = self._read_at >= self._wanted_until
             self._read.set()
-            return UNTIL_WOKEN if self._resting else LOOK_EVERY
+            return SLEEP_UNTIL_WOKEN if self._resting else LOOK_EVERY
 
     def _requested(self) -> None:
         with self._lock:

@@ -38,7 +38,7 @@ from stage5_ops.system.pages.bulk_retry import Action, BulkRetry
 from stage5_ops.system.pages.pairs import parse_pairs
 from stage5_ops.system.pages.run_list import Row, RunList
 
-AT_ONCE = 50
+DEFAULT_PAGE_SIZE = 50
 RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 """The time ranges to choose from, in seconds."""
 STATUSES = (Status.FAILED, Status.RUNNING, Status.PENDING, Status.SUCCESS, Status.CANCELLED)
@@ -72,7 +72,7 @@ def list_tasks(visit: PageRequest) -> Response:
     retried = others.pop("retried", "") == "true"
     try:
         listing = _listing(others, visit.context.clock.time())
-        limit = listing.limit if "limit" in asked else AT_ONCE
+        limit = listing.limit if "limit" in asked else DEFAULT_PAGE_SIZE
         if text:
             operations = StoreSearch.on(visit.context.service)
             search = operations.search_excerpts if quick else operations.search_output
@@ -208,7 +208,7 @@ def retry_tasks(visit: PageRequest) -> Response:
     if not bulk.held:
         return _back_to_list(visit, messages)
     visit.messages = messages
-    return show_plan_of_runs(visit, dict(islice(bulk.held.items(), requests.LARGEST_BULK)), _list_path())
+    return show_plan_of_runs(visit, dict(islice(bulk.held.items(), requests.MAX_BULK_SIZE)), _list_path())
 
 
 def _list_path() -> str:
@@ -242,7 +242,7 @@ def _each(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashMessage]:
 
 def _selected() -> list[RunRef]:
     runs = (RunRef(kind, run_id) for kind in KINDS for run_id in request.form.getlist(kind))
-    return list(dict.fromkeys(runs))[: requests.LARGEST_BULK]
+    return list(dict.fromkeys(runs))[: requests.MAX_BULK_SIZE]
 
 
 def _all_matching(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashMessage]:
@@ -253,7 +253,9 @@ def _all_matching(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashM
     until = clock.monotonic() + WORKS_FOR
     steps, changed = request.form["all"] != "runs", set[RunRef]()
     while clock.monotonic() < until:
-        rows, cursor = _page(visit, query, requests.LARGEST_BULK if steps else 4 * AT_ONCE, cursor, steps=steps)
+        rows, cursor = _page(
+            visit, query, requests.MAX_BULK_SIZE if steps else 4 * DEFAULT_PAGE_SIZE, cursor, steps=steps
+        )
         answers.update(act([row.ref for row in rows if row.ref not in changed]))
         changed.update(row.ref for row in rows)
         if not cursor:

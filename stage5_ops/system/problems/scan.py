@@ -34,7 +34,7 @@ from stage5_ops.system.problems.store import Entry, ProblemStore, Scan
 
 log = logging.getLogger("dts.problems")
 
-EVERY = 15.0
+SCAN_INTERVAL = 15.0
 """Seconds between two scans, unless the delay is short."""
 REST = 3.0
 """Seconds between two checks whether a command waits for a scan."""
@@ -70,7 +70,7 @@ class ProblemScan(Service):
         self._receivers = default_receivers(settings)
         self._problems, self._messages = ProblemStore(store), ProblemMessages(store, self._receivers)
         self._ids, self._delay = IdGenerator(clock), settings.problem_after
-        self._every = min(EVERY, max(FRESH, self._delay / 4))
+        self._every = min(SCAN_INTERVAL, max(FRESH, self._delay / 4))
         self._lock = threading.Lock()
         self._found: Sequence[Problem] = ()
         self._found_at = self._scanned_at = -inf

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage5_ops.automation.projects.store import ProjectStore
@@ -20,7 +20,7 @@ class DefaultQuotas(Service):
         if not self._done:
             self._projects.update_defaults()
             self._done = True
-        return UNTIL_WOKEN
+        return SLEEP_UNTIL_WOKEN
 
 
 def manager_services(_resources: Resources, store: TaskStore) -> Sequence[Service]:

@@ -17,7 +17,7 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import caller
 from common.rpc.client import RpcClient
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from dts_client.status import Submitted
 from stage4_api.api.read_back import wanted_documents
 from stage4_api.manager.service import RemoteService
@@ -61,7 +61,7 @@ class GroupingService(RemoteService):
         sender = Sender.current(wants_document=wanted_documents.get() is not None)
         with self._lock:
             previous = self._newest.get(key)
-            if not (previous and previous.is_open and len(previous.tasks) < BATCH):
+            if not (previous and previous.is_open and len(previous.tasks) < SCRIPT_BATCH_SIZE):
                 self._newest[key] = _Group()
             group = self._newest[key]
             position = len(group.tasks)

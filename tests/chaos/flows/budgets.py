@@ -10,11 +10,11 @@ from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
-from tests.chaos.flows.runs import ENDS_WITHIN
+from tests.chaos.flows.runs import RUN_TIMEOUT
 from tests.chaos.load import answered
 from tests.support.journal import Journal
 
-BUDGET, EVERY = 300, 8.0
+BUDGET, RUN_INTERVAL = 300, 8.0
 OUTER, INNER = "nested", "nested-part"
 
 
@@ -25,7 +25,7 @@ class BudgetLoad(BackgroundLoad):
     holds = "each run over its budget failed, each cancelled run ended, and all of them cleaned up"
 
     def __init__(self, client: Client, store: TaskStore, journal: Journal, notify: str) -> None:
-        super().__init__("the budgets", (self._run, EVERY))
+        super().__init__("the budgets", (self._run, RUN_INTERVAL))
         self._client, self._store, self._notify, self._command = client, store, notify, journal.task(0.05)
         self._too_large, self._cancelled = list[str](), list[str]()
 
@@ -46,7 +46,7 @@ class BudgetLoad(BackgroundLoad):
         self.join()
         # `problems` names what is missing.
         with suppress(WaitTimeout):
-            until(lambda: not any(self.problems()), ENDS_WITHIN, every=0.5)
+            until(lambda: not any(self.problems()), RUN_TIMEOUT, every=0.5)
 
     def task_ids(self) -> list[str]:
         return [task_id for run_id in (*self._too_large, *self._cancelled) for task_id in self._tasks(run_id)]

@@ -7,7 +7,7 @@ from tests.chaos.load import Load
 from tests.stage5.agents.http.application import JSON, Application, Received, head, whole
 from tests.support.journal import Journal
 
-EVERY = 4.0
+SUBMIT_INTERVAL = 4.0
 GOOD = whole(b'{"code":200}', JSON)
 BROKEN = (
     GOOD[:-3],
@@ -25,7 +25,7 @@ class CallLoad(BackgroundLoad):
     holds = "each call reached the application, and was repeated until it got a whole answer"
 
     def __init__(self, load: Load, journal: Journal, application: Application) -> None:
-        super().__init__("the calls", (self._submit, EVERY))
+        super().__init__("the calls", (self._submit, SUBMIT_INTERVAL))
         self._load = load
         self._journal = journal
         self._url = application.url

@@ -14,7 +14,7 @@ from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
 from tests.support.journal import Journal
 
-EVERY, WITHIN = 4, 300
+SUBMIT_INTERVAL, WAIT_TIMEOUT = 4, 300
 GROW = """
 import os, dts_client
 command, delay = os.environ["COMMAND"], int(os.environ["DELAY"])
@@ -32,7 +32,7 @@ class FamilyLoad(BackgroundLoad):
     holds = "a cancel ended all descendants of a task, and no repeated attempt submitted a child twice"
 
     def __init__(self, admin: Client, store: TaskStore, journal: Journal) -> None:
-        super().__init__("families", (self._tree, EVERY))
+        super().__init__("families", (self._tree, SUBMIT_INTERVAL))
         self._admin, self._reader = admin, TaskRecordsReader(store.redis, store.keys)
         self._command = journal.task(meanwhile=f"{shlex.quote(sys.executable)} -c {shlex.quote(GROW)} || exit 1")
         self._task_ids: list[str] = []
@@ -49,14 +49,14 @@ class FamilyLoad(BackgroundLoad):
     def _tree(self, number: int) -> None:
         """Every second root still runs at its cancel. The others have ended by then."""
         root, env = f"family-{number}", {"COMMAND": self._command, "DELAY": "1"}
-        command = f"{self._command}; sleep {WITHIN * (number % 2)}"
+        command = f"{self._command}; sleep {WAIT_TIMEOUT * (number % 2)}"
         submit = partial(self._admin.submit, env=env, submits=True, retries=10, on_agent_lost="requeue")
         answered(lambda: submit(command, task_id=root))
-        until(lambda: len(tasks := self._family(root)) > 3 or _ended(tasks), within=WITHIN, every=0.5)
+        until(lambda: len(tasks := self._family(root)) > 3 or _ended(tasks), within=WAIT_TIMEOUT, every=0.5)
         answered(lambda: self._admin.cancel([root]))
         task_ids = [task.task_id for task in self._family(root)]
         self._task_ids += task_ids
-        until(lambda: _ended(self._family(root)), within=WITHIN, every=0.5)
+        until(lambda: _ended(self._family(root)), within=WAIT_TIMEOUT, every=0.5)
         self.wrong += answered(lambda: self._violations(task_ids))
         family = self._family(root)
         if len(family) != len(task_ids):

@@ -20,7 +20,7 @@ from tests.chaos.load import answered
 from tests.support.journal import Journal
 
 ROLLOUT, FAN_OUT, CHILD, FOLLOWER = JOBS = "rollout", "fan-out", "double", "follower"
-EVERY, ENDS_WITHIN = 4.0, 300.0
+RUN_INTERVAL, RUN_TIMEOUT = 4.0, 300.0
 FEW, MANY, MANY_EVERY = 4, 250, 20
 """Items of a fan-out. MANY take more than one batch."""
 SUM = {"task": "each", "at": f"/{MANY}", "default": {"task": "add"}}
@@ -35,7 +35,7 @@ class FlowLoad(BackgroundLoad):
     holds = "each rollout stopped and went on; each fan-out has the right sum, one child run and one follower"
 
     def __init__(self, client: Client, store: TaskStore, journal: Journal, folder: Path, notify: str) -> None:
-        super().__init__("the flows", (self._run, EVERY), (self._repair, 1.0))
+        super().__init__("the flows", (self._run, RUN_INTERVAL), (self._repair, 1.0))
         self._client, self._store, self._journal, self._folder, self._notify = client, store, journal, folder, notify
         self._fan_outs: dict[int, str] = {}
         self._broken: dict[int, str] = {}
@@ -76,7 +76,7 @@ class FlowLoad(BackgroundLoad):
 
         # `problems` names what is missing.
         with suppress(WaitTimeout):
-            until(complete, ENDS_WITHIN, every=0.5)
+            until(complete, RUN_TIMEOUT, every=0.5)
 
     def task_ids(self) -> list[str]:
         ids = [run.run_id for job in (ROLLOUT, FAN_OUT, CHILD) for run in self._runs(job)]

@@ -11,7 +11,7 @@ from tests.chaos.load import answered
 from tests.support.journal import Journal
 
 OUTER, CHILD, STEP = "fails-outside", "fails-inside", "step"
-EVERY = 10.0
+RUN_INTERVAL = 10.0
 
 
 class FailingChildLoad(BackgroundLoad):
@@ -19,7 +19,7 @@ class FailingChildLoad(BackgroundLoad):
     holds = "each run has failed with its child run"
 
     def __init__(self, client: Client, journal: Journal) -> None:
-        super().__init__("the failing child runs", (self._run, EVERY))
+        super().__init__("the failing child runs", (self._run, RUN_INTERVAL))
         self._client, self._journal = client, journal
 
     def start(self) -> None:

@@ -12,7 +12,7 @@ from tests.support.journal import Journal
 
 PATIENT, URGENT, EXPIRY = "release", "hotfix", 2
 """The requests of the first job outlast all faults. Those of the second expire after so many seconds."""
-EVERY = 0.5
+STEP_INTERVAL = 0.5
 
 
 @dataclass(slots=True)
@@ -31,7 +31,7 @@ class ApprovalLoad(BackgroundLoad):
     name, holds = "approvals", "exactly the runs with a confirmed approval have started, and no two decisions won"
 
     def __init__(self, admin: Client, ann: Client, bob: Client, journal: Journal) -> None:
-        super().__init__("approvals", (self._next, EVERY))
+        super().__init__("approvals", (self._next, STEP_INTERVAL))
         self._admin, self._ann, self._bob, self._journal = admin, ann, bob, journal
         self._stories = (self._approved, self._raced, self._ignored, self._close_to_expiry, self._retried)
         self._pool = ThreadPoolExecutor(8)

@@ -12,7 +12,7 @@ from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
 from tests.support.journal import Journal
 
-CALENDAR, SCHEDULE, EVERY = "office", "on-working-days", 4.0
+CALENDAR, SCHEDULE, CHANGE_INTERVAL = "office", "on-working-days", 4.0
 RESUMES_WITHIN = 120.0
 Period = tuple[float, float]
 
@@ -21,7 +21,7 @@ class CalendarLoad(BackgroundLoad):
     name, holds = "calendar", "no run was created on a holiday, and runs go on once it is a working day"
 
     def __init__(self, client: Client, journal: Journal) -> None:
-        super().__init__("the calendar", (self._change, EVERY))
+        super().__init__("the calendar", (self._change, CHANGE_INTERVAL))
         self._client, self._journal = client, journal
         self._holiday: tuple[object, float] | None = None
         """While today is a holiday: the calendar's revision, and since when it is confirmed."""

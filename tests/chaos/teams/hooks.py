@@ -11,7 +11,7 @@ from tests.chaos.load import answered
 from tests.support.journal import Journal
 
 JOB, SECRET, MAIN = "build", "push-key", "refs/heads/main"
-EVERY, COPIES, AGAIN_AFTER = 0.7, 3, 12
+DELIVERY_INTERVAL, COPIES, DELIVERIES_BEFORE_REPEAT = 0.7, 3, 12
 """Each delivery comes once more after so many others. By then its run has left Redis, if there is an archive."""
 
 
@@ -21,7 +21,7 @@ class HookLoad(BackgroundLoad):
     name, holds = "hooks", "each signed delivery has started one run, and no other delivery has"
 
     def __init__(self, client: Client, journal: Journal, value: str) -> None:
-        super().__init__("the webhook", (self._deliver, EVERY))
+        super().__init__("the webhook", (self._deliver, DELIVERY_INTERVAL))
         self._client, self._journal, self._value = client, journal, value
         self._answers: dict[int, set[str]] = defaultdict(set)
         """The number of each delivery -> the runs that its answers have named."""
@@ -50,7 +50,7 @@ class HookLoad(BackgroundLoad):
 
     def _deliver(self, number: int) -> None:
         with ThreadPoolExecutor(COPIES + 1) as senders:
-            list(senders.map(self._send, [*[number] * COPIES, max(0, number - AGAIN_AFTER)]))
+            list(senders.map(self._send, [*[number] * COPIES, max(0, number - DELIVERIES_BEFORE_REPEAT)]))
         if number % 4 == 0:
             answered(lambda: self._client.send_hook(JOB, self._value, {"ref": "refs/heads/other", "number": -1}))
             try:

@@ -15,7 +15,7 @@ from tests.chaos.load import Load, answered
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
 from tests.support.journal import Journal
 
-EVERY, SCHEDULE = 0.5, "punctual"
+SUBMIT_INTERVAL, SCHEDULE = 0.5, "punctual"
 SOON, MUCH_LATER = 1.5, 12.0
 """Values of `lateAfter`: about as long as the tasks take, and a time at which most have left Redis for the archive."""
 DELIVERED_WITHIN = 180.0
@@ -28,7 +28,7 @@ class LateLoad(BackgroundLoad):
     name, holds = "late", "each run that ended too late was reported once, and no other run was"
 
     def __init__(self, client: Client, store: TaskStore, load: Load, journal: Journal, receiver: WebhookReceiver):
-        super().__init__("late runs", (self._submit, EVERY))
+        super().__init__("late runs", (self._submit, SUBMIT_INTERVAL))
         self._client, self._store, self._load, self._journal, self._receiver = client, store, load, journal, receiver
         self._notify = {"url": receiver.url, "on": ["late"]}
         self._runs: dict[str, tuple[float, list[str]]] = {}

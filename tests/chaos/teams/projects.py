@@ -17,7 +17,7 @@ from tests.chaos.load import answered
 from tests.support.journal import Journal
 
 LENT = "billing1"
-MAX_RUNNING, EVERY, WITHIN = 2, 1.5, 300
+MAX_RUNNING, STEP_INTERVAL, WAIT_TIMEOUT = 2, 1.5, 300
 Join = Callable[[str, str], object]
 """A function that starts a joined agent, given its name and a join token."""
 
@@ -36,7 +36,7 @@ class ProjectLoad(BackgroundLoad):
         reader: TaskRecordsReader,
         journal: Journal,
     ) -> None:
-        super().__init__("projects", (self._burst, EVERY), (self._loan, EVERY))
+        super().__init__("projects", (self._burst, STEP_INTERVAL), (self._loan, STEP_INTERVAL))
         self._connect, self._join, self._store, self._journal = connect, join, store, journal
         self._reader = reader
         self._leads: dict[str, Client] = {}
@@ -64,7 +64,9 @@ class ProjectLoad(BackgroundLoad):
         token = answered(lambda: admin.create_token(next(names), "admin", projects=project))["token"]
         lead = self._leads[project] = self._connect(token)
         self._join(f"{project}1", answered(lambda: lead.create_join_token({"team": project}))["token"])
-        until(lambda: self._store.leases([f"{project}1"])[f"{project}1"], WITHIN, what=f"the machine of {project}")
+        until(
+            lambda: self._store.leases([f"{project}1"])[f"{project}1"], WAIT_TIMEOUT, what=f"the machine of {project}"
+        )
 
     def _burst(self, number: int) -> None:
         task_ids = [self._submit("billing", f"{number}-{part}", self._journal.task(0.1)) for part in range(4)]
@@ -105,6 +107,6 @@ class ProjectLoad(BackgroundLoad):
             task = answered(lambda: self._store.get(task_id))
             return task.status if task and task.status.final else None
 
-        if (end := until(status, WITHIN, every=0.2, what=f"the end of {task_id}")) is not Status.SUCCESS:
+        if (end := until(status, WAIT_TIMEOUT, every=0.2, what=f"the end of {task_id}")) is not Status.SUCCESS:
             self.wrong.append(f"{task_id} is {end}")
         return answered(lambda: next(iter(self._reader.of([task_id]))))

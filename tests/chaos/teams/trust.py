@@ -16,7 +16,7 @@ from tests.chaos.load import answered
 from tests.support.journal import Journal
 
 SECRET, SHIP, ANNS_BUILD, BUILT = "ship-key", "ship", "anns-build", "the-result-of-build"
-EVERY, WITHIN = 1.5, 300
+STORY_INTERVAL, WAIT_TIMEOUT = 1.5, 300
 
 
 class TrustLoad(BackgroundLoad):
@@ -27,7 +27,7 @@ class TrustLoad(BackgroundLoad):
 
     def __init__(self, admin: Client, ann: Client, store: TaskStore, journal: Journal, secret: str) -> None:
         stories = (self._workflow, self._refusing_agent, self._retry)
-        super().__init__("trust", *((story, EVERY) for story in stories))
+        super().__init__("trust", *((story, STORY_INTERVAL) for story in stories))
         self._admin, self._ann, self._journal, self._secret = admin, ann, journal, secret
         self._reader = TaskRecordsReader(store.redis, store.keys)
         self._task_ids: list[str] = []
@@ -109,7 +109,7 @@ class TrustLoad(BackgroundLoad):
         self._put_job(job_id, 0, workflow={"tasks": {"ship": task, "later": self._task(":", delay=3600)}})
         self._put_job(outer, 0, workflow=workflow)
         step_id = f"{answered(lambda: self._ann.run_job(outer, request_id='1')).run_id}.go"
-        runs = until(lambda: answered(lambda: list(self._admin.job_runs(job_id))), within=WITHIN)
+        runs = until(lambda: answered(lambda: list(self._admin.job_runs(job_id))), within=WAIT_TIMEOUT)
         task_id, delayed = (f"{runs[0].run_id}.{name}" for name in ("ship", "later"))
         self._task_ids += [step_id, task_id, delayed]
         if self._ended(task_id).status is not Status.SUCCESS:
@@ -140,7 +140,7 @@ class TrustLoad(BackgroundLoad):
                 raise
 
     def _ended(self, task_id: str) -> Task:
-        task = answered(lambda: self._admin.wait(task_id, WITHIN))
+        task = answered(lambda: self._admin.wait(task_id, WAIT_TIMEOUT))
         self._check_records(task_id)
         return task
 

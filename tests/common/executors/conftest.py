@@ -20,7 +20,7 @@ from common.executors.containment.control_groups import ControlGroups
 from common.executors.containment.process_group import ProcessGroups
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
-from common.executors.directory import FREE, ShortPathLink
+from common.executors.directory import FREE_PREFIX, ShortPathLink
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.shell import ShellExecutor
 from dts_tools.lab.until import until
@@ -102,7 +102,9 @@ class Attempt:
 
 def directories_in(work_dir: Path) -> list[str]:
     """Return the directories of attempts, without empty ones that wait for the next attempt."""
-    return [path.name for path in work_dir.iterdir() if not (path.name.startswith(FREE) and not list(path.iterdir()))]
+    return [
+        path.name for path in work_dir.iterdir() if not (path.name.startswith(FREE_PREFIX) and not list(path.iterdir()))
+    ]
 
 
 Start = Callable[..., Attempt]

@@ -45,7 +45,7 @@ def test_an_ended_process_has_no_descendants() -> None:
 
 def test_a_process_carries_its_mark_also_while_it_starts_another_program(monkeypatch: pytest.MonkeyPatch) -> None:
     # On a busy machine, one start can take long.
-    monkeypatch.setattr("common.executors.containment.processes._LOADED_WITHIN", 30)
+    monkeypatch.setattr("common.executors.containment.processes._EXEC_TIMEOUT", 30)
     again = 'exec /bin/sh -c "$0" "$0"'
     with subprocess.Popen(["/bin/sh", "-c", again, again], env={"KEPT": "yes"}) as process:
         try:

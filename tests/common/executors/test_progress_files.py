@@ -12,7 +12,7 @@ from common.domain.progress import ProgressUpdate
 from common.domain.result import Reason
 from common.executors.call import CallExecutor
 from common.executors.context import ExecutorContext
-from common.executors.progress.files import READ_EVERY, UNFINISHED_READS, ProgressFiles
+from common.executors.progress.files import MAX_UNFINISHED_READS, READ_INTERVAL, ProgressFiles
 from common.executors.progress.tracker import ProgressTracker
 from common.executors.shell import ShellExecutor
 from dts_client import TaskProgress, progress
@@ -31,7 +31,7 @@ class Watched:
         self.files = ProgressFiles(lambda: self.now)
         self.files.open(self.task, str(path), None)
 
-    def write(self, text: str, after: float = READ_EVERY) -> ProgressUpdate | None:
+    def write(self, text: str, after: float = READ_INTERVAL) -> ProgressUpdate | None:
         self.path.write_text(text)
         self.now += after
         return self.files.poll(self.task)
@@ -137,7 +137,7 @@ def test_python_overwrites_a_longer_value_and_is_not_read_meanwhile(
 
 
 def test_a_task_that_never_ends_its_line_is_warned_while_it_runs(watched: Watched) -> None:
-    updates = [watched.write("5%") for _ in range(UNFINISHED_READS + 5)]
+    updates = [watched.write("5%") for _ in range(MAX_UNFINISHED_READS + 5)]
     assert list(filter(None, updates)) == [ProgressUpdate(1, flaw="unfinished")]
 
 

@@ -4,7 +4,7 @@ import time
 from contextlib import closing
 
 from common.domain.term import Term
-from common.registries.campaign import AFTER_TERM
+from common.registries.campaign import PAUSE_AFTER_TERM
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from dts_tools.lab.until import until
 from tests.support.background import passed
@@ -24,4 +24,4 @@ def test_a_leader_that_takes_a_while_to_stop_still_pauses_before_its_next_term()
         registry.campaign("scheduler", "scheduler-1", lead)
         until(lambda: len(times) > 2)
 
-    assert times[2] - times[1] >= AFTER_TERM
+    assert times[2] - times[1] >= PAUSE_AFTER_TERM

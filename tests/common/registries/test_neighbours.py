@@ -112,7 +112,7 @@ def begin_during_outage(resources: Resources, zookeeper: Cluster) -> RegisteredP
     os.kill(pid, signal.SIGSTOP)
     try:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("common.registries.zookeeper.client.ANSWER_WITHIN", 0.1)
+            patch.setattr("common.registries.zookeeper.client.REQUEST_TIMEOUT", 0.1)
             assert process.begin(lambda _: True)
     finally:
         os.kill(pid, signal.SIGCONT)
@@ -122,7 +122,7 @@ def begin_during_outage(resources: Resources, zookeeper: Cluster) -> RegisteredP
 def test_after_a_start_during_an_outage_only_our_own_process_registers(
     scheduler: RegisteredProcess, create: Create, zookeeper: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("common.startup.neighbours.RETURN_WITHIN", 0.1)
+    monkeypatch.setattr("common.startup.neighbours.REREGISTRATION_PERIOD", 0.1)
     schedulers = partial(scheduler.resources.registry.members, "live-schedulers")
     with ExitStack() as stack:
         second = begin_during_outage(create(DTS_NAMESPACE="second:"), zookeeper)
@@ -197,7 +197,7 @@ def test_a_process_starts_beside_one_that_has_not_followed_a_failover_of_redis(c
 
 
 def test_a_process_starts_while_zookeeper_is_away(environ: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.registries.zookeeper.registry.ANSWER_WITHIN", 0.1)
+    monkeypatch.setattr("common.registries.zookeeper.registry.REQUEST_TIMEOUT", 0.1)
     settings = Settings.load(environ | {"DTS_ZOOKEEPER": f"{LOOPBACK}:{next(free_ports())}"})
     with closing(Resources(settings, partial(connect, settings.redis_url), "host")) as resources:
         assert resources.registry

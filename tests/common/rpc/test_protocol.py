@@ -18,7 +18,7 @@ from common.domain.errors import CorruptTask, InvalidTask, Unanswered, Unavailab
 from common.rpc.connections import RpcConnection
 from common.rpc.protocol import client_handshake, dial
 from common.rpc.server import RpcServer
-from common.rpc.transport import CALL
+from common.rpc.transport import CALL_REQUEST_TYPE
 from dts_tools.lab.until import until
 from tests.common.rpc.conftest import SECRET, SERVICE, Serve
 
@@ -95,13 +95,13 @@ def test_a_client_without_the_secret_is_refused(serve: Serve, caplog: pytest.Log
 
 
 def test_a_frozen_server_is_not_called_untrusted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.rpc.protocol.WITHIN", 0.2)
+    monkeypatch.setattr("common.rpc.protocol.HANDSHAKE_TIMEOUT", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as frozen, pytest.raises(Unavailable, match="frozen or overloaded"):
         RpcConnection(f"127.0.0.1:{frozen.getsockname()[1]}", SECRET, SERVICE, 30)
 
 
 def test_a_full_server_does_not_blame_the_secret(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.rpc.server.MOST", 0)
+    monkeypatch.setattr("common.rpc.server.MAX_CONNECTIONS", 0)
     with pytest.raises(Unavailable, match=r"^can't reach .* overloaded"):
         connection_to(serve())
 
@@ -113,7 +113,7 @@ def test_a_client_that_is_too_slow_does_not_blame_the_secret(
         until(lambda: "a connection was closed" in caplog.text, what="the server to give up")
         client_handshake(sock, secret, service)
 
-    monkeypatch.setattr("common.rpc.protocol.WITHIN", 0.2)
+    monkeypatch.setattr("common.rpc.protocol.HANDSHAKE_TIMEOUT", 0.2)
     monkeypatch.setattr("common.rpc.protocol.client_handshake", late_handshake)
     with pytest.raises(Unavailable, match="overloaded") as refusal:
         connection_to(serve())
@@ -168,11 +168,11 @@ HOSTILE = {
     "the root": (consts.HANDLE_GETROOT, (consts.LABEL_VALUE, ())),
     "an attribute": (consts.HANDLE_GETATTR, (consts.LABEL_VALUE, ("answer", "__globals__"))),
     "a pickle": (consts.HANDLE_PICKLE, (consts.LABEL_VALUE, (pickle.dumps(print), 2))),
-    "a reference to an object of theirs": (CALL, (consts.LABEL_REMOTE_REF, ("builtins.dict", 1, 2))),
-    "a reference to an object of ours": (CALL, (consts.LABEL_LOCAL_REF, ("builtins.dict", 1, 2))),
-    "a tuple of references": (CALL, (consts.LABEL_TUPLE, ((consts.LABEL_REMOTE_REF, ("a", 1, 2)),))),
-    "too few arguments": (CALL, (consts.LABEL_VALUE, ("echo",))),
-    "arguments of other kinds": (CALL, (consts.LABEL_VALUE, (b"echo", "{}"))),
+    "a reference to an object of theirs": (CALL_REQUEST_TYPE, (consts.LABEL_REMOTE_REF, ("builtins.dict", 1, 2))),
+    "a reference to an object of ours": (CALL_REQUEST_TYPE, (consts.LABEL_LOCAL_REF, ("builtins.dict", 1, 2))),
+    "a tuple of references": (CALL_REQUEST_TYPE, (consts.LABEL_TUPLE, ((consts.LABEL_REMOTE_REF, ("a", 1, 2)),))),
+    "too few arguments": (CALL_REQUEST_TYPE, (consts.LABEL_VALUE, ("echo",))),
+    "arguments of other kinds": (CALL_REQUEST_TYPE, (consts.LABEL_VALUE, (b"echo", "{}"))),
     "a request of no known kind": (99, (consts.LABEL_VALUE, ("echo", b"{}"))),
 }
 

@@ -11,7 +11,7 @@ from common.domain.attempt import Attempt, LogChunk
 from common.domain.messages import LogUpdate
 from common.domain.output import MARK_WITHIN, TailPart, decoded_part, gap_marker
 from common.domain.status import Answer
-from stage1_mvp.agent.live_tails import AFTER_GAP, BYTES_A_SECOND
+from stage1_mvp.agent.live_tails import BYTES_AFTER_GAP, MAX_BYTES_PER_SECOND
 from stage1_mvp.agent.outbox import characters
 from tests.support.loud_attempt import LoudAttempt
 from tests.support.task_driver import AGENT, TaskDriver
@@ -68,7 +68,7 @@ def test_each_byte_is_read_once_or_counted_in_a_mark(redis: Redis, driver: TaskD
 def test_a_burst_within_the_limit_and_a_steady_rate_leave_no_gap(driver: TaskDriver) -> None:
     attempt = loud(driver, 1_000_000)
     follower = Follower(driver)
-    for size in (1_000_000, *[BYTES_A_SECOND] * 4):
+    for size in (1_000_000, *[MAX_BYTES_PER_SECOND] * 4):
         attempt.prints(b"x" * size)
         assert follower.read() == attempt.printed
 
@@ -77,9 +77,9 @@ def test_a_flood_sends_little(driver: TaskDriver) -> None:
     attempt = loud(driver, 1_000_000)
     attempt.prints(b"x" * 2_000_000)
     for _ in range(4):
-        assert list(map(characters, attempt.prints(b"x" * 400_000))) == [AFTER_GAP]
+        assert list(map(characters, attempt.prints(b"x" * 400_000))) == [BYTES_AFTER_GAP]
     attempt.is_lost()
-    assert driver.store.read_log("t", 1, -1).lost == 3_100_000 - AFTER_GAP
+    assert driver.store.read_log("t", 1, -1).lost == 3_100_000 - BYTES_AFTER_GAP
 
 
 @pytest.mark.parametrize("lines_a_second", [0, 1])
@@ -97,7 +97,7 @@ def test_a_task_that_has_calmed_down_fills_the_gap_of_its_flood(driver: TaskDriv
 def test_a_loud_task_sends_all_only_while_it_is_watched(driver: TaskDriver) -> None:
     attempt = loud(driver, 1_000_000)
     attempt.prints(b"x" * 1_000_000)
-    assert list(map(characters, attempt.prints(b"x" * 200_000, watched=False))) == [AFTER_GAP]
+    assert list(map(characters, attempt.prints(b"x" * 200_000, watched=False))) == [BYTES_AFTER_GAP]
     assert characters(attempt.prints(b"x" * 200_000, watched=True)[0]) == 200_000
 
 

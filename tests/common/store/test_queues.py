@@ -4,7 +4,7 @@ from redis import Redis
 
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
@@ -22,9 +22,9 @@ def test_the_oldest_tasks_are_claimed_first_up_to_the_limit(driver: TaskDriver) 
 
 
 def test_a_claim_never_returns_more_than_a_batch(driver: TaskDriver) -> None:
-    for _ in range(BATCH + 1):
+    for _ in range(SCRIPT_BATCH_SIZE + 1):
         driver.submit()
-    assert len(claimed(driver.store, 10_000)) == BATCH
+    assert len(claimed(driver.store, 10_000)) == SCRIPT_BATCH_SIZE
 
 
 def test_two_agents_never_get_the_same_task(driver: TaskDriver) -> None:

@@ -10,7 +10,7 @@ from redis import Redis
 from common.domain.errors import Unanswered
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import Limits
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
@@ -136,11 +136,11 @@ def test_after_a_failed_part_of_a_batch_the_rest_is_not_sent(
         return call(*args, **options)
 
     monkeypatch.setattr(driver.store._scripts, "call", failing)
-    tasks = [Submission(content="x", task_id=f"t-{number:04}") for number in range(5 * BATCH)]
+    tasks = [Submission(content="x", task_id=f"t-{number:04}") for number in range(5 * SCRIPT_BATCH_SIZE)]
     with pytest.raises(Unanswered, match="just now"):
         driver.store.submit(tasks, "client", driver.ids)
     assert asked == 3
-    assert redis.zrange(driver.store.keys.all, 0, -1) == [f"t-{number:04}" for number in range(2 * BATCH)]
+    assert redis.zrange(driver.store.keys.all, 0, -1) == [f"t-{number:04}" for number in range(2 * SCRIPT_BATCH_SIZE)]
 
 
 def test_namespaces_are_independent(redis: Redis, driver: TaskDriver) -> None:

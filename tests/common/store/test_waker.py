@@ -11,10 +11,10 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.process.service import Service
-from common.startup.waker import MARGIN, MAX_IDLE_SLEEP, Waker
+from common.startup.waker import AWAKE_MARGIN, MAX_IDLE_SLEEP, Waker
 from common.store.keys import Keys
 from common.transports.redis.client import connect
-from common.transports.redis.key_watch import AFTER_LOSS, KeyWatch
+from common.transports.redis.key_watch import PAUSE_AFTER_DISCONNECT, KeyWatch
 from dts_tools.lab.until import until
 
 
@@ -45,14 +45,14 @@ class Scan(Service):
 
 @pytest.fixture(autouse=True)
 def _short_polls(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.startup.waker.POLL", 0.01)
+    monkeypatch.setattr("common.startup.waker.POLL_INTERVAL", 0.01)
 
 
 @contextmanager
 def resting(redis: Redis) -> Iterator[Scan]:
     scan = Scan(redis)
     with redis, closing(scan.waker):
-        assert scan.rests_after(MARGIN)
+        assert scan.rests_after(AWAKE_MARGIN)
         assert not scan.was_woken()
         yield scan
 
@@ -66,7 +66,7 @@ def test_a_busy_store_sends_one_hint_and_is_not_checked(own_redis: Callable[...,
         assert not scan.waker.store.changed(within=0.01)
         assert not scan.rests_after(0)
         redis.config_resetstat()
-        assert not scan.rests_after(MARGIN / 2)
+        assert not scan.rests_after(AWAKE_MARGIN / 2)
         assert "cmdstat_exists" not in redis.info("commandstats")
 
 
@@ -84,7 +84,7 @@ def test_lost_hints_wake_all_services_and_come_back(own_redis: Callable[..., Any
     with resting(redis := connect(own_redis().url)) as scan:
         redis.client_kill_filter(_type="normal", skipme=True)
         assert (scan.rests_after(0), scan.was_woken()) == (False, True)
-        assert scan.rests_after(AFTER_LOSS)
+        assert scan.rests_after(PAUSE_AFTER_DISCONNECT)
         redis.set("work", 1)
         redis.delete("work")
         until(lambda: not scan.rests_after(0))

@@ -11,7 +11,7 @@ from common.contracts import Candidate
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.strategies.built_in import LeastLoad
-from common.strategies.pool import MOST_VIEWS, AgentPool
+from common.strategies.pool import MAX_CACHED_VIEWS, AgentPool
 
 TYPES = ("SHELL", "PYTHON", "SQL")
 
@@ -87,9 +87,9 @@ def test_the_list_of_matching_agents_is_cached_until_one_joins_or_leaves() -> No
 
 def test_many_different_requirements_do_not_fill_the_memory() -> None:
     pool = pool_of(agent(1))
-    for number in range(3 * MOST_VIEWS):
+    for number in range(3 * MAX_CACHED_VIEWS):
         pool.candidates(task(f"T{number}"))
-    assert len(pool._views) == MOST_VIEWS
+    assert len(pool._views) == MAX_CACHED_VIEWS
 
 
 def test_a_value_that_does_not_equal_itself_causes_no_endless_search() -> None:

@@ -13,7 +13,7 @@ import pytest
 from kafka.net.selector import NetworkSelector
 
 from common.domain.errors import Unavailable
-from common.messaging.kafka.bus import LOGS, STATUS, KafkaBus
+from common.messaging.kafka.bus import LOG_TOPIC, STATUS_TOPIC, KafkaBus
 from common.process.settings import Settings
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.store.tasks import TaskStore
@@ -124,11 +124,11 @@ def test_doctor_warns_of_topics_with_one_copy_only_on_several_brokers(own_server
             [topics] = broker_checks(settings, TaskStore(redis), MemoryRegistry(MemoryBroker(), 60))
             return topics
 
-        link.make([Topic(STATUS, 1, 60), Topic("of-another-program", 1, 60)])
+        link.make([Topic(STATUS_TOPIC, 1, 60), Topic("of-another-program", 1, 60)])
         until(lambda: check().verdict is Verdict.OK)
         with second_broker(link, controller, tmp_path):
             with link.admin() as admin:
-                admin.create_topics({LOGS: {"num_partitions": 1, "replication_factor": 2}})
-                admin.wait_for_topics([LOGS])
-            until(lambda: f"2 brokers, but only one copy of {STATUS};" in check().seen)
+                admin.create_topics({LOG_TOPIC: {"num_partitions": 1, "replication_factor": 2}})
+                admin.wait_for_topics([LOG_TOPIC])
+            until(lambda: f"2 brokers, but only one copy of {STATUS_TOPIC};" in check().seen)
             assert check().verdict is Verdict.WARN

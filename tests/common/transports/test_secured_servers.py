@@ -19,7 +19,7 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.term import Term
 from common.messaging.kafka.access import kafka_access
-from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS, KafkaBus
+from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC, KafkaBus
 from common.process.settings import Settings
 from common.registries.zookeeper.nodes import read_nodes
 from common.store.tasks import TaskStore
@@ -280,7 +280,10 @@ def _prepare_for_guest(kafka: SecuredKafka, prefix: str, *operations: ACLOperati
         until(lambda: _made(link, Topic("ready", 1, 3600)), within=60, what="Kafka to serve")
         with link.admin() as admin:
             admin.create_acls([ACL("User:guest", "*", what, ACLPermissionType.ALLOW, where) for what, where in grants])
-        wanted = [Topic(prefix + name, 1, 3600) for name in (f"{DISPATCH}.agent-1", STATUS, LOGS, HEARTBEATS)]
+        wanted = [
+            Topic(prefix + name, 1, 3600)
+            for name in (f"{DISPATCH_TOPIC}.agent-1", STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC)
+        ]
         until(lambda: all(_made(link, topic) for topic in wanted), within=60)
 
 
@@ -295,11 +298,11 @@ def test_without_the_permission_create_a_missing_topic_is_named_and_none_is_dele
                 bus.orders().warm(["agent-1", "agent-2"])
             return str(raised.value)
 
-        until(lambda: f"managed-{DISPATCH}.agent-2: the user lacks the permission Create" in refusal())
+        until(lambda: f"managed-{DISPATCH_TOPIC}.agent-2: the user lacks the permission Create" in refusal())
         assert bus.destinations() == []
         with closing(link_by(kafka_by_tls, "PLAIN")) as admin:
             assert admin.uncreatable(bus.needed_topics()) == {}
-        for_dead_letters = [f"managed-{name}.dlq" for name in (STATUS, LOGS, f"{DISPATCH}.agent-1")]
+        for_dead_letters = [f"managed-{name}.dlq" for name in (STATUS_TOPIC, LOG_TOPIC, f"{DISPATCH_TOPIC}.agent-1")]
         assert list(guest.uncreatable(bus.needed_topics())) == for_dead_letters
         until(lambda: bus.replicas().brokers == 1)
         assert bus.replicas().takes_reports

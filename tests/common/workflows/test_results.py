@@ -74,7 +74,7 @@ def test_an_output_that_was_cut_at_its_limit_is_marked_for_the_task_and_its_read
 def test_an_output_whose_end_never_arrives_is_marked(
     flow: WorkflowHarness, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(needs, "LATE_OUTPUT", 0.1)
+    monkeypatch.setattr(needs, "LATE_OUTPUT_TIMEOUT", 0.1)
     start(flow, "cat $TASK_NEEDS/a/output")
     flow.ends("a", output="one\ntw")
     task = take_b(flow)

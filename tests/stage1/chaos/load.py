@@ -6,7 +6,7 @@ import threading
 from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
 
-EVERY = 0.1
+SUBMIT_INTERVAL = 0.1
 """Seconds between two tasks."""
 SHORT = (0, 0, 0.01, 0.05)
 """The run times of tasks in seconds."""
@@ -18,7 +18,7 @@ class Load:
     def __init__(self, queue_client: QueueClient, journal: Journal, rate: float, rng: random.Random) -> None:
         self.pushed: list[str] = []
         self._desk, self._journal, self._rng = queue_client, journal, rng
-        self._portion = max(1, round(rate * EVERY))
+        self._portion = max(1, round(rate * SUBMIT_INTERVAL))
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._push, name="load")
 
@@ -32,6 +32,6 @@ class Load:
         return self.pushed
 
     def _push(self) -> None:
-        while not self._stop.wait(EVERY):
+        while not self._stop.wait(SUBMIT_INTERVAL):
             contents = [self._journal.task(self._rng.choice(SHORT)) for _ in range(self._portion)]
             self.pushed += self._desk.push_many(contents)

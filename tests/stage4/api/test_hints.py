@@ -151,7 +151,7 @@ def test_polling_finds_what_no_hint_announces(
     api: ApiClient, backend: ApiBackend, ask: Ask, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A failover has lost the watches, or a process of 0.4.0 stores the changes."""
-    monkeypatch.setattr(task_watcher, "WITH_HINTS", 0.05)
+    monkeypatch.setattr(task_watcher, "POLL_INTERVAL_WITH_HINTS", 0.05)
     ending, printing = api.submit(), api.submit()
     held = backend.run(printing)
     end, log = ask(api, f"{TASKS}/{ending}"), ask(api, f"{TASKS}/{printing}/log")
@@ -176,7 +176,7 @@ def test_with_an_old_manager_the_api_polls_often(
             self.cancel(task_ids, "me")
             return super().progress(task_ids)
 
-    monkeypatch.setattr(task_watcher, "WITH_HINTS", 3600.0)
+    monkeypatch.setattr(task_watcher, "POLL_INTERVAL_WITH_HINTS", 3600.0)
     api = make_api(Old(backend))
     assert ask(api, f"{TASKS}/{api.submit()}").result(WITHIN).json["status"] == "CANCELLED"
 
@@ -188,7 +188,7 @@ def test_waiting_needs_no_more_than_the_documented_redis_user_and_works_with_les
     if denied == "-@pubsub":
         monkeypatch.setattr(task_watcher.HintedWatcher, "_interval", lambda _: 3600.0)
     else:
-        monkeypatch.setattr(task_watcher, "WITH_HINTS", 3600.0)
+        monkeypatch.setattr(task_watcher, "POLL_INTERVAL_WITH_HINTS", 3600.0)
     server = own_redis("--user", "dts", "on", ">secret", *RULES.split(), denied)
     with connect(server.url.replace("//", "//dts:secret@")) as redis:
         backend = ApiBackend(redis)

@@ -128,7 +128,7 @@ def test_failed_handshakes_log_no_error(
 def test_clients_that_stall_in_the_handshake_hold_up_nobody(
     api: ApiClient, files: CertificateFiles, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(server, "RECEIVE_WITHIN", 3600.0)
+    monkeypatch.setattr(server, "RECEIVE_TIMEOUT", 3600.0)
     for _ in range(20):  # twice as many of each kind as the API has threads
         raw(api)
         raw(api, HALF_A_HELLO)
@@ -139,7 +139,7 @@ def test_clients_that_stall_in_the_handshake_hold_up_nobody(
 
 
 def test_a_handshake_that_takes_too_long_is_cut(api: ApiClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "RECEIVE_WITHIN", -1.0)
+    monkeypatch.setattr(server, "RECEIVE_TIMEOUT", -1.0)
     assert raw(api, HALF_A_HELLO).recv(100) == b""
 
 

@@ -200,7 +200,7 @@ def test_a_stream_survives_an_outage(make_api: MakeApi, backend: ApiBackend) -> 
 def test_many_streams_block_no_others_and_too_many_are_refused_with_a_time_to_retry(
     make_api: MakeApi, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(app, "STREAMS_FOR_THREAD", 8)
+    monkeypatch.setattr(app, "WAITING_REQUESTS_PER_THREAD", 8)
     api = make_api(api_threads=2)
     task_id = api.submit()
     held = backend.run(task_id)
@@ -221,7 +221,7 @@ def test_many_streams_block_no_others_and_too_many_are_refused_with_a_time_to_re
 def test_a_disconnected_client_frees_its_stream(
     make_api: MakeApi, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(app, "STREAMS_FOR_THREAD", 8)
+    monkeypatch.setattr(app, "WAITING_REQUESTS_PER_THREAD", 8)
     api = make_api(api_threads=1)
     task_id = api.submit()
     held = backend.run(task_id)

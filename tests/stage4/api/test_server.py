@@ -131,7 +131,7 @@ def test_a_client_that_disconnects_affects_no_others(api: ApiClient, caplog: pyt
 def test_slow_clients_block_no_others_and_are_disconnected(
     make_api: MakeApi, monkeypatch: pytest.MonkeyPatch, part: bytes
 ) -> None:
-    monkeypatch.setattr(server, "RECEIVE_WITHIN", 1.5)
+    monkeypatch.setattr(server, "RECEIVE_TIMEOUT", 1.5)
     api = make_api(api_threads=1)
     slow = [raw(api, part) for _ in range(5)]
     assert served(api)
@@ -162,7 +162,7 @@ def test_slow_clients_block_no_others_and_are_disconnected(
 def test_a_client_that_does_not_read_is_disconnected(
     make_api: MakeApi, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(server, "SEND_WITHIN", 0.5)
+    monkeypatch.setattr(server, "SEND_TIMEOUT", 0.5)
     api = make_api(api_threads=1)
     # With a small buffer, the answer can't be sent before the client reads it.
     api.server._listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
@@ -215,7 +215,7 @@ def test_it_stops_within_seconds_whatever_clients_do(api: ApiClient) -> None:
     stopping.start()
     assert json.loads(answered(waiting).read())["status"] == "PENDING"
     assert not ended.is_set(), "it answers waiting requests first, and then waits for the incomplete one"
-    assert ended.wait(server.STOP_WITHIN + 5)
+    assert ended.wait(server.SHUTDOWN_TIMEOUT + 5)
     stopping.join()
     api._host = None
     with pytest.raises(OSError, match="refused"):
@@ -304,7 +304,7 @@ def test_headers_and_a_small_body_are_sent_together(api: ApiClient, monkeypatch:
 
 
 def test_a_connection_does_not_keep_the_last_thread(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "LINGER", 120)
+    monkeypatch.setattr(server, "NEXT_REQUEST_TIMEOUT", 120)
     with server.listen(Settings(api_listen="127.0.0.1:0")) as listener:
         worker = Worker(Flask("empty"), listener, 1, 0, 60)
         thread = threading.Thread(target=worker.init_process, daemon=True)

@@ -10,7 +10,7 @@ from common.features.queries.reader import Progress
 from common.service.store_service import StoreService
 from dts_tools.lab.until import until
 from stage4_api.api import task_watcher
-from stage4_api.api.app import STREAMS_FOR_THREAD
+from stage4_api.api.app import WAITING_REQUESTS_PER_THREAD
 from tests.stage4.api.conftest import ApiBackend, ApiClient, ApiResponse, MakeApi
 
 TASKS = "/api/v1/tasks"
@@ -106,7 +106,7 @@ def test_an_invalid_preference_is_ignored(api: ApiClient, prefer: str) -> None:
 def test_a_hundred_waiting_requests_cause_one_read(
     make_api: MakeApi, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(task_watcher, "WITH_HINTS", 0.1)
+    monkeypatch.setattr(task_watcher, "POLL_INTERVAL_WITH_HINTS", 0.1)
     service = CountingService(backend)
     api = make_api(service)
     tasks = [api.submit() for _ in range(100)]
@@ -142,13 +142,13 @@ def test_when_the_process_stops_waiting_requests_are_answered_at_once(api: ApiCl
 def test_waiting_requests_leave_threads_for_others(make_api: MakeApi) -> None:
     api = make_api(api_threads=1)
     task_id = api.submit()
-    with ThreadPoolExecutor(STREAMS_FOR_THREAD) as pool:
+    with ThreadPoolExecutor(WAITING_REQUESTS_PER_THREAD) as pool:
         path, headers = f"{TASKS}/{task_id}", {"Prefer": "wait=30"}
-        asked = [pool.submit(api, "GET", path, headers=headers) for _ in range(STREAMS_FOR_THREAD)]
-        until(lambda: len(api.app.context.follower._waiting.get(task_id, ())) == STREAMS_FOR_THREAD)
+        asked = [pool.submit(api, "GET", path, headers=headers) for _ in range(WAITING_REQUESTS_PER_THREAD)]
+        until(lambda: len(api.app.context.follower._waiting.get(task_id, ())) == WAITING_REQUESTS_PER_THREAD)
         assert api("GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=30"}).json["status"] == "PENDING"
         assert not any(one.done() for one in asked)
         assert api("DELETE", f"{TASKS}/{task_id}").status == 200
         assert {one.result(timeout=20).json["status"] for one in asked} == {"CANCELLED"}
     assert api.app.context.working._value == 1
-    assert api.app.context.streams._value == STREAMS_FOR_THREAD
+    assert api.app.context.streams._value == WAITING_REQUESTS_PER_THREAD

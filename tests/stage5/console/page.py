@@ -17,7 +17,7 @@ from tests.stage5.console.conftest import ConsoleApp
 
 PATIENCE = 30.0
 """The time limit in seconds, because other tests may run at the same time."""
-EVERY = 0.1
+POLL_INTERVAL = 0.1
 """Seconds between two looks. Each takes time that the browser needs."""
 TEXT = """
 const found = document.querySelector(arguments[0]);
@@ -61,7 +61,7 @@ class Page:
             assert text in seen, seen
             return True
 
-        until(response, PATIENCE, EVERY, what=f"{text!r} in {selector}")
+        until(response, PATIENCE, POLL_INTERVAL, what=f"{text!r} in {selector}")
 
     def click(self, selector: str) -> None:
         self._do(selector, "click")
@@ -94,4 +94,4 @@ class Page:
                 raise AssertionError(error.msg) from error
             return True
 
-        until(done, PATIENCE, EVERY, what=what)
+        until(done, PATIENCE, POLL_INTERVAL, what=what)

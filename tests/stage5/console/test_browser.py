@@ -11,7 +11,7 @@ from common.domain.result import Reason, failure
 from common.features.workflows.workflow import Workflow
 from dts_tools.lab.until import until
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
-from tests.stage5.console.page import EVERY, PATIENCE, Page
+from tests.stage5.console.page import PATIENCE, POLL_INTERVAL, Page
 
 pytestmark = pytest.mark.long
 
@@ -33,7 +33,7 @@ def test_after_the_login_the_requested_page_opens_and_logging_out_works(
     page = Page(chrome, guarded)
     page.open("/tasks/t")
     page.shows("h1", "Log in")
-    until(lambda: page.run("return document.activeElement.id") == "token", PATIENCE, EVERY)
+    until(lambda: page.run("return document.activeElement.id") == "token", PATIENCE, POLL_INTERVAL)
     page.press(tokens.operator, Keys.ENTER)
     page.shows("h1", "wanted")
     assert page.run("return document.cookie") == ""
@@ -116,7 +116,7 @@ def test_a_page_of_another_site_can_neither_frame_the_console_nor_submit_its_for
         "form.method = 'post'; form.action = said.action; const key = document.createElement('input');"
         "key.name = 'form_key'; key.value = said.key; form.append(key); document.body.append(form); form.submit();"
     )
-    until(lambda: page.chrome.get_log("browser"), PATIENCE, EVERY, what="an error in the browser's log")  # type: ignore[no-untyped-call]
+    until(lambda: page.chrome.get_log("browser"), PATIENCE, POLL_INTERVAL, what="an error in the browser's log")  # type: ignore[no-untyped-call]
     assert len(backend.service.history("t")) == 1
 
 

@@ -11,7 +11,7 @@ from selenium.webdriver import Chrome
 
 from dts_tools.lab.until import until
 from stage5_ops.system.pages.blueprint import PAGES
-from tests.stage5.console.page import EVERY, PATIENCE
+from tests.stage5.console.page import PATIENCE, POLL_INTERVAL
 from tests.stage5.console.sample_system import sample_console
 
 DOCS = Path(__file__).parents[3] / "docs"
@@ -59,7 +59,7 @@ def test_a_picture_can_be_made(console: str, chrome: Chrome, name: str) -> None:
     chrome.get(console + path)
     assert chrome.execute_script("return document.documentElement.lang") == language
     live = "return !document.querySelector('.stale, #pulse:not([data-how=live])')"
-    until(lambda: chrome.execute_script(live), PATIENCE, EVERY)
+    until(lambda: chrome.execute_script(live), PATIENCE, POLL_INTERVAL)
     chrome.execute_script("document.querySelector('.save-bar')?.style.setProperty('position', 'static')")
     height = chrome.execute_script("return Math.ceil(document.querySelector('main').getBoundingClientRect().bottom)")
     # The output of a run grows with the window, so a taller window would not show the end of its page.
@@ -78,6 +78,6 @@ def test_the_timeline_has_local_times_in_its_tooltips(console: str, chrome: Chro
     try:
         tooltip = """return document.querySelector('[data-key="job:import-prices"] circle title')?.textContent"""
         chrome.get(console)
-        assert until(lambda: chrome.execute_script(tooltip), PATIENCE, EVERY).endswith(":45")
+        assert until(lambda: chrome.execute_script(tooltip), PATIENCE, POLL_INTERVAL).endswith(":45")
     finally:
         chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})

@@ -20,7 +20,7 @@ from dts_tools.course.servers import Servers, private_servers
 from dts_tools.course.terminal.demonstration import DemonstrationPage
 from dts_tools.demo.terminal.pace import NoPause
 
-AT_ONCE, WITH_KAFKA = 3, 1
+MAX_PARALLEL_CHECKS, MAX_PARALLEL_KAFKA_CHECKS = 3, 1
 """How many checks run at once. Each needs servers of its own, and a Kafka takes seconds of processor time to start."""
 PLAYED = (pytest.mark.long, pytest.mark.timed(alone=True), pytest.mark.timeout(900))
 """The marks of a test with a job. Steps have short sessions and limits, and the first test waits for all jobs."""
@@ -145,7 +145,7 @@ def run_in_parallel(jobs: Collection[Job]) -> Mapping[Job, "Future[object]"]:
             finally:
                 free.put(servers)
 
-        pool = ThreadPoolExecutor(WITH_KAFKA if "kafka" in kinds else AT_ONCE)
+        pool = ThreadPoolExecutor(MAX_PARALLEL_KAFKA_CHECKS if "kafka" in kinds else MAX_PARALLEL_CHECKS)
         try:
             results = {job: pool.submit(run, job) for job in dict.fromkeys(jobs)}
             wait(results.values())

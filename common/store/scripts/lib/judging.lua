@@ -33,9 +33,9 @@ local function ended_as(id)
     return 'gone', id
   elseif need.status == 'PENDING' and Time.now - (Time.instant(need.updatedAt or '') or Time.now) > LONG_WAIT then
     -- It may wait for hours, and its end leaves a hint. Rare checks at a common tick let the leader rest meanwhile.
-    return nil, Queue.LOOK_AGAIN + LONG_WAIT - Time.now % LONG_WAIT
+    return nil, Queue.RECHECK_MS + LONG_WAIT - Time.now % LONG_WAIT
   elseif not Status.final[need.status] then
-    return nil, Queue.LOOK_AGAIN
+    return nil, Queue.RECHECK_MS
   elseif output_comes(need) then
     return nil, OUTPUT_AGAIN
   elseif need.status == 'SUCCESS' or need.cause == 'ok' then
@@ -149,7 +149,7 @@ local function decide(task, verdict)
     if not RUNS[task.when or 'success'](verdict.causes) then
       return false, verdict.causes
     end
-    goes_on, again = Hooks.reserve.archived_needs(task, verdict.needs), Queue.LOOK_AGAIN
+    goes_on, again = Hooks.reserve.archived_needs(task, verdict.needs), Queue.RECHECK_MS
     needs_read = needs_read + ((goes_on or not task.workflow) and #verdict.needs or 0)
   end
   if not goes_on then

@@ -9,7 +9,7 @@ local WOKEN_BY_CHECK, CHECK_SOON = 500, 1000
 
 -- All lines are checked at a common tick, so that they wake a resting leader together.
 local function next_tick()
-  return string.format('%d', Time.now + Queue.LOOK_AGAIN - Time.now % Queue.LOOK_AGAIN)
+  return string.format('%d', Time.now + Queue.RECHECK_MS - Time.now % Queue.RECHECK_MS)
 end
 
 -- Parks a task. Tasks may give one key different numbers of slots, and each number has a line of its own.
@@ -95,7 +95,7 @@ local function check_wait_queues(count)
     local most, key = string.match(line, '^limits:([^:]*):(.*)')
     local limit = space .. 'limit:' .. (key or '')
     local free = (tonumber(most) or 1) - redis.call('SCARD', limit)
-    local is_at_tick = redis.call('ZSCORE', checks, line) % Queue.LOOK_AGAIN == 0
+    local is_at_tick = redis.call('ZSCORE', checks, line) % Queue.RECHECK_MS == 0
     local wanted = is_at_tick and math.min(free, WOKEN_BY_CHECK) or WOKEN_BY_CHECK
     redis.call('ZADD', checks, free > 0 and Time.now + CHECK_SOON or next_tick(), line)
     for _, task in ipairs(free > 0 and Parking.front(line, wanted) or {}) do

@@ -31,7 +31,7 @@ local function wait_for_needs(task, id, needs, workflow)
   end
   redis.call('HSET', task, 'waitsFor', needs[#needs] or '')
   if status and not Status.final[status] then
-    Queue.check_rarely(id, Queue.LOOK_AGAIN)
+    Queue.check_rarely(id, Queue.RECHECK_MS)
   else
     -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
     Queue.check_now(id)

@@ -53,13 +53,13 @@ local function enqueue(delayed, pending, wakeup, id, due, priority)
 end
 
 -- A task that waits for other tasks or a feature is checked again after this many ms, and so is a limit.
-local LOOK_AGAIN = 5000
+local RECHECK_MS = 5000
 
 -- Has `promote` check a waiting task after about `ms` or later, in case the hint that should wake it is lost. Each
 -- usual check moves up to a second towards a common tick, so that tasks which wait long wake a resting leader together.
 local function check_later(id, ms)
   local after = Hooks.turn.check(id, ms)
-  local earlier = after == LOOK_AGAIN and math.min(Time.now % LOOK_AGAIN, 1000) or 0
+  local earlier = after == RECHECK_MS and math.min(Time.now % RECHECK_MS, 1000) or 0
   redis.call('ZADD', space .. 'queue:delayed', string.format('%d', Time.now + after - earlier), id)
 end
 
@@ -67,13 +67,13 @@ end
 -- at first, and ever fewer as they wait longer, down to 50.
 local MANY, LONG_WAIT = 3000, 30000
 local function check_rarely(id, ms)
-  local count = ms >= LOOK_AGAIN and redis.call('ZCARD', space .. 'queue:delayed') or 0
+  local count = ms >= RECHECK_MS and redis.call('ZCARD', space .. 'queue:delayed') or 0
   local since = count > MANY and Time.instant(hmget(space .. 'task:' .. id, 'updatedAt') or '')
   if not since or Time.now - since < LONG_WAIT then
     return check_later(id, math.max(ms, count))
   end
   local at = Time.now + math.min(20 * count, 20 * (Time.now - since))
-  redis.call('ZADD', space .. 'queue:delayed', string.format('%d', at - at % LOOK_AGAIN), id)
+  redis.call('ZADD', space .. 'queue:delayed', string.format('%d', at - at % RECHECK_MS), id)
 end
 
 -- Has the next `promote` check a waiting task. `by_number` adds less than 25 ms.
@@ -85,7 +85,7 @@ end
 local function unless_waiting(due, priority, ...)
   for n = 1, select('#', ...) do
     if select(n, ...) then
-      return Time.iso(Time.now + LOOK_AGAIN), priority
+      return Time.iso(Time.now + RECHECK_MS), priority
     end
   end
   return due, priority
@@ -98,5 +98,5 @@ end
 
 return {
   send_wakeup = send_wakeup, forget_id = forget_id, ready_at = ready_at, ready = ready, enqueue = enqueue,
-  LOOK_AGAIN = LOOK_AGAIN, check_later = check_later, check_rarely = check_rarely, check_now = check_now, due_and_priority = due_and_priority,
+  RECHECK_MS = RECHECK_MS, check_later = check_later, check_rarely = check_rarely, check_now = check_now, due_and_priority = due_and_priority,
 }

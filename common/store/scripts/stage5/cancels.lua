@@ -43,7 +43,7 @@ end
 -- as `path`, the cancel of an ancestor counts too.
 local function leave_to_cancel(id, path, known)
   return (cancel_comes(id, known) or path and family_cancel_comes(path))
-    and redis.call('ZADD', space .. 'queue:delayed', Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN), id)
+    and redis.call('ZADD', space .. 'queue:delayed', Time.now + Lanes.repair_after(id, Queue.RECHECK_MS), id)
 end
 
 -- The same for `assign`, during which no step is cancelled.

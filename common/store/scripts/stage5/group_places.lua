@@ -22,7 +22,7 @@ end
 local function wait_for_place(task, id)
   redis.call('HSET', task, 'waitsFor', '')
   -- These checks are only for repairs, and there may be 10,000 members.
-  Queue.check_rarely(id, 12 * Queue.LOOK_AGAIN)
+  Queue.check_rarely(id, 12 * Queue.RECHECK_MS)
 end
 
 -- Returns whether `judge` would only let this new member wait. It is the last of the held ones.

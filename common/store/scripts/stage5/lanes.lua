@@ -59,7 +59,7 @@ end
 -- Returns after how many ms to check a task that a hint will wake. Such checks are only for repairs. Large runs and
 -- backlogs get about 500 of them a second, or they would keep `promote` from all other tasks.
 local function repair_after(id, usual)
-  local spread = usual >= Queue.LOOK_AGAIN and 2 * redis.call('ZCARD', space .. 'queue:delayed') or 0
+  local spread = usual >= Queue.RECHECK_MS and 2 * redis.call('ZCARD', space .. 'queue:delayed') or 0
   return spread > usual and (lane_of(id) > 0 or has_backlog(Quotas.project_of_task(id))) and spread or usual
 end
 

@@ -200,7 +200,7 @@ local function hold_back(task, run)
   elseif holds_up(run, hmget(key_of(run), 'job'), {}) then
     return false, { failure = task.id, why = 'two runs with oneAtATime wait for each other; start a new run' }
   end
-  Queue.check_later(task.id, Queue.LOOK_AGAIN)
+  Queue.check_later(task.id, Queue.RECHECK_MS)
   return false
 end
 

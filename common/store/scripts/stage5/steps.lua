@@ -62,7 +62,7 @@ end
 -- Called instead of queueing an unresolved PENDING task whose needs are met.
 local function wait_for_server(id)
   queue_step(id)
-  Queue.enqueue(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + Lanes.repair_after(id, Queue.LOOK_AGAIN)))
+  Queue.enqueue(space .. 'queue:delayed', nil, nil, id, Time.iso(Time.now + Lanes.repair_after(id, Queue.RECHECK_MS)))
 end
 
 -- Moves a PENDING task whose needs are met to what it waits for next: its values, its approval, or its start.

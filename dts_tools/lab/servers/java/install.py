@@ -15,7 +15,7 @@ from dts_tools.lab.servers.java.download import Progress, download
 from dts_tools.lab.servers.java.jars import Jar
 from dts_tools.lab.servers.java.maven import Maven
 
-AT_ONCE = 8
+MAX_PARALLEL_DOWNLOADS = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,7 @@ def _download_all(jars: Sequence[Jar], maven: Maven, folder: Path, received: Pro
     stopped = Event()
     # Start with the largest files, because that takes the least time in total.
     queue = sorted(jars, key=lambda jar: -jar.size)
-    with ThreadPoolExecutor(AT_ONCE) as pool:
+    with ThreadPoolExecutor(MAX_PARALLEL_DOWNLOADS) as pool:
         tasks = [pool.submit(download, jar, maven.remote, folder, stopped, received) for jar in queue]
         try:
             ended, _ = wait(tasks, return_when=FIRST_EXCEPTION)

@@ -7,7 +7,7 @@ from enum import IntEnum
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 
 
 class Priority(IntEnum):
@@ -83,7 +83,7 @@ class OverloadReporter(Service):
 
     def step(self) -> float:
         if not self._load.is_overloaded():
-            return UNTIL_WOKEN
+            return SLEEP_UNTIL_WOKEN
         # An outage is reported elsewhere, and older task-managers lack the operation.
         with suppress(DtsError):
             self._report()

@@ -8,7 +8,7 @@ from functools import partial
 
 from common.clock import Clock
 from common.domain.errors import Unavailable
-from common.process.service import UNTIL_WOKEN, Service
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from stage5_ops.agents.gateway.api.request_queue import AgentRequest
 from stage5_ops.agents.gateway.endpoints import Outcome
 from stage5_ops.base.agent_api.news import has_news
@@ -90,7 +90,7 @@ class LongPolls(Service):
         now = self._clock.monotonic()
         self._end_until(now)
         with self._lock:
-            self._next_step = min((poll.until for poll in self._waiting.values()), default=now + UNTIL_WOKEN)
+            self._next_step = min((poll.until for poll in self._waiting.values()), default=now + SLEEP_UNTIL_WOKEN)
             return max(SHORTEST_REST, self._next_step - now)
 
     def stop(self) -> None:

@@ -8,7 +8,7 @@ from common.domain.status import Answer, Status
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster, RosterView
@@ -16,7 +16,7 @@ from stage5_ops.agents.presence.store import Presence
 
 log = logging.getLogger("dts.scans")
 
-EVERY, EVERY_AT_MOST = 0.25, 1.0
+MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL = 0.25, 1.0
 """Seconds between two checks. Each agent adds a millisecond."""
 
 
@@ -43,7 +43,7 @@ class AbsenceScan(Service):
         if absent:
             self._take_back(absent)
             self._mark(view, absent)
-        return min(EVERY_AT_MOST, EVERY + len(view.boots) / 1000)
+        return min(MAX_SCAN_INTERVAL, MIN_SCAN_INTERVAL + len(view.boots) / 1000)
 
     def may_idle(self) -> bool:
         return self._all_present
@@ -59,7 +59,7 @@ class AbsenceScan(Service):
             agent for agent, in_flight in zip(agents, self._store.count_in_flight(agents), strict=True) if in_flight
         ]
         tasks = (task for agent in holding for task in self._store.in_flight_tasks(agent))
-        waiting = list(islice((task for task in tasks if task.status is not Status.RUNNING), BATCH))
+        waiting = list(islice((task for task in tasks if task.status is not Status.RUNNING), SCRIPT_BATCH_SIZE))
         answers = self._store.requeue(waiting, "MOVED", self._term.leader, self._term.epoch) if waiting else []
         self._term.check(answer for answer, _ in answers)
         if moved := [task for task, (answer, _) in zip(waiting, answers, strict=True) if answer is Answer.OK]:
@@ -69,14 +69,14 @@ class AbsenceScan(Service):
     def _mark(self, view: RosterView, agents: Sequence[str]) -> None:
         """Forget lost agents, and mark silent ones for lists of agents. An outage or overload marks none."""
         absent = [view.boots[agent] for agent in agents]
-        for boot in [boot for boot in absent if view.is_lost(boot)][:BATCH]:
+        for boot in [boot for boot in absent if view.is_lost(boot)][:SCRIPT_BATCH_SIZE]:
             self._presence.lost(boot.agent, boot.boot, boot.expiry)
             log.warning("%s is lost: its lease has ended", boot.agent, extra={"boot": boot.boot})
         if view.server_delay:
             return
         unmarked = [boot for boot in absent if boot.lease.fields and not (boot.lease.silent or boot.lease.revoked)]
         for boot in [boot for boot in unmarked if view.absent_for(boot) > boot.silent_after and view.now < boot.expiry][
-            :BATCH
+            :SCRIPT_BATCH_SIZE
         ]:
             self._presence.silent(boot.agent, boot.boot, boot.expiry)
             seconds = (view.now - boot.renewed) / 1000

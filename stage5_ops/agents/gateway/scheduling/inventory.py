@@ -10,16 +10,16 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
-from stage3_kafka.scheduler.scans.reconciliation import SETTLE, Attempt
+from stage3_kafka.scheduler.scans.reconciliation import GRACE_PERIOD, Attempt
 from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import Presence
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.5
+SCAN_INTERVAL = 0.5
 """Seconds between two checks."""
 MISSING_IN = 3
 """In how many heartbeats in a row a running task must be missing. The second may still have been on its way when the
@@ -59,7 +59,7 @@ class InventoryScan(Service):
             name: seen for name, seen in self._seen.items() if name in boots and boots[name].boot == seen.boot
         }
         if not boots:
-            return 2 * EVERY
+            return 2 * SCAN_INTERVAL
         drained = {agent for agent, why in self._store.cordoned_agents().items() if why == "drained" and agent in boots}
         self._wakeups.wake(drained ^ self._drained)
         self._drained = drained
@@ -70,7 +70,7 @@ class InventoryScan(Service):
                 self._seen[boot.agent] = replace(seen, number=beat.number)
             else:
                 self._compare(boot, beat, assigned)
-        return EVERY
+        return SCAN_INTERVAL
 
     def may_idle(self) -> bool:
         return not any(seen.missing or seen.strays for seen in self._seen.values())
@@ -88,14 +88,14 @@ class InventoryScan(Service):
                 since, beats = before.missing.get(attempt, (now, 0))
                 missing[attempt] = since, beats + 1
         # Counted until the heartbeat came, so that several quick ones prove nothing.
-        settled = one.renewed - 1000 * (SETTLE + self._roster.view.server_delay)
+        settled = one.renewed - 1000 * (GRACE_PERIOD + self._roster.view.server_delay)
         lost = [
             tasks[attempt] for attempt, (since, beats) in missing.items() if beats >= MISSING_IN and since <= settled
         ]
-        self._take_back(lost[:BATCH])
+        self._take_back(lost[:SCRIPT_BATCH_SIZE])
         strays = beat.held - tasks.keys()
         # An attempt that is in one heartbeat only has just ended.
-        self._stop(one, sorted(strays & before.strays)[:BATCH])
+        self._stop(one, sorted(strays & before.strays)[:SCRIPT_BATCH_SIZE])
         agreed = (beat.held, assigned) if beat.held == tasks.keys() else None
         self._seen[one.agent] = Differences(one.boot, beat.number, missing, strays, agreed)
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from common.contracts import Closing, Info, Registration, Registry
 from common.domain.term import Term
-from stage2_zk.scheduler.live_agents import GROUP, Leases
+from stage2_zk.scheduler.live_agents import AGENT_GROUP, Leases
 from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster, RosterView
 from stage5_ops.agents.presence.store import REVOKED, SILENT
 
@@ -34,10 +34,10 @@ class RegistryWithJoined:
 
     def members(self, group: str) -> Mapping[str, Info]:
         direct = self._registry.members(group)
-        return {**_joined(self._roster.read()), **direct} if group == GROUP else direct
+        return {**_joined(self._roster.read()), **direct} if group == AGENT_GROUP else direct
 
     def watch(self, group: str, changed: Changed) -> Closing:
-        if group != GROUP:
+        if group != AGENT_GROUP:
             return self._registry.watch(group, changed)
         watch = _Watch(self._registry, self._roster, changed)
         with self._lock:
@@ -81,7 +81,7 @@ class _Watch:
         self._roster, self._changed, self._lock = roster, changed, threading.Lock()
         self._direct: Mapping[str, Info] | None = None
         self.closed = False
-        self._watch = registry.watch(GROUP, self.call)
+        self._watch = registry.watch(AGENT_GROUP, self.call)
 
     def call(self, direct: Mapping[str, Info] | None = None) -> None:
         with self._lock:

@@ -6,8 +6,8 @@ Each start takes a poll and a request. Tasks beyond the limit stay in the queue,
 from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.batching import LIMIT
-from stage2_zk.scheduler.scans.stuck import TAKE_BACK
+from stage2_zk.scheduler.batching import MAX_BATCH_SIZE
+from stage2_zk.scheduler.scans.stuck import REQUEUE_AFTER
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.agents.presence.store import SCRIPTS
@@ -32,6 +32,6 @@ class StartLimit:
         """Return how many more tasks the leader may assign now. Raises Unavailable."""
         boots = self._roster.view.boots
         if len(boots) <= MOST and sum(boot.info.get("slots", 0) for boot in boots.values()) <= MOST:
-            return LIMIT
-        times = map(milliseconds, (COUNTS_FOR, TAKE_BACK, OVERLOAD_LASTS))
+            return MAX_BATCH_SIZE
+        times = map(milliseconds, (COUNTS_FOR, REQUEUE_AFTER, OVERLOAD_LASTS))
         return max(0, MOST - int(self._scripts.call("count_starting", "", self._keys, [5 * MOST, *times])))

@@ -10,7 +10,7 @@ from common.domain.status import Answer, Status
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 0.5
+SCAN_INTERVAL = 0.5
 """Seconds between two checks."""
 UNREACHABLE = phrase("orders-not-stored", "Kafka does not store the messages for this agent")
 """Why such an agent is unready."""
@@ -50,10 +50,10 @@ class UnreachableScan(Service):
         self._unreachable = unreachable
         if unreachable:
             self._take_back()
-        return EVERY
+        return SCAN_INTERVAL
 
     def _take_back(self) -> None:
-        unstarted = self._store.in_status(Status.DISPATCHED, BATCH)
+        unstarted = self._store.in_status(Status.DISPATCHED, SCRIPT_BATCH_SIZE)
         tasks = [task for task in unstarted if task.agent in self._unreachable]
         answers = self._store.requeue(tasks, "MOVED", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)

@@ -7,17 +7,17 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_ms_or_zero
-from stage2_zk.scheduler.scans.stuck import RESEND_AFTER, TAKE_BACK
+from stage2_zk.scheduler.scans.stuck import REQUEUE_AFTER, RESEND_AFTER
 from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster, RosterView
 from stage5_ops.agents.presence.store import STALLS_WITHIN, Presence
 from stage5_ops.base.store.leases import StoredLease, read_lease
 
 log = logging.getLogger("dts.scans")
 
-EVERY = 1.0
+SCAN_INTERVAL = 1.0
 """Seconds between two checks."""
 PAUSE = 15.0
 """The agent is unready until its first renewal after so many seconds. By then, a request that hung has timed out."""
@@ -39,8 +39,8 @@ class UnstartedScan(Service):
 
     def step(self) -> float:
         view = self._roster.view
-        patience = TAKE_BACK + view.server_delay
-        late = self._store.lingering(Status.DISPATCHED, patience, BATCH) if view.boots else []
+        patience = REQUEUE_AFTER + view.server_delay
+        late = self._store.lingering(Status.DISPATCHED, patience, SCRIPT_BATCH_SIZE) if view.boots else []
         stuck = [task for task in late if _was_in_touch(view, task)]
         agents = [] if view.server_delay else sorted({task.agent for task in stuck})
         paused = [agent for agent in agents if self._pause_if_idle(view.boots[agent], view.now)]
@@ -52,7 +52,7 @@ class UnstartedScan(Service):
                 if answer is Answer.OK:
                     attempt = task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch)
                     log.warning("not started by %s within %g s: now %s", task.agent, patience, after, extra=attempt)
-        return EVERY
+        return SCAN_INTERVAL
 
     def _pause_if_idle(self, joined: JoinedBoot, now: int) -> bool:
         """Make an agent with free slots unready, because it would get all new tasks. Returns whether it did."""
@@ -72,4 +72,4 @@ def _was_in_touch(view: RosterView, task: Task) -> bool:
     joined = view.boots.get(task.agent)
     if joined is None or joined.renewed <= to_ms_or_zero(task.updated_at) + 1000 * RESEND_AFTER:
         return False
-    return view.until - view.since > 1000 * TAKE_BACK and view.until >= joined.renewed
+    return view.until - view.since > 1000 * REQUEUE_AFTER and view.until >= joined.renewed

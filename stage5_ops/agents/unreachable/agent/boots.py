@@ -24,7 +24,7 @@ from pathlib import Path
 
 from common.executors.containment.escapes import abandoned_processes
 from common.executors.containment.orphans import kill_marked
-from common.executors.containment.stale_groups import OWN, PREFIX, kill_groups
+from common.executors.containment.stale_groups import AGENT_CGROUP, BOOT_CGROUP_PREFIX, kill_groups
 from stage1_mvp.agent.safety.fence import KillResult
 from stage5_ops.agents.unreachable.agent.container import has_ended, own_lock
 from stage5_ops.agents.unreachable.agent.machine import MachineIdentity
@@ -144,7 +144,7 @@ class BootRecords:
             log.info("the container of the earlier boot %s has ended, and so have its tasks", boot)
             return "recovery"
         # Tasks may be able to write to the file, so only groups with this boot's name are touched.
-        groups = [Path(group) for group in record.groups if Path(group).name == f"{PREFIX}{boot}"]
+        groups = [Path(group) for group in record.groups if Path(group).name == f"{BOOT_CGROUP_PREFIX}{boot}"]
         if not groups or record.namespace != here.namespace:
             # A search in /proc misses processes that have changed their environment.
             return ""
@@ -171,7 +171,7 @@ def _unlocked(file: int) -> bool:
 def _has_attempts(base: Path) -> bool:
     """Return whether the group of an attempt is left. The kernel removes only empty groups."""
     try:
-        return any(group.is_dir() and group.name != OWN for group in base.iterdir())
+        return any(group.is_dir() and group.name != AGENT_CGROUP for group in base.iterdir())
     except FileNotFoundError:
         return False
 

@@ -10,7 +10,7 @@ from stage5_ops.agents.unreachable.agent.outage import OutageGuard
 
 log = logging.getLogger("dts.outage")
 
-EVERY = 0.5
+CHECK_INTERVAL = 0.5
 """Seconds between two steps."""
 Confirm = Callable[[Sequence[Attempt], str, str], Sequence[Answer]]
 """Asks the start gate for running attempts of an agent and a boot. It sends neither tasks nor secrets again."""
@@ -30,7 +30,7 @@ class Reconnection(Service):
 
     def step(self) -> float:
         if (found := self._guard.to_confirm()) is None:
-            return next_tick(EVERY)
+            return next_tick(CHECK_INTERVAL)
         losses, attempts = found
         asked = [Attempt.of(running.task) for running in attempts]
         answers = self._confirm(asked, self._agent, self._boot) if attempts else []
@@ -38,10 +38,10 @@ class Reconnection(Service):
         if self._fenced and not fenced_before:
             # The gate also says this if the lease has ended once more. Ask again after the next renewal.
             self._guard.survives()
-            return next_tick(EVERY)
+            return next_tick(CHECK_INTERVAL)
         given_up = [running for running, answer in zip(attempts, answers, strict=True) if not answer.done]
         for running in given_up:
             about = {"task_id": running.task.task_id, "attempt": running.task.attempt}
             log.warning("ended, because it was given up while this agent was unreachable", extra=about)
         self._guard.confirm(losses, given_up)
-        return next_tick(EVERY)
+        return next_tick(CHECK_INTERVAL)

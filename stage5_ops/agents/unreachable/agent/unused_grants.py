@@ -17,7 +17,7 @@ from common.domain.status import Answer
 from common.process.service import Service, next_tick
 from stage2_zk.agent.inbox import AssignedAttempts, Start
 
-EVERY = 1.0
+CHECK_INTERVAL = 1.0
 """Seconds between two steps."""
 PATIENCE = 3.0
 """Seconds from the last request until an attempt is given back. By then the leader has sent its order again."""
@@ -62,7 +62,7 @@ class UnusedGrants(Service):
         with self._lock:
             due = [attempt for attempt, at in self._in_doubt.items() if at <= now]
         if not due:
-            return next_tick(EVERY)
+            return next_tick(CHECK_INTERVAL)
         in_flight = self._in_flight()
         if unused := self._assigned.release_unknown(attempt for attempt in due if attempt not in in_flight):
             # Those that are not granted go back first, so that no late request gets them. A result ends the others.
@@ -71,7 +71,7 @@ class UnusedGrants(Service):
                 [FinishedAttempt(attempt, NOT_STARTED, LogChunk(attempt, 0, "")) for attempt in unused]
             )
         self._note([*unused, *in_flight.intersection(due)], in_doubt=())
-        return next_tick(EVERY)
+        return next_tick(CHECK_INTERVAL)
 
     def _note(self, attempts: Sequence[Attempt], in_doubt: Sequence[Attempt]) -> None:
         """Forget these attempts, except those in doubt."""

@@ -35,7 +35,7 @@ BATCH, BATCH_SIZE = 100, 1_048_576
 """The most items that one turn checks or creates, and about how many characters they have."""
 LARGEST = 64 * 1_048_576
 """The most characters in all items of a step. Each has a copy of the command and the parameters."""
-AT_ONCE = 1000
+DEFAULT_MAX_PARALLEL_ITEMS = 1000
 """The default of `atOnce`. One script stops all items that hold a slot."""
 TITLE_LENGTH = 60
 _OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
@@ -182,7 +182,7 @@ def _shared_fields(step: Step, count: int) -> list[str]:
     """Return the names and values that make a task one of the `count` items of this step."""
     fields: dict[str, object] = {name: step.fields.get(name) for name in names_of(_INHERITED)}
     fields |= {StoredTask.item_of.name: step.task_id, "group": step.task_id, "linked": 1, "stage5": 1}
-    fields |= {**step.plan.rollout, **turn_fields(step.plan.rollout.get("atOnce", AT_ONCE), count)}
+    fields |= {**step.plan.rollout, **turn_fields(step.plan.rollout.get("atOnce", DEFAULT_MAX_PARALLEL_ITEMS), count)}
     return [text for name, value in fields.items() if value for text in (name, str(value))]
 
 

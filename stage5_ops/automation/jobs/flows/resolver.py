@@ -12,7 +12,7 @@ from common.features.stage5.flows.phases import OPEN
 from common.features.stage5.flows.references import BadValue, Reference, reference_in
 from common.features.stage5.flows.steps import FOR_EACH
 from common.process.failpoints import failpoint
-from common.process.service import LONG_WAIT, Service, interrupt_of
+from common.process.service import INTERRUPTIBLE_WAIT, Service, interrupt_of
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from common.text.formatting import compact_json
@@ -61,13 +61,13 @@ class StepResolver(Service):
         if (
             self._busy
             or not self._wakeup_signal
-            or self._wakeup_signal.wait(LONG_WAIT if self.interrupt else LONG_WAIT / 4)
+            or self._wakeup_signal.wait(INTERRUPTIBLE_WAIT if self.interrupt else INTERRUPTIBLE_WAIT / 4)
         ):
             pausing = self.clock.monotonic() < self._large_from
             self._busy = self.resolve_due(only_small=pausing)
             if pausing:
                 return LOOK_AGAIN
-        return 0 if self._busy or self._wakeup_signal else LONG_WAIT
+        return 0 if self._busy or self._wakeup_signal else INTERRUPTIBLE_WAIT
 
     def may_idle(self) -> bool:
         return not self._busy

@@ -16,7 +16,7 @@ from dts_client.marks import has_marks
 from stage5_ops.automation.jobs.flows.sources import Source, gaps_of_task
 from stage5_ops.base.gaps import Gaps, gaps_of_parts
 
-AT_ONCE = 20
+MAX_TASKS_PER_READ = 20
 Sources = dict[str, str | list[str]]
 """By the name of a step: the id of its task, or those of its shards or machines."""
 
@@ -48,7 +48,7 @@ def read_run_values(store: TaskStore, sources: Sources, created_at: str) -> RunV
     """`created_at` is that of the run, because its id can be used again. Raises InvalidWorkflow and Unavailable."""
     ids = [task_id for source in sources.values() for task_id in (source if isinstance(source, list) else [source])]
     found, gaps, size, trusted = dict[str, Any](), dict[str, Gaps](), 0, True
-    for batch in batches(ids, AT_ONCE):
+    for batch in batches(ids, MAX_TASKS_PER_READ):
         for task_id, task in zip(batch, store.get_many(batch), strict=True):
             if task is None or task.created_at != created_at:
                 raise InvalidWorkflow(phrase("nested.gone", "{} does not exist any more", task_id))

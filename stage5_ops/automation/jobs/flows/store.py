@@ -22,7 +22,7 @@ from stage5_ops.automation.jobs.flows.steps import End, Resolved, Step, Wait
 from stage5_ops.base.gaps import encode_gaps
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
-AT_ONCE = 1000
+MAX_TASKS_PER_READ = 1000
 """How many tasks to read with one request."""
 _REASONS: dict[Status, str] = {Status.FAILED: Reason.EXECUTOR_ERROR, Status.CANCELLED: Reason.CANCELLED}
 
@@ -119,7 +119,9 @@ class StepStore:
     def ended_items(self, item_ids: Sequence[str]) -> list[StoredTask]:
         """Return the status, cause, title, trust and gaps of each item."""
         fields = StoredTask.status, StoredTask.cause, StoredTask.title, StoredTask.trusted, StoredTask.gaps_json
-        return [item for batch in batches(item_ids, AT_ONCE) for item in read_tasks(self._store, batch, *fields)]
+        return [
+            item for batch in batches(item_ids, MAX_TASKS_PER_READ) for item in read_tasks(self._store, batch, *fields)
+        ]
 
     def due_before(self, time: float, limit: int) -> list[str]:
         """Return the steps that have waited since this time (s since 1970), if no step was claimed since then."""
@@ -132,7 +134,7 @@ class StepStore:
 def returned_size(store: TaskStore, task_ids: Sequence[str]) -> int:
     """Return how many bytes the values of these tasks have together, without reading them. Raises Unavailable."""
     size = 0
-    for batch in batches(task_ids, AT_ONCE):
+    for batch in batches(task_ids, MAX_TASKS_PER_READ):
         with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
             for task_id in batch:
                 pipe.hstrlen(store.keys.task(task_id), StoredTask.returned_json.name)
@@ -142,7 +144,7 @@ def returned_size(store: TaskStore, task_ids: Sequence[str]) -> int:
 
 def returned_texts(store: TaskStore, task_ids: Sequence[str]) -> list[str]:
     """Return the JSON that each task in Redis has returned, or ''. Raises Unavailable."""
-    found = (read_tasks(store, batch, StoredTask.returned_json) for batch in batches(task_ids, AT_ONCE))
+    found = (read_tasks(store, batch, StoredTask.returned_json) for batch in batches(task_ids, MAX_TASKS_PER_READ))
     return [task.returned_json for tasks in found for task in tasks]
 
 

@@ -19,7 +19,7 @@ log = logging.getLogger("dts.archiver")
 
 LOCK_SECONDS = 10.0
 """After so long, another task-manager takes over from one that was killed."""
-EVERY = 1.0
+POLL_INTERVAL = 1.0
 """Seconds between two looks at the queue. Tasks that end meanwhile share one commit."""
 LONGEST_PAUSE = 10.0
 GIVE_WAY_AFTER = 5
@@ -52,11 +52,11 @@ class Archiver(Service):
         self.scan_every = scan = max(0.1, min(LOCK_SECONDS / 2, mover.timing.retention / 2))
         self._attach = _Duty(self._check_archive, 30.0)
         self._count = _Duty(lambda: mover.count() > 0, 0.0)
-        self._write = _Duty(lambda: mover.writer.write_batch()[1], min(EVERY, scan))
+        self._write = _Duty(lambda: mover.writer.write_batch()[1], min(POLL_INTERVAL, scan))
         self._delete_objects = _Duty(lambda: mover.delete_objects() > 0, 12 * scan, deletes=True)
         self._duties = [
             # With a backlog, it has to keep the queue filled.
-            _Duty(lambda: mover.sweep() >= BATCH, min(EVERY, scan)),
+            _Duty(lambda: mover.sweep() >= BATCH, min(POLL_INTERVAL, scan)),
             self._write,
             _Duty(lambda: mover.archive_audit() >= BATCH, scan),
             _Duty(lambda: mover.drop_output() >= BATCH, scan),
@@ -77,7 +77,7 @@ class Archiver(Service):
         if lock is None:
             self._stored = None
             self._report([self._attach, self._write], shared=not self._attached)
-            return min(EVERY, max(0.1, self._attach.due - self._clock.monotonic()))
+            return min(POLL_INTERVAL, max(0.1, self._attach.due - self._clock.monotonic()))
         duties = (
             [duty for duty in self._duties if not (duty.deletes and lock.on_hold)] if lock.counted else [self._count]
         )
@@ -85,16 +85,16 @@ class Archiver(Service):
         # The most overdue first, and only for a while: the lock has to be renewed, and the process may have to stop.
         for duty in sorted(duties, key=lambda one: one.due):
             self._run(duty)
-            if self._clock.monotonic() - began > EVERY or (duty.deletes and duty.error):
+            if self._clock.monotonic() - began > POLL_INTERVAL or (duty.deletes and duty.error):
                 break
         self._report([self._attach, *duties], shared=True)
         if self._write.failures > max(failures, GIVE_WAY_AFTER):
             self._mover.lock(0)
-            return 2 * EVERY
-        rest = max(0.0, min(EVERY, min(duty.due for duty in duties) - self._clock.monotonic()))
+            return 2 * POLL_INTERVAL
+        rest = max(0.0, min(POLL_INTERVAL, min(duty.due for duty in duties) - self._clock.monotonic()))
         if not rest or any(duty.failures for duty in duties):
             # Archiving a task takes several times as long as cancelling it, so a backlog waits for a large cancel.
-            return EVERY if lock.large_cancel else rest
+            return POLL_INTERVAL if lock.large_cancel else rest
         self._caught_up = True
         # Without a backlog or an error, duties that are due at nearly the same time share one renewal of the lock.
         return self._write.every

@@ -8,7 +8,7 @@ from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, as_text
 from common.domain.task import Task
 from common.features.queries.reader import Progress, decode_progress
-from common.store.base import LISTED, Hash, decode_hash
+from common.store.base import MAX_SUMMARY_BYTES, Hash, decode_hash
 from common.store.reasons import decode_entry
 from common.transports.redis.fields import names_of
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of, lost_row
@@ -113,6 +113,6 @@ def shortened(fields: Mapping[str, str]) -> dict[str, str]:
     """Return a hash for a list of tasks, as the script `summaries` does."""
     found = dict(fields)
     for name in _SHORTENED:
-        if len(value := as_bytes(fields.get(name, ""))) > LISTED:
-            found |= {name: as_text(value[:LISTED]), f"truncated:{name}": "1"}
+        if len(value := as_bytes(fields.get(name, ""))) > MAX_SUMMARY_BYTES:
+            found |= {name: as_text(value[:MAX_SUMMARY_BYTES]), f"truncated:{name}": "1"}
     return found

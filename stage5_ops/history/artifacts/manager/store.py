@@ -16,7 +16,7 @@ from common.domain.batches import batches
 from common.domain.errors import CorruptTask
 from common.features.stage5.run_warnings import ARTIFACT_DROPPED, encode_warnings
 from common.process.settings import Settings
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_ms_or_zero
@@ -84,7 +84,7 @@ class ArtifactStore:
         """Look the tasks up in Redis, then in the archive. None for one that does not exist."""
         hashes: list[Mapping[str, str]] = []
         now = 0
-        for batch in batches(task_ids, BATCH):
+        for batch in batches(task_ids, SCRIPT_BATCH_SIZE):
             keys = [self._store.keys.task(task_id) for task_id in batch]
             now, *found = self._scripts.call("read_uploads", "", keys, [])
             hashes += [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in found]

@@ -9,7 +9,7 @@ from pathlib import Path
 from common.domain.errors import BadSetting
 from common.process.service import Service
 from stage4_api.api.app import Api
-from stage4_api.api.server import BACKLOG, STOP_WITHIN, Listener, Worker
+from stage4_api.api.server import BACKLOG, SHUTDOWN_TIMEOUT, Listener, Worker
 from stage5_ops.hosting.server.local_agent.files import SOCKET, socket_address
 
 THREADS = 16
@@ -39,7 +39,7 @@ class ApiSocket(Service):
     def step(self) -> float:
         """Start the worker, or restart it if it has ended."""
         if self._thread is None or not self._thread.is_alive():
-            self._worker = Worker(self._app, self._listener, THREADS, STOP_WITHIN, KEEPALIVE)
+            self._worker = Worker(self._app, self._listener, THREADS, SHUTDOWN_TIMEOUT, KEEPALIVE)
             self._thread = threading.Thread(target=self._worker.init_process, name="api-socket-worker", daemon=True)
             self._thread.start()
         return 5.0
@@ -47,6 +47,6 @@ class ApiSocket(Service):
     def close(self) -> None:
         if self._worker and self._thread:
             self._worker.stop()
-            self._thread.join(STOP_WITHIN + 3)
+            self._thread.join(SHUTDOWN_TIMEOUT + 3)
         self._listener.cut()
         self._listener.close()

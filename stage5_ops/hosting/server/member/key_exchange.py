@@ -14,7 +14,7 @@ from typing import Any
 from common.domain.errors import DtsError, Rejected, Unavailable
 from common.domain.tracing import caller
 from common.rpc.connections import RpcConnection
-from common.rpc.protocol import WITHIN
+from common.rpc.protocol import HANDSHAKE_TIMEOUT
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 from common.rpc.server import Methods
 from common.startup.resources import Resources
@@ -44,8 +44,10 @@ class KeyExchange:
         found = provider_addresses({url: info for url, info in providers.items() if info.get("manager") == member})
         if not found:
             raise Unavailable(f"{member} is unreachable")
-        with closing(RpcConnection(found[0], self._settings.rpc_secret, TASK_MANAGER, WITHIN, self._tls)) as connection:
-            answer = connection.call(METHOD, {"key": self._shared.seal("request", 0, key_id)}, WITHIN)
+        with closing(
+            RpcConnection(found[0], self._settings.rpc_secret, TASK_MANAGER, HANDSHAKE_TIMEOUT, self._tls)
+        ) as connection:
+            answer = connection.call(METHOD, {"key": self._shared.seal("request", 0, key_id)}, HANDSHAKE_TIMEOUT)
         line = self._shared.open(f"answer {key_id}", 0, str(answer)) or ""
         return parse_keys(line.encode(), f"the answer of {member}")
 

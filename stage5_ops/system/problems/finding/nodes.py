@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from common.messaging.kafka.replicas import Replicas
     from common.registries.zookeeper.nodes import Nodes
 
-EVERY = 5.0
+MIN_POLL_INTERVAL = 5.0
 """The fewest seconds between two rounds of requests."""
 WAIT = 0.3
 """How many seconds a scan waits for a round. After that it uses the round before."""
@@ -32,9 +32,9 @@ class NodeCheck:
         self._zookeeper: Poller[Nodes] | None = None
         self._kafka: Poller[Replicas] | None = None
         if settings.zookeeper and not settings.registry:
-            self._zookeeper = Poller("zookeeper", partial(_read_nodes, settings), clock, EVERY, WAIT)
+            self._zookeeper = Poller("zookeeper", partial(_read_nodes, settings), clock, MIN_POLL_INTERVAL, WAIT)
         if settings.kafka and not settings.bus:
-            self._kafka = Poller("kafka", partial(_read_replicas, settings), clock, EVERY, WAIT)
+            self._kafka = Poller("kafka", partial(_read_replicas, settings), clock, MIN_POLL_INTERVAL, WAIT)
 
     @property
     def pollers(self) -> Sequence[Service]:
@@ -43,9 +43,9 @@ class NodeCheck:
     def find(self, survey: Survey) -> Iterator[Problem]:
         """Run it after the check for servers that are down."""
         if self._zookeeper:
-            yield from _of_zookeeper(survey, self._zookeeper.latest(EVERY)[0])
+            yield from _of_zookeeper(survey, self._zookeeper.latest(MIN_POLL_INTERVAL)[0])
         if self._kafka:
-            yield from _of_kafka(survey, self._kafka.latest(EVERY)[0])
+            yield from _of_kafka(survey, self._kafka.latest(MIN_POLL_INTERVAL)[0])
 
 
 def _of_zookeeper(survey: Survey, nodes: "Nodes | None") -> Iterator[Problem]:

@@ -22,7 +22,7 @@ from stage5_ops.system.problems.finding.sentinel_store import RedisLosses, read_
 from stage5_ops.system.problems.finding.survey import Survey, listed, sentences
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 
-EVERY, WAIT = 3.0, 0.3
+MIN_POLL_INTERVAL, FIRST_READ_TIMEOUT = 3.0, 0.3
 """The fewest seconds between two rounds of requests to the Sentinels, and how long a scan waits for one."""
 PAIR, SETUP_TIME = "two-servers", 3600.0
 """The subject for a cluster of two servers, and for how many seconds that counts as a set-up in progress."""
@@ -33,12 +33,18 @@ def sentinel_poller(settings: Settings, clock: Clock) -> SentinelPoller | None:
     """Return the service that asks the Sentinels, so that a dead one can't block a scan. None without Sentinels."""
     if not uses_sentinels(settings.redis_url):
         return None
-    return Poller("sentinels", partial(read_losses, parse_sentinel_url(settings.redis_url)), clock, EVERY, WAIT)
+    return Poller(
+        "sentinels",
+        partial(read_losses, parse_sentinel_url(settings.redis_url)),
+        clock,
+        MIN_POLL_INTERVAL,
+        FIRST_READ_TIMEOUT,
+    )
 
 
 def lost(survey: Survey, sentinels: SentinelPoller | None) -> Iterator[Problem]:
     """Yield the problems for all that is away. Run it after the checks that read the problems of agents."""
-    expected, redis = ExpectedServers(survey.store).all(), sentinels.latest(EVERY)[0] if sentinels else None
+    expected, redis = ExpectedServers(survey.store).all(), sentinels.latest(MIN_POLL_INTERVAL)[0] if sentinels else None
     servers = _missing_servers(survey, expected)
     for server in servers:
         _drop_idle_agent(survey, server.agent)

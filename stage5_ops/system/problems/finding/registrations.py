@@ -6,7 +6,7 @@ from dataclasses import replace
 from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.text.phrases import phrase
-from stage2_zk.scheduler.live_agents import GROUP
+from stage2_zk.scheduler.live_agents import AGENT_GROUP
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import Fleet, State
 from stage5_ops.system.problems.finding.survey import Survey
@@ -44,7 +44,7 @@ class RegistrationCheck:
             return set()
         if survey.cluster["schedulers"] is not None:
             with suppress(Unavailable):
-                return agents.difference(self._registry.members(GROUP))
+                return agents.difference(self._registry.members(AGENT_GROUP))
         return None
 
     def _is_overdue(self, name: str, survey: Survey) -> bool:

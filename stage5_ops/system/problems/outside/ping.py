@@ -10,7 +10,7 @@ from common.domain.term import Term
 from common.domain.tracing import as_server
 from common.process.service import Service
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.live_agents import GROUP
+from stage2_zk.scheduler.live_agents import AGENT_GROUP
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
 from stage5_ops.automation.notifications.delivery.proxies import Proxies
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent, WebhookClient
@@ -77,7 +77,7 @@ class Ping(Service):
         if not leases:
             return "the API does not answer the joined agents" if API_DOWN in problems else ""
         direct = {name for name, lease in leases.items() if not lease.joined}
-        if direct and direct.isdisjoint(self._registry.members(GROUP)):
+        if direct and direct.isdisjoint(self._registry.members(AGENT_GROUP)):
             return "all running agents are missing from the registry"
         return ""
 

@@ -9,7 +9,7 @@ import pytest
 
 from common.executors.containment.cgroups import hierarchies
 from common.executors.containment.limits import LimitController
-from common.executors.containment.stale_groups import GONE_WITHIN, remove_groups
+from common.executors.containment.stale_groups import KILL_TIMEOUT, remove_groups
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.agents.users.test_server import run
@@ -28,7 +28,7 @@ def limited() -> Iterator[Path]:
     group.mkdir()
     LimitController("memory", 200 << 20, parent if own.controllers else None).apply(group)
     yield group
-    remove_groups(group, GONE_WITHIN)
+    remove_groups(group, KILL_TIMEOUT)
 
 
 @pytest.mark.exhaustive

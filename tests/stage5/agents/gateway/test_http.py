@@ -332,8 +332,8 @@ def test_a_refusal_under_load_names_a_time_and_keeps_the_connection(
 def test_a_person_who_gets_no_turn_is_refused_and_the_overload_is_stored(
     rig: Rig, http: Http, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage4_api.api.routes.SHORT_WAIT", 0.01)
-    monkeypatch.setattr("stage4_api.api.routes.WORKER_WITHIN", 0.02)
+    monkeypatch.setattr("stage4_api.api.routes.SHORT_WAIT_SECONDS", 0.01)
+    monkeypatch.setattr("stage4_api.api.routes.WORKER_SLOT_TIMEOUT", 0.02)
     monkeypatch.setattr("stage5_ops.agents.gateway.api.load.OVERLOADED", 0.01)
     monkeypatch.setattr("stage5_ops.agents.gateway.api.load.REMEMBERED", 60)
     person = http.connect()
@@ -345,7 +345,7 @@ def test_a_person_who_gets_no_turn_is_refused_and_the_overload_is_stored(
 
 
 def test_the_request_of_a_person_who_has_left_is_dropped(http: Http, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage4_api.api.routes.SHORT_WAIT", 0)
+    monkeypatch.setattr("stage4_api.api.routes.SHORT_WAIT_SECONDS", 0)
     person = http.connect()
     with http.app.context.working:
         person.request("GET", "/api/v1/counts")

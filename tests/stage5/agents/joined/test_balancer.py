@@ -9,7 +9,7 @@ import pytest
 
 from common.domain.status import Status
 from dts_tools.lab.until import until
-from stage2_zk.scheduler.scans.crash_loops import BOOTS
+from stage2_zk.scheduler.scans.crash_loops import CRASH_LOOP_RESTARTS
 from tests.stage5.agents.joined.machines import run_nginx
 from tests.stage5.agents.joined.servers import Site
 
@@ -70,6 +70,6 @@ def test_an_agent_whose_renewals_hang_is_reported_as_losing_its_lease(tmp_path: 
         balancer(site, port, hangs="renew", arrives=arrives) as url,
     ):
         agent = site.join("db1", url=url)
-        until(lambda: agent.log.count("lease lost") > BOOTS + 1, within=90, what="several boots")
+        until(lambda: agent.log.count("lease lost") > CRASH_LOOP_RESTARTS + 1, within=90, what="several boots")
         assert store.cordoned_agents() == {}
         until(lambda: "Agent db1 keeps losing its lease" in site.dts("status").stdout, within=60, what="the problem")

@@ -21,7 +21,7 @@ from stage1_mvp.agent.safety.spool import Spool
 from stage2_zk.agent.inbox import AssignedInbox
 from stage5_ops.agents.joined.exchange import Exchange
 from stage5_ops.agents.joined.http import Response
-from stage5_ops.agents.joined.orders import FEW
+from stage5_ops.agents.joined.orders import BACKLOG_THRESHOLD
 from stage5_ops.base.agent_api.protocol import REPORT, START
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, problem
 
@@ -153,7 +153,7 @@ def test_a_large_result_gets_a_request_of_its_own(agent: Busy, text: str) -> Non
 
 
 def test_one_poll_is_due_before_a_backlog_runs_out(agent: Busy) -> None:
-    agent.assigned.add(agent.assign(f"more-{number}")[:2] for number in range(FEW))
+    agent.assigned.add(agent.assign(f"more-{number}")[:2] for number in range(BACKLOG_THRESHOLD))
     polled_at = []
     while agent.assigned:
         agent.polls.clear()
@@ -161,7 +161,7 @@ def test_one_poll_is_due_before_a_backlog_runs_out(agent: Busy) -> None:
         agent.start_next()
         if agent.polls.is_set():
             polled_at.append(len(agent.assigned))
-    assert polled_at == [FEW, 0]
+    assert polled_at == [BACKLOG_THRESHOLD, 0]
 
 
 def test_the_reporter_leaves_a_result_to_a_series_of_starts_for_one_step(agent: Busy, tmp_path: Path) -> None:

@@ -16,7 +16,13 @@ from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage5_ops.agents.joined.client import LONGEST_PAUSE, Backoff
 from stage5_ops.agents.joined.http import Response
 from stage5_ops.agents.joined.lease import GatewayLeases
-from stage5_ops.agents.joined.orders import BACKLOG_REST, BUSY_REST, FEW, DesiredStatePoller, DesiredStateSync
+from stage5_ops.agents.joined.orders import (
+    BACKLOG_POLL_INTERVAL,
+    BACKLOG_THRESHOLD,
+    BUSY_POLL_INTERVAL,
+    DesiredStatePoller,
+    DesiredStateSync,
+)
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT
 from tests.stage2.conftest import StoppedClock
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, ended, problem
@@ -199,15 +205,15 @@ def test_polls_pause_only_while_tasks_wait_at_the_agent(agent: Joined) -> None:
     assert poller.step() == 0
     agent.assign("first")
     poller.wakeup.set()
-    assert poller.step() == BUSY_REST
+    assert poller.step() == BUSY_POLL_INTERVAL
     assert not poller.wakeup.is_set(), "that wake-up was for earlier tasks"
 
 
 def test_polls_pause_for_longer_only_while_many_tasks_are_left_to_start(agent: Joined) -> None:
     poller, _ = polling(agent)
     poller.waiting = agent.assigned
-    for number in range(FEW + 1):
+    for number in range(BACKLOG_THRESHOLD + 1):
         agent.assign(f"task-{number}")
-    assert poller.step() == BACKLOG_REST
+    assert poller.step() == BACKLOG_POLL_INTERVAL
     agent.inbox.take(1, 0)
-    assert poller.step() == BUSY_REST
+    assert poller.step() == BUSY_POLL_INTERVAL

@@ -8,7 +8,7 @@ from common.domain.attempt import Attempt
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer
 from common.features.queries.documents import latest_decision, task_document
-from common.store import BATCH
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.assign import Assignment
 from dts_tools.doctor.task_data import TaskInspector
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
@@ -132,7 +132,7 @@ def test_an_agent_that_outlives_its_lease_reports_other_tasks_as_lost(outage: Ou
 
 
 def test_many_waiting_attempts_starve_neither_other_tasks_nor_each_other(outage: Outage) -> None:
-    *_, last = outage.run(BATCH + 10)
+    *_, last = outage.run(SCRIPT_BATCH_SIZE + 10)
     outage.boot("b", "web1")
     (other,) = outage.run(agent="web1", on_agent_lost="requeue")
     outage.redis.hset(outage.keys.task(last.task_id), "waitUntil", PAST)
@@ -142,7 +142,7 @@ def test_many_waiting_attempts_starve_neither_other_tasks_nor_each_other(outage:
     assert outage.status(other) == "PENDING"
     outage.scan()
     assert outage.status(last) == "PENDING"
-    assert unreachable_agents(outage.redis, outage.keys)[0]["tasks"] == BATCH + 9
+    assert unreachable_agents(outage.redis, outage.keys)[0]["tasks"] == SCRIPT_BATCH_SIZE + 9
 
 
 def test_it_says_since_when_its_agent_is_unreachable_until_that_is_back(outage: Outage) -> None:

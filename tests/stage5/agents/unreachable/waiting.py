@@ -10,7 +10,7 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.store.assign import Assignment
 from common.store.keys import Keys
-from stage2_zk.scheduler.scans.lost_agents import WAITING_EVERY, LostAgentScan
+from stage2_zk.scheduler.scans.lost_agents import WAITING_RETRY_INTERVAL, LostAgentScan
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
 PAST = "2001-01-01T00:00:00.000Z"
@@ -50,7 +50,7 @@ class Outage(LeaderHarness):
 
     def scan(self) -> None:
         self.look()
-        self.clock.ahead += WAITING_EVERY
+        self.clock.ahead += WAITING_RETRY_INTERVAL
         self.lost_scan.step()
 
     def status(self, task: Task) -> str:

@@ -8,7 +8,7 @@ from common.domain.errors import Unanswered
 from common.domain.status import Answer
 from dts_tools.lab.until import until
 from stage5_ops.automation.notifications import notifier
-from stage5_ops.automation.notifications.notifier import AT_ONCE, HELD
+from stage5_ops.automation.notifications.notifier import HELD, SENDERS_PER_PROJECT
 from stage5_ops.automation.notifications.services import ClaimRenewal, Notifications
 from stage5_ops.automation.notifications.store import TRIED_FOR, NotificationStore, Outcome, notification
 from stage5_ops.automation.notifications.streaks import webhook_body
@@ -180,7 +180,9 @@ def test_a_receiver_that_hangs_does_not_delay_its_teams_other_one(
     with receiving() as slow:
         slow.slow = True
         hanging = notification(slow.url, "a", webhook_body("task", "failed", AT, {}))
-        NotificationStore(harness.store).notice("", Outcome((), {f"0{n}": hanging for n in range(AT_ONCE)}), "test")
+        NotificationStore(harness.store).notice(
+            "", Outcome((), {f"0{n}": hanging for n in range(SENDERS_PER_PROJECT)}), "test"
+        )
         harness.now += 1
         harness.ends("job", notify=receiver.url)
         harness.begins_to_notify()
@@ -192,7 +194,7 @@ def test_a_receiver_that_hangs_does_not_delay_its_teams_other_one(
 def test_more_hanging_receivers_than_a_projects_share_delay_no_other(
     harness: NotificationHarness, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(notifier, "AT_ONCE", 2)
+    monkeypatch.setattr(notifier, "SENDERS_PER_PROJECT", 2)
     with receiving() as slow:
         slow.slow = True
         for number in range(4):
@@ -209,8 +211,8 @@ def test_more_hanging_receivers_than_a_projects_share_delay_no_other(
 def test_only_a_projects_own_share_exceeds_the_limit_of_senders(
     harness: NotificationHarness, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(notifier, "AT_ONCE", 2)
-    monkeypatch.setattr(notifier, "AT_ONCE_IN_ALL", 3)
+    monkeypatch.setattr(notifier, "SENDERS_PER_PROJECT", 2)
+    monkeypatch.setattr(notifier, "MAX_TOTAL_SENDERS", 3)
     receiver.slow = True
     for project in ("default", "shop"):
         body = webhook_body("task", "failed", AT, {"project": project})

@@ -183,7 +183,7 @@ def test_a_large_or_compressed_body_is_refused(api: ApiClient) -> None:
 
 def test_deliveries_occupy_only_a_part_of_the_api(api: ApiClient, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(routes, "_turns", threading.Semaphore(0))
-    monkeypatch.setattr(routes, "WAIT_FOR_TURN", 0.0)
+    monkeypatch.setattr(routes, "SLOT_TIMEOUT", 0.0)
     assert (push(api).code, runs(api)) == ("UNAVAILABLE", [])
 
 

@@ -13,7 +13,7 @@ from common.domain.result import Result
 from dts_tools.lab.until import until
 from stage5_ops.history.archive.opening import Archive
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
-from tests.stage5.console.page import EVERY, PATIENCE, Page
+from tests.stage5.console.page import PATIENCE, POLL_INTERVAL, Page
 from tests.stage5.history.log_search.conftest import ArchivedBackend
 
 VISIBLE = """
@@ -65,7 +65,7 @@ class OutputPage(Page):
         self.waits_for("document.querySelector('#log[aria-busy=false]')")
 
     def waits_for(self, expression: str) -> Any:
-        return until(lambda: self.run(f"return {expression}"), PATIENCE, EVERY, what=expression)
+        return until(lambda: self.run(f"return {expression}"), PATIENCE, POLL_INTERVAL, what=expression)
 
     def visible(self) -> list[str]:
         """Return the rows on the screen."""
@@ -76,7 +76,7 @@ class OutputPage(Page):
             assert text in "\n".join(self.visible())
             return True
 
-        until(is_visible, PATIENCE, EVERY, what=f"{text!r} on the screen")
+        until(is_visible, PATIENCE, POLL_INTERVAL, what=f"{text!r} on the screen")
 
     def scroll(self, pixels: int) -> None:
         self.chrome.execute_async_script(SCROLL, pixels)

@@ -11,7 +11,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.store.binding import bind
-from stage5_ops.history.bundles.cleanup import GRACE, BundleCleanup
+from stage5_ops.history.bundles.cleanup import GRACE_PERIOD, BundleCleanup
 from stage5_ops.history.bundles.operations import Bundles, read_file
 from tests.stage5.history.artifacts.conftest import MakeSystem, System, make_system
 from tests.support.stored_bundles import packed
@@ -41,7 +41,7 @@ def put_job(system: System, files: str, **fields: Any) -> None:
 def pass_a_day(system: System) -> None:
     for key in ("bundles:used", "bundles:trash"):
         for member, _score in system.redis.zscan_iter(key):
-            system.redis.zincrby(key, -1000 * GRACE - 1, member)
+            system.redis.zincrby(key, -1000 * GRACE_PERIOD - 1, member)
 
 
 def clean(system: System, days: int = 0, meanwhile: Callable[[], object] = lambda: None) -> None:

@@ -40,7 +40,7 @@ def test_long_and_short_logs_are_found_in_order_however_often_the_time_ends(
     for task_id in "hi":
         backend.prints(backend.run(backend.submit(task_id)), IN_A_ROW)
     monkeypatch.setattr("stage5_ops.history.log_search.search.SECONDS", seconds)
-    monkeypatch.setattr("stage5_ops.history.log_search.live.BYTES_AT_ONCE", 100)
+    monkeypatch.setattr("stage5_ops.history.log_search.live.MAX_BYTES_PER_READ", 100)
     assert found(backend, "ora-01555", limit=1) == list("ihgfedba")
     assert found(backend, "ora-01555", Query(oldest_first=True)) == list("abdefghi")
     shown = dts_list(backend, "--grep", "ora-01555")

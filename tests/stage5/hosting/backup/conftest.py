@@ -8,7 +8,7 @@ import pytest
 from tests.conftest import OwnRedis
 from tests.support.servers import RedisProcess
 
-AT_ONCE = ("--repl-diskless-sync-delay", "0")
+NO_SYNC_DELAY = ("--repl-diskless-sync-delay", "0")
 
 
 @pytest.fixture(autouse=True)
@@ -22,13 +22,13 @@ def _own_folder(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 @pytest.fixture
 def source(own_redis: OwnRedis) -> RedisProcess:
     """The server to back up."""
-    return own_redis(*AT_ONCE)
+    return own_redis(*NO_SYNC_DELAY)
 
 
 @pytest.fixture
 def target(own_redis: OwnRedis) -> RedisProcess:
     """An empty server."""
-    return own_redis(*AT_ONCE)
+    return own_redis(*NO_SYNC_DELAY)
 
 
 @pytest.fixture

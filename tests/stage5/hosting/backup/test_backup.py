@@ -24,7 +24,7 @@ from stage5_ops.hosting.backup.saving import save
 from stage5_ops.hosting.backup.store import paused, snapshot
 from stage5_ops.hosting.backup.store.records import ITEMS, PART
 from tests.conftest import OwnRedis
-from tests.stage5.hosting.backup.conftest import AT_ONCE
+from tests.stage5.hosting.backup.conftest import NO_SYNC_DELAY
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json
 from tests.support.doc_pages import ROOT
 from tests.support.sentinels import sentinel_group
@@ -131,7 +131,7 @@ def test_the_documented_user_can_back_up_restore_and_resume(
 @pytest.mark.needs("redis-server")
 @pytest.mark.long
 def test_sentinels_lead_to_the_master_and_its_replica_gets_the_restore(file: Path, tmp_path: Path) -> None:
-    with sentinel_group(redis_binary(Profile.REAL), tmp_path, *AT_ONCE) as group:
+    with sentinel_group(redis_binary(Profile.REAL), tmp_path, *NO_SYNC_DELAY) as group:
         driver_on(group.master().client()).submit("t")
         assert dts_json("backup", file, "--redis-url", group.url)["snapshot"]
         dts("restore", file, "--redis-url", f"{group.url}?replicas=1", namespace="copy:")
@@ -258,7 +258,7 @@ def test_secret_keys_are_left_out_unless_asked_for(file: Path, tmp_path: Path) -
     assert (old.keys / "rpc-secret").read_text() == "newer"
 
 
-@pytest.mark.parametrize("options", [AT_ONCE, HOSTED], ids=["with SYNC", "without SYNC"])
+@pytest.mark.parametrize("options", [NO_SYNC_DELAY, HOSTED], ids=["with SYNC", "without SYNC"])
 def test_a_backup_is_of_one_moment(options: list[str], own_redis: OwnRedis, target: RedisProcess, file: Path) -> None:
     source = own_redis(*options)
     driver, done = driver_on(source.client()), threading.Event()

@@ -10,7 +10,7 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from tests.conftest import AddressOf, OwnRedis
-from tests.stage5.hosting.backup.conftest import AT_ONCE
+from tests.stage5.hosting.backup.conftest import NO_SYNC_DELAY
 from tests.stage5.roles import WITHIN, Roles, roles
 from tests.support.journal import Journal
 from tests.support.servers import RedisProcess
@@ -41,7 +41,7 @@ def succeeds(system: Roles, *words: object) -> str:
 def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
     own_redis: OwnRedis, server_address: AddressOf, file: Path, source_of: SourceOf, tmp_path: Path
 ) -> None:
-    source, target = own_redis(*AT_ONCE), own_redis()
+    source, target = own_redis(*NO_SYNC_DELAY), own_redis()
     with ExitStack() as stack:
         old = system_on(source, tmp_path / "old", stack)
         old.start(*MEMBERS, source=source_of("0.2.0"))

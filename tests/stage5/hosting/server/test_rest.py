@@ -39,8 +39,8 @@ def test_a_jump_of_the_clock_ends_the_rest(own_redis: Callable[..., Any], monkey
 def test_a_due_schedule_gets_an_exact_timer_and_lets_the_scans_of_tasks_rest(
     own_redis: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("common.startup.waker.MARGIN", 1e-9)
-    monkeypatch.setattr("common.startup.waker.POLL", 0.01)
+    monkeypatch.setattr("common.startup.waker.AWAKE_MARGIN", 1e-9)
+    monkeypatch.setattr("common.startup.waker.POLL_INTERVAL", 0.01)
     url, rest = own_redis().url, Rest()
     with closing(rest.resources(Settings(redis_url=url), partial(connect, url), "m")) as resources:
         watch, redis = RestWatch(rest, resources), resources.redis()

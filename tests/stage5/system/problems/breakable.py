@@ -38,7 +38,7 @@ def main() -> None:
 
     services.ServiceHost.__init__ = create_breakable  # type: ignore[assignment]
     # The test takes a minute with these times, and an hour with the real ones.
-    services.UNTIL_WOKEN, services.RECOVERED_AFTER = 0.5, 0.0
+    services.SLEEP_UNTIL_WOKEN, services.RECOVERY_PERIOD = 0.5, 0.0
     vars(import_module("stage5_ops.system.problems.store"))["ABANDONED"] = 8.0
     vars(import_module("stage5_ops.base.agent_api.protocol"))["LONGEST_WAIT"] = 3.0
     vars(import_module("stage5_ops.agents.presence.store"))["renew_every"] = lambda *_: 1.0

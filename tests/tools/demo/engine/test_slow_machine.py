@@ -7,7 +7,7 @@ import pytest
 from common.clock import SystemClock
 from dts_tools.demo.engine.in_process import InProcessWorld
 from dts_tools.demo.engine.player import ClaimFailed, Player, QuietListener
-from dts_tools.demo.engine.scenario import AT_ONCE, Beat, Claim
+from dts_tools.demo.engine.scenario import IMMEDIATE_TIMEOUT, Beat, Claim
 from dts_tools.demo.engine.slow_machine import settings_for_load
 from dts_tools.demo.engine.snapshot import RegistrySnapshot, SystemSnapshot
 from dts_tools.demo.probes.members import registered
@@ -38,7 +38,7 @@ def test_time_limits_follow_the_load_except_for_at_once(
     monkeypatch.setattr(FairClock, "passed", lambda _: 0.0)
     late = (EMPTY, EMPTY, EMPTY, EMPTY, ONE)
     assert _holds(inside, Claim("soon", HAS_ONE), *late, patience=0.001)
-    assert not _holds(inside, Claim("at-once", HAS_ONE, within=AT_ONCE), *late, patience=0.001)
+    assert not _holds(inside, Claim("at-once", HAS_ONE, within=IMMEDIATE_TIMEOUT), *late, patience=0.001)
 
 
 def test_a_look_that_the_registry_misses_does_not_make_a_lasting_claim_false(inside: InProcessWorld) -> None:

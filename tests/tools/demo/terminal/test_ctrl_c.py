@@ -28,7 +28,7 @@ pytestmark = pytest.mark.long
 
 MOMENTS = int(os.environ.get("DTS_CTRL_C", "2"))
 SEED = int(os.environ.get("DTS_SEED", random.randrange(10**6)))
-AT_ONCE = 4
+MAX_PARALLEL_DEMOS = 4
 UP_WITHIN, DEMO_WITHIN = 2.5, 11.0
 """Seconds until `up` has been running for a while, and until a demo has ended."""
 BY_SIGNAL = -2
@@ -184,6 +184,6 @@ def at_each(chosen: Iterator[Moment], act: Callable[[Moment], object]) -> None:
             return f"\nat {moment.at:.4f} s on {moment.profile}: {failed!r}"
         return ""
 
-    with ThreadPoolExecutor(AT_ONCE) as pool:
+    with ThreadPoolExecutor(MAX_PARALLEL_DEMOS) as pool:
         failures = [failure for failure in pool.map(told, chosen) if failure]
     assert not failures, f"seed {SEED}, {len(failures)} of {MOMENTS} moments:{''.join(failures)}"

@@ -23,7 +23,7 @@ from tests.tools.demo.terminal.conftest import Dts
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 PATIENCE = 90.0
-EVERY = 0.1
+POLL_INTERVAL = 0.1
 PICTURES = os.environ.get("DTS_PICTURES", "")
 OVERLAPPING = """
 const texts = [...document.querySelectorAll("svg text")]
@@ -100,7 +100,7 @@ def test_the_picture_of_the_bus_shows_a_backlog_that_nobody_reads(dts: Dts) -> N
         _click(chrome, "#notes")
         for name in ("demo-3-zh", "demo-3"):
             _click(chrome, "#language")
-            until(lambda: not chrome.execute_script(OVERLAPPING), PATIENCE, EVERY, what="labels to stand apart")
+            until(lambda: not chrome.execute_script(OVERLAPPING), PATIENCE, POLL_INTERVAL, what="labels to stand apart")
             if PICTURES:
                 _save_picture(chrome, Path(PICTURES) / f"{name}.webp")
         _click(chrome, "#next")
@@ -176,14 +176,16 @@ def _save_picture(chrome: Chrome, file: Path) -> None:
     # The hint for a second terminal has a path of this machine.
     chrome.execute_script("document.getElementById('terminal').style.display = 'none'")
     at_rest = "return !document.getAnimations().some((animation) => animation instanceof CSSTransition)"
-    until(lambda: chrome.execute_script(at_rest), PATIENCE, EVERY)
+    until(lambda: chrome.execute_script(at_rest), PATIENCE, POLL_INTERVAL)
     taken = chrome.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
     file.write_bytes(base64.b64decode(taken["data"]))
 
 
 def _shows(chrome: Chrome, selector: str, text: str) -> None:
     script = "return document.querySelector(arguments[0])?.textContent ?? ''"
-    until(lambda: text in chrome.execute_script(script, selector), PATIENCE, EVERY, what=f"{text!r} in {selector}")
+    until(
+        lambda: text in chrome.execute_script(script, selector), PATIENCE, POLL_INTERVAL, what=f"{text!r} in {selector}"
+    )
 
 
 def _cause(chrome: Chrome, kind: str, member: str) -> None:

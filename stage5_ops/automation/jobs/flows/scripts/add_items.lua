@@ -109,7 +109,7 @@ if names[1] then
   redis.call('HSET', step, 'itemsMade', made, 'linked', 1)
   -- An end that another task-manager has decided meanwhile is refused.
   redis.call('HINCRBY', step, 'stepWakes', 1)
-  redis.call('ZADD', NewTask.keys.delayed, Time.now + Queue.LOOK_AGAIN, step_id)
+  redis.call('ZADD', NewTask.keys.delayed, Time.now + Queue.RECHECK_MS, step_id)
 end
 return { answer, made, Groups.group_is_open(step_id) and 1 or 0,
   answer == 'FULL' and at_quota and Quotas.quota_reason(at_quota, 1) or nil }

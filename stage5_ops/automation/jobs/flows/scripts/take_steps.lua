@@ -167,7 +167,7 @@ while work < BATCH do
     beginning[1] = workflow
     break
   elseif status == 'PENDING' and phase and not waits and (cancelled or not Cancels.leave_to_cancel(id)) then
-    redis.call('ZADD', delayed, Time.now + Queue.LOOK_AGAIN, id)
+    redis.call('ZADD', delayed, Time.now + Queue.RECHECK_MS, id)
     if cancelled and Items.skip_waiting_items(id, 'CANCELLED', Ending.settle, BATCH) then
       Steps.queue_step(id)
       break

@@ -130,7 +130,7 @@ def test_an_agent_that_was_silent_before_the_overload_stays_so(leader: JoinedLea
 def test_delayed_heartbeats_do_not_prove_that_a_task_is_missing(
     leader: JoinedLeader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(inventory, "SETTLE", 0)
+    monkeypatch.setattr(inventory, "GRACE_PERIOD", 0)
     task = leader.running_on("db1")
     for _ in range(4):
         leader.overload()

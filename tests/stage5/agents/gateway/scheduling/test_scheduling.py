@@ -6,7 +6,7 @@ from redis import Redis
 from common.domain.messages import Cancel
 from common.features.queries.documents import agent_documents
 from common.features.stage5.trust import KINDS
-from stage2_zk.scheduler.scans.crash_loops import BOOTS
+from stage2_zk.scheduler.scans.crash_loops import CRASH_LOOP_RESTARTS
 from stage5_ops.agents.gateway.scheduling import inventory
 from stage5_ops.agents.presence.store import SILENT, STALLED
 from stage5_ops.base.store.leases import StoredLease
@@ -174,7 +174,7 @@ def test_no_agent_goes_into_quarantine_because_the_api_was_away(leader: JoinedLe
 
 def test_an_agent_that_restarts_again_and_again_goes_into_quarantine(leader: JoinedLeader) -> None:
     boot = "b"
-    for number in range(BOOTS):
+    for number in range(CRASH_LOOP_RESTARTS):
         leader.after(0.1)
         leader.step()
         leader.leave("db1", boot)
@@ -195,7 +195,7 @@ def test_a_running_task_is_taken_back_only_if_three_heartbeats_lack_it(
     leader: JoinedLeader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     held, missing = leader.running_on("db1"), leader.running_on("db1")
-    monkeypatch.setattr(inventory, "SETTLE", 0)
+    monkeypatch.setattr(inventory, "GRACE_PERIOD", 0)
     for _ in range(3):
         leader.step()
         assert leader.task(missing).attempt == 1

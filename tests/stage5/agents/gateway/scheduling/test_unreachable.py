@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from common.domain.errors import Unavailable
-from common.messaging.kafka.bus import DISPATCH
+from common.messaging.kafka.bus import DISPATCH_TOPIC
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.until import until
 from tests.common.transports.test_kafka_brokers import second_broker
@@ -48,7 +48,7 @@ def test_other_agents_work_while_a_partition_is_offline_and_joined_ones_without_
     servers = own_servers("redis", "kafka")
     broker = next(member for member in servers.members() if member.role == "kafka")
     addresses = {name: servers.environment[name] for name in ("DTS_REDIS_URL", "DTS_KAFKA")}
-    topic = f"{DISPATCH}.agent-2"
+    topic = f"{DISPATCH_TOPIC}.agent-2"
     with (
         roles(tmp_path, SETTINGS | patience.SETTINGS | addresses) as system,
         closing(KafkaConnections(addresses["DTS_KAFKA"], "test")) as link,

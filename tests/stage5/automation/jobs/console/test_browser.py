@@ -9,7 +9,7 @@ from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import REPORT, play, put
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
-from tests.stage5.console.page import EVERY, PATIENCE, Page
+from tests.stage5.console.page import PATIENCE, POLL_INTERVAL, Page
 
 pytestmark = pytest.mark.long
 
@@ -117,7 +117,7 @@ def test_the_editor_selects_the_wrong_line(page: Page) -> None:
     page.click("#save")
     page.shows("#findings", "not saved")
     # The browser applies `autofocus` only when it draws the page.
-    until(lambda: page.run("return document.activeElement.matches('.editor textarea')"), PATIENCE, EVERY)
+    until(lambda: page.run("return document.activeElement.matches('.editor textarea')"), PATIENCE, POLL_INTERVAL)
     selected = page.run(
         "const one = document.activeElement; return one.value.slice(one.selectionStart, one.selectionEnd)"
     )

@@ -13,7 +13,7 @@ from stage5_ops.automation.jobs.flows import item_list
 from stage5_ops.automation.jobs.flows.keys import DUE
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
-from stage5_ops.history.archive.moving.archiver import EVERY, Archiver
+from stage5_ops.history.archive.moving.archiver import POLL_INTERVAL, Archiver
 from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
 from tests.stage2.conftest import StoppedClock
@@ -88,7 +88,7 @@ def test_the_backlog_of_the_archive_waits_for_a_large_cancel(flows: Flows, local
     flows.settle()
     flows.store.cancel_workflow("w", ANN)
     flows.turns(10)
-    assert archiver.step() == EVERY
+    assert archiver.step() == POLL_INTERVAL
     flows.settle()
     assert archiver.step() == 0
 

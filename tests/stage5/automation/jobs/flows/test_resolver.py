@@ -130,7 +130,7 @@ def test_a_damaged_step_fails_alone(flows: Flows) -> None:
 
 
 def test_the_resolver_reads_the_store_only_when_its_bell_rings(flows: Flows, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.automation.jobs.flows.resolver.LONG_WAIT", 0.01)
+    monkeypatch.setattr("stage5_ops.automation.jobs.flows.resolver.INTERRUPTIBLE_WAIT", 0.01)
     resolver = StepResolver(flows.store, "manager-2", {}, WakeupSignal(flows.redis, flows.keys, WAKEUP))
     resolver.step()
     unresolved(flows)

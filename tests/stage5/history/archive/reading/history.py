@@ -34,7 +34,7 @@ from tests.stage5.system.runners.world import World
 BROKE = replace(failure(Reason.EXIT_CODE, "exit code 3", exit_code=3), exception=Raised("KeyError", "3", "Traceback"))
 NOISE = b"".join(hashlib.sha256(b"%d" % at).hexdigest().encode() + "行\n".encode() for at in range(2500))
 """Too large for a row, so it becomes an object."""
-AT_ONCE = Timing(output=0, retention=0, stubs=0, audit_entries=3)
+NO_DELAYS = Timing(output=0, retention=0, stubs=0, audit_entries=3)
 
 
 def drain(step: Callable[[], int]) -> None:
@@ -46,7 +46,7 @@ class Moves:
     """The steps on a task's way out of Redis. Each also does those before it."""
 
     def __init__(self, store: TaskStore, archive: Archive) -> None:
-        self.mover = Mover(store, archive, "m1", AT_ONCE)
+        self.mover = Mover(store, archive, "m1", NO_DELAYS)
         self.mover.attach()
         drain(self.mover.count)
 

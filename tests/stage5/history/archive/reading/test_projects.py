@@ -33,7 +33,7 @@ from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage5.console.conftest import BOOT, ConsoleBackend
-from tests.stage5.history.archive.reading.history import AT_ONCE, BROKE, Moves, drain
+from tests.stage5.history.archive.reading.history import BROKE, NO_DELAYS, Moves, drain
 from tests.stage5.projects import add_projects, member, runner_service
 
 OWNERS = ("billing", "shop", "default")
@@ -179,7 +179,7 @@ def test_the_archive_gives_each_team_the_same_answers(
         monkeypatch.setattr(f"stage5_ops.history.archive.sql.lists.finding.{name}", value)
     assert not listed(teams.of("shop"), Query(agents=("billing-machine",)), "shop")
 
-    Mover(teams.store, archive, "m1", replace(AT_ONCE, archive=-1)).settle()
+    Mover(teams.store, archive, "m1", replace(NO_DELAYS, archive=-1)).settle()
     assert [teams.of(project).counts()[Status.FAILED] for project in OWNERS] == [2, 0, 0]
 
 

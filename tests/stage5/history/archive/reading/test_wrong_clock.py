@@ -17,7 +17,7 @@ from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.runs.reader import RunReader
-from tests.stage5.history.archive.reading.history import AT_ONCE, Moves
+from tests.stage5.history.archive.reading.history import NO_DELAYS, Moves
 
 
 class Runs:
@@ -65,7 +65,7 @@ def test_the_archive_deletes_nothing_while_deletion_waits(redis: Redis, archive:
     for _ in range(12):
         runs.add()
     runs.evict()
-    mover = Mover(runs.store, archive, "m1", replace(AT_ONCE, archive=0.001))
+    mover = Mover(runs.store, archive, "m1", replace(NO_DELAYS, archive=0.001))
     redis.hset("clock", "seen", 1)
     assert (mover.drop_stubs(), mover.delete_expired()) == (0, 0)
     redis.hset("clock", "keepUntil", 1)

@@ -9,7 +9,7 @@ from kafka import KafkaAdminClient, TopicPartition
 
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
-from common.messaging.kafka.bus import STATUS, KafkaBus
+from common.messaging.kafka.bus import STATUS_TOPIC, KafkaBus
 from common.process.settings import Settings
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.transports.kafka.client import KafkaConnections, Topic
@@ -74,7 +74,7 @@ def test_a_frozen_or_dead_zookeeper_node_is_named(system: Watched, tmp_path: Pat
 
 def _is_ready(link: KafkaConnections) -> bool:
     with suppress(Unavailable):
-        link.make([Topic(STATUS, 1, 3600)])
+        link.make([Topic(STATUS_TOPIC, 1, 3600)])
         return KafkaBus(link, "", 60).managers() == []
     return False
 
@@ -96,8 +96,8 @@ def _a_wrong_coordinator_is_an_error(link: KafkaConnections) -> None:
 def _moved_to(brokers: list[Broker]) -> bool:
     with suppress(Unavailable), closing(KafkaConnections(addresses(brokers), "test")) as link, link.admin() as admin:
         wanted = [broker.number for broker in brokers]
-        admin.alter_partition_reassignments({TopicPartition(STATUS, 0): wanted})
-        [topic] = admin.describe_topics([STATUS])
+        admin.alter_partition_reassignments({TopicPartition(STATUS_TOPIC, 0): wanted})
+        [topic] = admin.describe_topics([STATUS_TOPIC])
         return bool(topic["partitions"][0]["replica_nodes"] == wanted)
     return False
 
