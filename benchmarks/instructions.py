@@ -90,7 +90,7 @@ def _run_tasks(redis: Redis, case: str) -> None:
             store.submit([Submission.of(content="true")] * CASES[case], "ann", ids)
         attempts = [Attempt(task.task_id, 1, "agent", "boot") for task in store.ready()]
         store.assign([Assignment(attempt.task_id, "agent", "boot") for attempt in attempts], "leader", 1)
-        store.dispatched(attempts, "leader", 1)
+        store.mark_dispatched(attempts, "leader", 1)
         store.start(attempts, "agent", "boot")
         ends = [FinishedAttempt(attempt, success("done", 4), LogChunk(attempt, 0, "done")) for attempt in attempts]
         store.report(ends, "manager")

@@ -147,7 +147,7 @@ def costs(calls: int, rounds: int, redis_url: str | None, bare: bool) -> None:
             click.echo(f"round {number + 1} of {rounds}", err=True)
             tcp.append(median_of(by_tcp, calls))
             rpc.append(median_of(lambda: caller.call("echo", ARGUMENTS, again=True), calls))
-            script.append(rate_of(given.store.grants, given.attempts(calls)))
+            script.append(rate_of(given.store.request_grants, given.attempts(calls)))
             gate.append(rate_of(RemoteService(caller).start, given.attempts(calls)))
     of_tcp = statistics.median(one / bare_one for one, bare_one in zip(rpc, tcp, strict=True))
     of_script = statistics.median(one / direct for one, direct in zip(gate, script, strict=True))

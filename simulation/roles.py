@@ -29,7 +29,7 @@ def _api(stage: int, settings: Settings, clients: Any, exchange: RpcRouter) -> L
     from stage4_api.api.process import ApiProcess
 
     resources = Resources(settings, clients, settings.api)
-    service = RemoteService(resources.opened(ManagerClient(settings, resources.registry, resources.clock)))
+    service = RemoteService(resources.close_later(ManagerClient(settings, resources.registry, resources.clock)))
     server = SimulatedApiServer(service, exchange, settings.api)
     if stage == 5:
         server.gateway = SimulatedGateway(service, settings.joined_lease, resources.clock)

@@ -45,7 +45,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     report = StoreReport(store, name)
     # A function that returns the attempts that this boot runs or has not reported yet.
     in_flight = agent_process.running_attempts.in_flight_keys
-    spooler, reporter = agent_process.reporting(report)
+    spooler, reporter = agent_process.create_reporting_services(report)
     inbox = TaskInbox(
         blocking_store, name, resources.boot_id, in_flight=in_flight, clock=resources.clock, reporter=reporter
     )
@@ -53,7 +53,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, and results are reported.
     return agent_process.serve(
-        agent_process.lease(),
+        agent_process.create_lease_keeper(),
         CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
         spooler,
         reporter,
@@ -65,7 +65,7 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
         ),
         boot_recovery,
         RecoveryScan(store, name, resources.boot_id, boot_recovery.done),
-        agent_process.task_runner(inbox),
+        agent_process.create_task_runner(inbox),
         Intake(pushed_tasks(resources, resources.redis(blocking=True), name), store, name, resources.ids),
     )
 

@@ -70,13 +70,13 @@ def compose_agent(
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, results are reported, and newly assigned tasks are returned.
     return agent_process.serve(
-        agent_process.lease(registration.proved_until),
+        agent_process.create_lease_keeper(registration.proved_until),
         CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
-        *agent_process.reporting(report),
+        *agent_process.create_reporting_services(report),
         boot_recovery,
         RecoveryScan(store, name, resources.boot_id, boot_recovery.done),
         registration,
-        agent_process.task_runner(AssignedInbox(assigned, store.grants, report)),
+        agent_process.create_task_runner(AssignedInbox(assigned, store.request_grants, report)),
     )
 
 
@@ -86,10 +86,10 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     leader = Leader(resources, RedisDispatches(resources.redis(), resources.keys), managed=False)
 
     def duties(term: Term) -> Sequence[Service]:
-        live = leader.live()
+        live = leader.create_live_agents()
         return [
             *leader.create_services(term, live),
-            RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back),
+            RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.pause_prefetch),
         ]
 
     return scheduler_process(resources, duties)

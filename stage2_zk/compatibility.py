@@ -110,7 +110,7 @@ class Told:
 
     def idle(self) -> float:
         """Return how many seconds ago attempts were last taken."""
-        return self._assigned.idle()
+        return self._assigned.idle_seconds()
 
     def was_granted(self, attempt: Pair) -> bool:
         """Return whether the attempt was started."""
@@ -144,7 +144,7 @@ class DispatchInbox(AssignedInbox):
             return {Attempt(task_id, attempt, agent, boot) for task_id, attempt, *_ in held()}
 
         assigned = QueuedAssignments(agent, boot, queue, store, in_flight=attempts, clock=clock)
-        super().__init__(assigned, store.grants, StoreReport(store, agent))
+        super().__init__(assigned, store.request_grants, StoreReport(store, agent))
 
 
 class HandBack:
@@ -185,7 +185,7 @@ class SchedulerBoot(MemberBoot):
 
     def closing(self, close: Callable[[], None]) -> None:
         """Register `close` to be called when the boot ends."""
-        self.resources.opened(SimpleNamespace(close=close))
+        self.resources.close_later(SimpleNamespace(close=close))
 
     def strategies(self) -> Mapping[str, Strategy]:
         """Return new strategies, by name."""

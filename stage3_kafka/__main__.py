@@ -52,10 +52,10 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     leader = Leader(resources, sender)
 
     def duties(term: Term) -> Sequence[Service]:
-        live = leader.live()
+        live = leader.create_live_agents()
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         work_stealing = WorkStealing(
-            sender, heartbeats, agents=live.agents, clock=resources.clock, taking_back=leader.take_back
+            sender, heartbeats, agents=live.agents, clock=resources.clock, taking_back=leader.pause_prefetch
         )
         return [*bus_services(leader, sender, term, live, heartbeats), work_stealing]
 

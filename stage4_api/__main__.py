@@ -45,7 +45,7 @@ def compose_agent(
 ) -> AgentProcess:
     """Create one boot of an agent. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.agent)
-    managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
+    managers = resources.close_later(ManagerClient(settings, resources.registry, resources.clock))
     agent_process = AgentProcess(resources, signals, fence_link)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     assigned = AssignedAttempts(resources.member, resources.boot_id)
@@ -59,11 +59,13 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     leader = Leader(resources, control_messages)
 
     def duties(term: Term) -> Sequence[Service]:
-        live = leader.live()
+        live = leader.create_live_agents()
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         return [
             *bus_services(leader, control_messages, term, live, heartbeats),
-            leader.sleep_when_idle(RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back)),
+            leader.sleep_when_idle(
+                RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.pause_prefetch)
+            ),
         ]
 
     return scheduler_process(resources, duties)
@@ -94,7 +96,7 @@ def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredP
     from stage4_api.api.server import ApiServer
 
     resources = Resources(settings, client, settings.api)
-    managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
+    managers = resources.close_later(ManagerClient(settings, resources.registry, resources.clock))
     service = RemoteService(managers)
     app = create_app(service, settings, resources.clock, resources.ids, ready=partial(why_not_ready, service))
     return ApiProcess(resources, ApiServer(app, settings), app.refusals)

@@ -95,10 +95,10 @@ def compose_agent(
     """Create one boot of an agent. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.agent)
     metrics, first = process_metrics(resources, "agent")
-    managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
+    managers = resources.close_later(ManagerClient(settings, resources.registry, resources.clock))
     users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot_id)
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
-    transfers = ManagerServer(resources.opened(managers.sibling()), settings.agent)
+    transfers = ManagerServer(resources.close_later(managers.sibling()), settings.agent)
     support_http(agent_process, users)
     support_values(agent_process, users)
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
@@ -157,7 +157,7 @@ def compose_scheduler(
             leader.store,
             term,
             agents=live.agents,
-            taking_back=leader.take_back,
+            taking_back=leader.pause_prefetch,
             narrow=SecretLabels(leader.store),
             server_delay=joined.server_delay,
         )
@@ -297,7 +297,9 @@ def compose_api(
 
     resources = create_resources(settings, client, settings.api)
     metrics, first = process_metrics(resources, "api")
-    service = task_service(resources.opened(ManagerClient(settings, resources.registry, resources.clock)), resources)
+    service = task_service(
+        resources.close_later(ManagerClient(settings, resources.registry, resources.clock)), resources
+    )
     ready, more = partial(why_not_ready, service), routes(metrics, resources.registry)
     app = create_app(service, settings, resources.clock, resources.ids, ready=ready, more=more, unlisted=unlisted)
     measured = RequestMetrics(metrics)

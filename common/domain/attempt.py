@@ -16,7 +16,7 @@ from common.domain.errors import BadMessage, CorruptTask
 from common.domain.output import TailPart, as_bytes, as_text
 from common.domain.progress import ProgressUpdate, decode_progress, encode_progress
 from common.domain.result import Reason, Result, TerminationProof, failure
-from common.domain.retry_time import error_to_send, received_error, retry_time_of
+from common.domain.retry_time import add_old_server_warning, decode_retry_time, remove_old_server_warning
 from common.domain.status import FINAL, STATUSES
 from common.domain.task import Task
 from common.domain.tracing import remember_trace, traces
@@ -243,7 +243,7 @@ def _add_rare_fields(members: dict[str, Any], result: Result) -> None:
         members["exception"] = asdict(result.exception)
     if result.retry_after:
         members["retry_after"] = result.retry_after.document()
-        members["error"] = error_to_send(result.error, result.retry_after)
+        members["error"] = add_old_server_warning(result.error, result.retry_after)
 
 
 def _decode_result(members: Mapping[str, Any]) -> Result:
@@ -251,7 +251,7 @@ def _decode_result(members: Mapping[str, Any]) -> Result:
     status = STATUSES.get(members["status"])
     if status is None or status not in FINAL:
         raise ValueError(f"{members['status']!s:.50} is not a final status")
-    retry_after = retry_time_of(members.get("retry_after"))
+    retry_after = decode_retry_time(members.get("retry_after"))
     reason = None
     if members["reason"]:
         reason = Reason(members["reason"])
@@ -262,7 +262,7 @@ def _decode_result(members: Mapping[str, Any]) -> Result:
         status=status,
         reason=reason,
         exit_code=exit_code,
-        error=received_error(str(members["error"]), retry_after),
+        error=remove_old_server_warning(str(members["error"]), retry_after),
         output=str(members["output"]),
         output_bytes=_checked_int(members["output_bytes"]),
         proof=_decode_proof(members.get("proof")),

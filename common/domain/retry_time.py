@@ -22,7 +22,7 @@ class RetryTime:
         return {name: value for name, value in members.items() if value is not None}
 
 
-def retry_time_of(document: object) -> RetryTime | None:
+def decode_retry_time(document: object) -> RetryTime | None:
     """Read what `RetryTime.document` returned. Returns None for anything else."""
     if not isinstance(document, dict):
         return None
@@ -33,18 +33,18 @@ def retry_time_of(document: object) -> RetryTime | None:
     return None
 
 
-def error_to_send(error: str, retry_after: RetryTime | None) -> str:
+def add_old_server_warning(error: str, retry_after: RetryTime | None) -> str:
     """Add a warning to an attempt's error. Only a server that does not know `retry_after` stores that warning.
 
-    A server that knows the field removes the warning again, in `received_error`.
+    A server that knows the field removes the warning again, in `remove_old_server_warning`.
     """
     if retry_after and retry_after.document():
         return error + _IGNORED
     return error
 
 
-def received_error(error: str, retry_after: RetryTime | None) -> str:
-    """Remove the warning of `error_to_send`, unless an older server on the way has dropped `retry_after`."""
+def remove_old_server_warning(error: str, retry_after: RetryTime | None) -> str:
+    """Remove the warning of `add_old_server_warning`, unless an older server on the way has dropped `retry_after`."""
     if retry_after:
         return error.removesuffix(_IGNORED)
     return error

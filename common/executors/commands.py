@@ -161,13 +161,13 @@ class CommandRunner:
         result = None
         try:
             _make_executable(directory, files)
-            command = self.command(task, argv, directory, progress_file)
+            command = self.build_command(task, argv, directory, progress_file)
             if needs:
                 command = _with_needs_directory(command, self.short(needs))
             if adapt:
                 command = adapt(command)
-            # `give` makes the task's user the owner of these directories, and returns a failure if it can't.
-            refused = self.give(directory, needs, task.paths.files)
+            # `chown_to_task_user` makes the task's user the owner of these directories, and returns a failure if it can't.
+            refused = self.chown_to_task_user(directory, needs, task.paths.files)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
             explained = with_killed_programs(result, task.spec)
             return with_warning(explained, warnings)
@@ -186,7 +186,7 @@ class CommandRunner:
         """Stop watching the attempt's progress file. Keep its directory for another task only if it is unchanged."""
         if directory is None:
             return
-        used = not directory.untouched()
+        used = not directory.is_unchanged()
         self._context.progress.close(task, used=used)
         if reusable and not used:
             self._progress_directories.release(directory)
@@ -226,7 +226,7 @@ class CommandRunner:
             return machine_failure(error)
         try:
             _make_executable(file.parent, [file.name])
-            if refused := self.give(file.parent):
+            if refused := self.chown_to_task_user(file.parent):
                 return refused
             argv = [*interpreter, self.short(file), *task.spec.args]
             if self._context.sandbox:
@@ -273,7 +273,7 @@ class CommandRunner:
             remove_directory(needs)
             raise
 
-    def give(self, *directories: str | Path | None) -> Result | None:
+    def chown_to_task_user(self, *directories: str | Path | None) -> Result | None:
         """Make the task's user, if it has one, the owner of prepared directories. Returns a failure on an error."""
         user = self._context.user
         if not user:
@@ -288,7 +288,7 @@ class CommandRunner:
             return machine_failure(error)
         return None
 
-    def command(self, task: Task, argv: Sequence[str], directory: str, progress: str = "") -> Command:
+    def build_command(self, task: Task, argv: Sequence[str], directory: str, progress: str = "") -> Command:
         """Return how to run `argv` for this attempt, with its private `directory` and its file for `progress`."""
         directory = self.short(directory)
         paths = task.paths

@@ -48,7 +48,7 @@ class AttemptDirectories:
         self._work_dir = work_dir.absolute()
         # Joining strings is much faster than joining paths.
         self._beginning = f"{self._work_dir}/"
-        self.short = ShortPathLink(self._work_dir).to
+        self.short = ShortPathLink(self._work_dir).shorten
         """Returns the path of a file in one of these directories, if possible with less than 60 characters."""
         self._free: list[str] = []
         """Empty directories. To rename one costs a fraction of making and deleting one."""
@@ -234,7 +234,7 @@ class ShortPathLink:
         self._checked: tuple[int, int, int] | None = None
         """Owner, inode and time of the link that was last found right. Nobody can change a link, only replace it."""
 
-    def to(self, path: str | Path) -> str:
+    def shorten(self, path: str | Path) -> str:
         """Return the path of a file in the directory. If it is too long, it goes through the link."""
         path = str(path)
         if len(path) <= MAX_PATH_LENGTH or not (self._exists() or self._make()):

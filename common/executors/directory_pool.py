@@ -20,7 +20,7 @@ class Directory(NamedTuple):
     owner: Owner | None
     new: tuple[int, ...]
 
-    def untouched(self) -> bool:
+    def is_unchanged(self) -> bool:
         """Return whether nothing was put into it, and nothing about it was changed."""
         return _appearance(self.path) == self.new
 
@@ -50,7 +50,7 @@ class DirectoryPool:
                 directory = self._free[owner].pop()
             except IndexError:
                 return self._make(owner)
-            if directory.untouched():
+            if directory.is_unchanged():
                 return directory
             directory.remove()
 

@@ -7,7 +7,7 @@ from typing import Any
 from pydantic_core import from_json
 
 from common.domain.result import LARGEST_RETURN, LARGEST_VALUE, Reason, Result, exit_result
-from common.domain.retry_time import retry_time_of
+from common.domain.retry_time import decode_retry_time
 from common.domain.status import Status
 from common.domain.task import TaskSpec
 from common.domain.task_limits import MOST_WARNINGS
@@ -51,7 +51,7 @@ def explained(result: Result, outcome: Mapping[str, Any]) -> Result:
         reason = result.reason or Reason.EXIT_CODE
         return replace(result, status=Status.FAILED, reason=reason, error=f"{error}. {NOT_RETRIED}", retryable=False)
     # It also counts if the process has reached its time limit after the function had raised it.
-    result = replace(result, retry_after=retry_time_of(outcome.get("retry_after")))
+    result = replace(result, retry_after=decode_retry_time(outcome.get("retry_after")))
     if result.reason is not Reason.EXIT_CODE or "error" not in outcome:
         return result
     if outcome.get("reason") == Reason.SPAWN_ERROR:

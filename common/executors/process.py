@@ -124,7 +124,7 @@ def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGr
         if launched.output >= 0:
             while data := os.read(launched.output, _READ_SIZE):
                 output.write(data)
-        overrun = process_group.overrun() if code else ""
+        overrun = process_group.describe_limits_reached() if code else ""
     finally:
         if launched.output >= 0:
             os.close(launched.output)
@@ -196,8 +196,8 @@ class _Run:
         """Give silent background processes the rest of `linger`. After `kill $!`, a server needs a moment to end."""
         pause = _FIRST_BACKGROUND_POLL_INTERVAL
         # This loop ends after `linger` at the latest: `_on_exit` has set a timer, and `_step` then kills them.
-        while self.stopped_for is None and not self.terminator.killed:
-            self.all_ended = not self.process_group.left()
+        while self.stopped_for is None and not self.terminator.has_killed:
+            self.all_ended = not self.process_group.count_alive()
             if self.all_ended or self._only_helpers_left():
                 return
             self._step(pause)
@@ -247,7 +247,7 @@ class _Run:
         if self.exit_fd is not None:
             self.poll.unregister(self.exit_fd)
         # A shell dies at SIGTERM at once, but the program that it has started keeps its grace time.
-        if not self.terminator.killed and self.stopped_for is None:
+        if not self.terminator.has_killed and self.stopped_for is None:
             self._set_timer(self.command.linger, self._kill_background)
 
     def _on_output(self) -> None:
@@ -265,7 +265,7 @@ class _Run:
         # A fenced agent can't wait for `grace`, because another agent may start the task. If the process has ended by
         # itself, its exit code counts, but its background processes are killed at once.
         must_kill_now = self.exited or reason is Reason.FENCED
-        if must_kill_now and not self.terminator.killed:
+        if must_kill_now and not self.terminator.has_killed:
             self._kill()
 
     def _time_is_up(self) -> None:
@@ -314,7 +314,7 @@ class _Run:
             self._kill_escaped()
         survivors = 0
         if not self.all_ended:
-            survivors = self.terminator.clear()
+            survivors = self.terminator.kill_until_empty()
         if survivors:
             self._warn(f"{survivors} processes are still there after SIGKILL")
         # Reaped last: until then, its pid and process group can't be reused by other processes.
@@ -326,7 +326,7 @@ class _Run:
         os.close(self.reading)
         if self.exit_fd is not None:
             os.close(self.exit_fd)
-        overrun = self.process_group.overrun() if code else ""
+        overrun = self.process_group.describe_limits_reached() if code else ""
         group_is_empty = self.process_group.release(code)
         proof = self.terminator.proof(ended_at=ended_at, certain=group_is_empty and not survivors)
         return code, overrun, proof

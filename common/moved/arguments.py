@@ -38,9 +38,9 @@ RENAMED_ARGUMENTS = {
         "AssignOperations.abandon": {"by": "actor"},
         "AssignOperations.assign": {"by": "actor"},
         "AssignOperations.defer": {"by": "actor"},
-        "AssignOperations.dispatched": {"by": "actor"},
         "AssignOperations.drain": {"by": "actor"},
         "AssignOperations.evict": {"boot": "boot_id", "by": "actor"},
+        "AssignOperations.mark_dispatched": {"by": "actor"},
         "AssignOperations.quarantine": {"by": "actor"},
         "AssignOperations.resume": {"by": "actor"},
         "Assignment.__init__": {"boot": "boot_id", "limit": "max_in_flight"},
@@ -78,9 +78,9 @@ RENAMED_ARGUMENTS = {
     },
     "common.store.scripts": {"Scripts.call": {"by": "actor"}},
     "common.store.start": {
-        "StartOperations.begun": {"by": "actor"},
         "StartOperations.confirm": {"boot": "boot_id"},
-        "StartOperations.grants": {"boot": "boot_id"},
+        "StartOperations.mark_running": {"by": "actor"},
+        "StartOperations.request_grants": {"boot": "boot_id"},
         "StartOperations.start": {"boot": "boot_id"},
     },
     "common.store.submit": {
@@ -107,7 +107,7 @@ RENAMED_ARGUMENTS = {
     "stage1_mvp.agent.runner": {"TaskRunner.__init__": {"able": "ready", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
         "RunningAttempts.drop": {"runs": "attempts"},
-        "RunningAttempts.ended": {"run": "attempt"},
+        "RunningAttempts.finish": {"run": "attempt"},
     },
     "stage1_mvp.agent.safety.fence": {"KillResult.__init__": {"boot": "boot_id"}},
     "stage1_mvp.agent.safety.fence_link": {

@@ -126,6 +126,7 @@ RENAMED = {
         "Shortcut": "ShortPathLink",
     },
     "common.executors.failures": {"Refused": "FailedCommand"},
+    "common.executors.launch.compiled": {"compiled": "compile_and_load"},
     "common.executors.launch.glibc": {"offered": "is_supported"},
     "common.executors.launch.launcher": {"expected": "expected_launcher", "joined": "join_with_nulls"},
     "common.executors.process": {
@@ -482,6 +483,7 @@ RENAMED = {
     "common.store.dependencies": {
         "ENDED": "DEPENDENCY_RESULTS_FIELD",
         "ended_of": "decode_dependency_results",
+        "marked_end": "mark_if_truncated",
         "text_of_ended": "encode_dependency_results",
     },
     "common.store.scans": {
@@ -592,6 +594,7 @@ RENAMED = {
     "common.transports.redis.errors": {
         "REFUSALS": "ERROR_TABLE",
         "Refusal": "ErrorRule",
+        "certainly_not_done": "was_certainly_not_executed",
         "refusal_of": "find_error_rule",
     },
     "common.transports.redis.failover": {"Steady": "ReconnectOnFailover", "steady_connection": "failover_connection"},

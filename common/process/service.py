@@ -85,7 +85,7 @@ class ServiceHealth:
     first_failure: float = 0.0
     last_failure: float = 0.0
 
-    def step_ended(self, error: Exception | None, now: float) -> None:
+    def record_step_end(self, error: Exception | None, now: float) -> None:
         """Record the end of a step, with its error or None. A success may clear the last error."""
         self.step_began = None
         if error:
@@ -179,12 +179,12 @@ class _Runner:
             try:
                 health.step_began = self._clock.monotonic()
                 pause = self._service.step()
-                health.step_ended(None, self._clock.monotonic())
+                health.record_step_end(None, self._clock.monotonic())
                 self._log_recovery()
                 self._sleep(pause)
             except Exception as error:  # noqa: BLE001
                 # The outermost loop: the service continues after any error.
-                health.step_ended(error, self._clock.monotonic())
+                health.record_step_end(error, self._clock.monotonic())
                 self._log_error(error)
                 self._clock.wait(self.stopping, PAUSE_AFTER_ERROR)
         self._all_health.remove(health)

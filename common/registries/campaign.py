@@ -89,7 +89,7 @@ class Campaign:
         self._pause_until = 0.0
         self.loop = PeriodicThread(f"campaign of {candidate} for {election}", self._step, self._finish, clock)
 
-    def doubt(self) -> None:
+    def mark_leadership_lost(self) -> None:
         """Mark the leadership as uncertain. Thread-safe."""
         if term := self._term:
             term.lost.set()
@@ -97,7 +97,7 @@ class Campaign:
 
     def end(self) -> None:
         self.loop.end()
-        self.doubt()
+        self.mark_leadership_lost()
 
     def close(self) -> None:
         self.end()
@@ -112,7 +112,7 @@ class Campaign:
             # The end of `lead` has woken this thread, which must not shorten the pause.
             return PAUSE_AFTER_TERM
         leadership = self._candidacy.stand()
-        if leadership is None or self.loop.ending:
+        if leadership is None or self.loop.is_stopping:
             return self._stand_every
         self._term = term = _Term(self._candidate, leadership, self._clock, self._run)
         log.info("%s leads %s", self._candidate, self._election, extra={"epoch": term.epoch})

@@ -53,11 +53,11 @@ class PeriodicThread:
         return not self._thread.is_alive()
 
     @property
-    def ending(self) -> bool:
+    def is_stopping(self) -> bool:
         return self._ending.is_set()
 
     def _repeat(self) -> None:
-        while not self.ending:
+        while not self.is_stopping:
             pause = self._tried()
             self._clock.wait(self._woken, pause)
             self._woken.clear()

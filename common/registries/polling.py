@@ -108,7 +108,7 @@ class PollingRegistry(ABC):
         """Called when the server's last answers may be outdated."""
         for worker in self._all():
             if isinstance(worker, Campaign):
-                worker.doubt()
+                worker.mark_leadership_lost()
 
     def _track(self, one: RenewedRegistration | PollingWatch | Campaign) -> None:
         with self._lock:

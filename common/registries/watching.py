@@ -46,7 +46,7 @@ class PollingWatch:
 
     def _step(self) -> float:
         seen = self._view.read_members()
-        if seen != self._last and not self.loop.ending:
+        if seen != self._last and not self.loop.is_stopping:
             self._last = seen
             self._changed(seen)
         return self._poll_interval

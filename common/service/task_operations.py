@@ -232,7 +232,7 @@ class StoreTaskOperations(Operations):
         OK and SAME come with the fields of the task's hash. Repeating a call gives the same answers. Raises Unavailable
         and Unanswered.
         """
-        grants = self._store.grants(attempts, agent, boot)
+        grants = self._store.request_grants(attempts, agent, boot)
         outcomes = [
             (grant.answer, attempt.task_id, attempt.attempt) for attempt, grant in zip(attempts, grants, strict=True)
         ]

@@ -90,7 +90,7 @@ class FeatureAnnouncer(Service):
         if used and silent and silent != self._logged:
             log.error("too old for the features in use; stop or upgrade: %s", ", ".join(silent))
         self._logged = silent if used and silent else []
-        return 0 if self._watch.note(reading, asked, self._clock.monotonic()) else ANNOUNCE_INTERVAL
+        return 0 if self._watch.handle_reading(reading, asked, self._clock.monotonic()) else ANNOUNCE_INTERVAL
 
     def close(self) -> None:
         with suppress(Unavailable):

@@ -14,7 +14,7 @@ class ClockWatch:
         self._store = store
         self._last: tuple[float, float] | None = None
 
-    def note(self, reading: ClockReading, asked: float, answered: float) -> bool:
+    def handle_reading(self, reading: ClockReading, asked: float, answered: float) -> bool:
         """Act on a reading that was made between these monotonic times. Returns whether there is more to do."""
         before, asked_before = self._last or (reading.now, asked)
         step = reading.now - before

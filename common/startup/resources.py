@@ -57,7 +57,7 @@ class Resources:
 
     def redis(self, **options: Any) -> "Redis":
         """Return a new client of Redis, with these options of `connect`."""
-        return self.opened(self._client(**options))
+        return self.close_later(self._client(**options))
 
     def store(self, redis: "Redis | None" = None, observer: "ScriptObserver | None" = None) -> "TaskStore":
         """Return the tasks, on this client or a new one. For `observer` see TaskStore."""
@@ -71,7 +71,7 @@ class Resources:
         """The registry of live processes and of the leader. Raises BadSetting."""
         from common.registries.factory import create_registry
 
-        registry = self.opened(create_registry(self.settings, self._client, self.clock))
+        registry = self.close_later(create_registry(self.settings, self._client, self.clock))
         if self.settings.zookeeper and not self.settings.registry:
             self.zookeeper = cast("ZooKeeperRegistry", registry)
         return registry
@@ -89,7 +89,7 @@ class Resources:
         """The message bus. Raises BadSetting."""
         from common.messaging.factory import create_bus
 
-        return self.opened(create_bus(self.settings, self._client, self.ids, self.member))
+        return self.close_later(create_bus(self.settings, self._client, self.ids, self.member))
 
     @cached_property
     def status_updates(self) -> "Queue[StatusUpdate]":
@@ -118,7 +118,7 @@ class Resources:
             self.zookeeper.guard(PathGuard(later, self.clock, lost))
         return admitted
 
-    def opened(self, resource: C) -> C:
+    def close_later(self, resource: C) -> C:
         """Let `close` also close this, and return it."""
         return self._opened.enter_context(closing(resource))
 

@@ -62,22 +62,22 @@ class Work:
             self.wake(AWAKE_MARGIN)
         return service
 
-    def quiet(self) -> bool:
+    def is_idle(self) -> bool:
         """Return whether the services may rest."""
         return self._quiet
 
     def wake(self, seconds: float = 0.0) -> None:
         """Wake the services if they rest, and keep them awake for these seconds or for the margin."""
-        _wake(self.end_quiet(seconds))
+        _wake(self.mark_active(seconds))
 
-    def end_quiet(self, seconds: float = 0.0) -> list[Service]:
+    def mark_active(self, seconds: float = 0.0) -> list[Service]:
         """Like `wake`, but returns the services that the caller has to wake."""
         with self._lock:
             self.awake_until = max(self.awake_until, self._waker.clock.monotonic() + (seconds or self.margin))
             was_quiet, self._quiet = self._quiet, False
             return [service for known in self.services if (service := known())] if was_quiet else []
 
-    def begin_quiet(self, checked_at: float) -> None:
+    def mark_idle(self, checked_at: float) -> None:
         """Let the services rest, unless they were woken during the check that found no work."""
         with self._lock:
             self._quiet = self.awake_until <= checked_at
@@ -114,15 +114,15 @@ class Waker(Service):
         had_hints = self.store.has_hints
         try:
             next_check = self._check()
-            changed = self.store.changed(within=max(0.0, next_check - self.clock.monotonic()))
+            changed = self.store.wait_for_changes(within=max(0.0, next_check - self.clock.monotonic()))
         except Exception:
             self.wake_all()
             raise
         if had_hints and not self.store.has_hints:
             self.wake_all()
-        tasks_were_quiet = self.tasks.quiet()
-        woken = [service for work in self._works if changed & work.watched() for service in work.end_quiet()]
-        if tasks_were_quiet and not self.tasks.quiet():
+        tasks_were_quiet = self.tasks.is_idle()
+        woken = [service for work in self._works if changed & work.watched() for service in work.mark_active()]
+        if tasks_were_quiet and not self.tasks.is_idle():
             _wake([service for service in woken if service.interrupt])
             self.clock.wait(threading.Event(), HEAD_START_SECONDS)
         _wake(woken)
@@ -152,9 +152,9 @@ class Waker(Service):
             elif rest <= 0:
                 work.wake()
             else:
-                work.begin_quiet(now)
+                work.mark_idle(now)
                 times.append(self.clock.monotonic() + rest)
-        return min(times + [work.awake_until for work in works if not work.quiet()])
+        return min(times + [work.awake_until for work in works if not work.is_idle()])
 
 
 def _wake(services: Sequence[Service]) -> None:

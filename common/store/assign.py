@@ -104,7 +104,7 @@ class AssignOperations(BaseWriter):
             why_id = encode_placement_reason_id(assignment.why)
             return keys, [task_id, agent, assignment.boot_id, assignment.max_in_flight, assignment.why, why_id]
 
-        answers = self._batch(
+        answers = self._call_in_batches(
             "assign",
             actor,
             [self.keys.epoch, self.keys.pending, self.keys.drained, self.keys.quarantined, self.keys.known_agents],
@@ -137,7 +137,7 @@ class AssignOperations(BaseWriter):
             return [self.keys.task(deferral.task_id)], [deferral.task_id, deferral.digest, encode_reason(deferral.why)]
 
         shared = [self.keys.epoch, self.keys.pending]
-        replies = self._batch("park", actor, shared, [encode_epoch(epoch)], map(encode, waiting))
+        replies = self._call_in_batches("park", actor, shared, [encode_epoch(epoch)], map(encode, waiting))
         if [Answer.FENCED] in replies:
             return Answer.FENCED, []
         all_lines = set()
@@ -148,7 +148,7 @@ class AssignOperations(BaseWriter):
     def wake(self, wakes: Sequence[Wake], actor: str, epoch: int) -> list[Woken]:
         """Put the first parked tasks of these lines into the queue, if they are not there yet. Only for the leader."""
         items = ((list[str](), [line, wanted, encode_wait_reason(why)]) for line, wanted, why in wakes)
-        answers = self._batch("wake", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
+        answers = self._call_in_batches("wake", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
         return [Woken(Answer(answer), joined, behind) for answer, joined, behind in answers]
 
     def abandon(self, tasks: Sequence[tuple[str, str]], actor: str, epoch: int) -> list[Answer]:
@@ -158,15 +158,17 @@ class AssignOperations(BaseWriter):
         """
         items = ((self.keys.own(task_id), [task_id, agent]) for task_id, agent in tasks)
         shared = [self.keys.epoch, self.keys.pending, self.keys.delayed]
-        return decode_answers(self._batch("abandon", actor, shared, [encode_epoch(epoch)], items))
+        return decode_answers(self._call_in_batches("abandon", actor, shared, [encode_epoch(epoch)], items))
 
-    def dispatched(self, attempts: Sequence[Attempt], actor: str, epoch: int) -> list[Answer]:
+    def mark_dispatched(self, attempts: Sequence[Attempt], actor: str, epoch: int) -> list[Answer]:
         """Record that the orders for these attempts were sent: SCHEDULED -> DISPATCHED. Only the leader calls this."""
         items = ((self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]) for attempt in attempts)
-        return decode_answers(self._batch("dispatched", actor, [self.keys.epoch], [encode_epoch(epoch)], items))
+        return decode_answers(
+            self._call_in_batches("dispatched", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
+        )
 
     def still_scheduled(self, attempts: Sequence[Attempt]) -> list[Attempt]:
-        """Return the attempts whose tasks are still SCHEDULED. This check costs much less than `dispatched`."""
+        """Return the attempts whose tasks are still SCHEDULED. This check costs much less than `mark_dispatched`."""
         if not attempts:
             return []
         task_ids = [attempt.task_id for attempt in attempts]

@@ -22,7 +22,7 @@ from common.features import store_hooks
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.codec import decode_task
 from common.store.keys import Keys
-from common.store.reasons import decode_entry, decode_wait_reason, within_quota
+from common.store.reasons import decode_entry, decode_wait_reason, raise_if_refused
 from common.store.scripts import Scripts
 from common.text.phrases import decode_phrases, with_phrases
 from common.transports.redis.client import redis_errors
@@ -93,12 +93,12 @@ class BaseReader:
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
         """Return the tasks in the given order. If many tasks share a large value, only the first ones include it."""
-        return [decode_hash(fields) for fields in self._hashes(task_ids)]
+        return [decode_hash(fields) for fields in self._read_hashes(task_ids)]
 
     def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
         """Like `get_many`, but return a CorruptTask in place of each task with invalid data."""
         found: list[Task | CorruptTask | None] = []
-        for fields in self._hashes(task_ids):
+        for fields in self._read_hashes(task_ids):
             try:
                 found.append(decode_hash(fields))
             except CorruptTask as error:
@@ -119,12 +119,12 @@ class BaseReader:
         with redis_errors():
             ids = self._redis.zrange(self.keys.in_flight_tasks(agent_id), 0, limit - 1)
         wanted_ids = [str(task_id) for task_id in ids if task_id not in exclude]
-        tasks = decode_valid_tasks(self._hashes(wanted_ids))
+        tasks = decode_valid_tasks(self._read_hashes(wanted_ids))
         return [task for task in tasks if task.agent == agent_id and task.status in IN_PROGRESS]
 
-    def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
+    def read_details(self, tasks: Sequence[Task]) -> list[Task]:
         """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""
-        hashes = self._listed([task.task_id for task in tasks])
+        hashes = self._read_summaries([task.task_id for task in tasks])
         detailed = {task.task_id: task for task in decode_valid_tasks(hashes)}
         return [detailed.get(task.task_id, task) for task in tasks]
 
@@ -160,20 +160,20 @@ class BaseReader:
         """
         await_replicas(self._redis, self.keys.all)
 
-    def _listed(self, task_ids: Sequence[str]) -> list[Hash]:
+    def _read_summaries(self, task_ids: Sequence[str]) -> list[Hash]:
         """Read the hashes of tasks for a list: long values are cut to MAX_SUMMARY_BYTES bytes."""
         keys = [self.keys.task(task_id) for task_id in task_ids]
         hashes: list[Hash] = []
         for flat in self._scripts.call("summaries", "", keys, [MAX_SUMMARY_BYTES]):
             if flat is None:
-                # The key is not a hash. `_hashes` gets the same error from Redis.
+                # The key is not a hash. `_read_hashes` gets the same error from Redis.
                 hashes.append(ResponseError("WRONGTYPE"))
             else:
                 hashes.append(dict(zip(flat[::2], flat[1::2], strict=True)))
         self._add_wait_reasons(hashes)
         return hashes
 
-    def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
+    def _read_hashes(self, task_ids: Sequence[str]) -> list[Hash]:
         """Read the whole hashes of tasks, and add their shared values and the reasons why they wait."""
         hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
         with redis_errors():
@@ -240,7 +240,7 @@ class BaseWriter(BaseReader):
         """Return the keys that a script needs to move tasks between the delayed and the ready ones."""
         return [self.keys.delayed, self.keys.pending, self.keys.pending_wakeup, self.keys.task_prefix]
 
-    def _batch(
+    def _call_in_batches(
         self,
         name: str,
         actor: str,
@@ -293,7 +293,7 @@ def join_inputs(inputs: Iterable[ScriptInput]) -> ScriptInput:
 
 def decode_answers(texts: Iterable[str]) -> list[Answer]:
     """Convert the answers of a script, one per item. Raises QueueFull if a quota has refused a retry."""
-    return [Answer(within_quota(text)) for text in texts]
+    return [Answer(raise_if_refused(text)) for text in texts]
 
 
 def milliseconds(seconds: float) -> int:

@@ -14,7 +14,7 @@ from common.store.base import ScriptInput, join_inputs
 from common.store.pipelining import Pipelined
 from common.store.report import decode_reports
 from common.store.scripts import ScriptCall
-from common.store.start import MAX_VALUE_BYTES_PER_REPLY, StartOperations, decode_grants, fields_of
+from common.store.start import MAX_VALUE_BYTES_PER_REPLY, StartOperations, decode_grants, pairs_to_dict
 from common.transports.redis.client import LONGEST_BLOCK
 
 
@@ -103,7 +103,7 @@ class ClaimOperations(StartOperations):
         answer, *flat_hashes = reply
         if answer == Answer.FENCED:
             return None
-        hashes = list(map(fields_of, flat_hashes))
+        hashes = list(map(pairs_to_dict, flat_hashes))
         self.add_ended(hashes)
         hashes_with_ids = [(fields["taskId"], fields) for fields in hashes]
         tasks = self._decode_or_fail_tasks(hashes_with_ids, agent, boot_id)

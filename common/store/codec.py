@@ -17,7 +17,7 @@ from common.domain.task import DEFAULTS, OUTPUT_LIMIT, Submission, Task, TaskSpe
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.features import store_hooks
 from common.store.dependencies import DEPENDENCY_RESULTS_FIELD, decode_dependency_results, limit_text, needs_text
-from common.store.progress import relies_on_progress, stored_progress
+from common.store.progress import decode_stored_progress, relies_on_progress
 from common.store.stored_types import stored_type
 from common.text.formatting import compact_json
 from common.text.phrases import decode_phrases, with_phrases
@@ -131,7 +131,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             decode_dependency_results(fields[DEPENDENCY_RESULTS_FIELD]) if DEPENDENCY_RESULTS_FIELD in fields else (),
             _waiting_reason(fields) if status == "PENDING" else "",
             get("tracestate", ""),
-            progress=stored_progress(fields) if "progress" in fields else None,
+            progress=decode_stored_progress(fields) if "progress" in fields else None,
             **store_hooks.decode_state(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:

@@ -18,7 +18,7 @@ DEPENDENCY_RESULTS_FIELD = "ended:needs"
 """The name of the field with the results of needed tasks."""
 
 
-def marked_end(end: bytes, size: int) -> bytes:
+def mark_if_truncated(end: bytes, size: int) -> bytes:
     """Return `end`, the last bytes of an output of `size` bytes, with a mark if it is not the whole output.
 
     The mark replaces the first line, which may be cut, and says how many bytes are missing.

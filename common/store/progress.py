@@ -20,7 +20,7 @@ def relies_on_progress(spec: TaskSpec) -> bool:
     return VARIABLE in content and VARIABLE not in spec.env and bool(_RELIES.search(content))
 
 
-def progress_argument(update: ProgressUpdate | None) -> str:
+def encode_progress_argument(update: ProgressUpdate | None) -> str:
     """Convert an update to the JSON argument of a script; '' for None."""
     if update is None:
         return ""
@@ -30,7 +30,7 @@ def progress_argument(update: ProgressUpdate | None) -> str:
     return json.dumps(fields, ensure_ascii=False)
 
 
-def stored_progress(fields: Mapping[str, str]) -> TaskProgress | None:
+def decode_stored_progress(fields: Mapping[str, str]) -> TaskProgress | None:
     """Return the progress in a task's hash."""
     text = fields.get("progress")
     if not text:

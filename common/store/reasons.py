@@ -60,12 +60,12 @@ def load_phrase(load: str) -> str:
     return Phrase(load, "load", tasks, percent)
 
 
-def quota_reason(encoded: str) -> str:
+def decode_quota_reason(encoded: str) -> str:
     """Read the reason with which a script refuses tasks for a quota (scripts/stage5/quotas.lua)."""
     return decode_phrases(encoded)[0]
 
 
-def within_quota(answer: str | list[str]) -> str:
+def raise_if_refused(answer: str | list[str]) -> str:
     """Return the answer of a script. Raises QueueFull for a quota, and InvalidTask for a retry in a stopped step."""
     # A refusal is a list of its kind and a detail. All other answers are plain text.
     if not isinstance(answer, list):
@@ -75,4 +75,4 @@ def within_quota(answer: str | list[str]) -> str:
     if refusal == "STOPPED":
         english = "it would be skipped, because {0} has stopped its step. Retry the whole run, or: `dts retry {0}`"
         raise InvalidTask(phrase("flow.stopped", english, detail))
-    raise QueueFull(quota_reason(detail))
+    raise QueueFull(decode_quota_reason(detail))

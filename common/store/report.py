@@ -17,7 +17,7 @@ from common.domain.task_fields import MAX_TIMEOUT
 from common.features import store_hooks
 from common.store.base import BaseWriter, ScriptInput, decode_answers, join_inputs, milliseconds
 from common.store.pipelining import Pipelined
-from common.store.progress import progress_argument
+from common.store.progress import encode_progress_argument
 from common.store.scripts import ScriptCall
 from common.transports.redis.client import redis_errors
 from dts_client.status import warning_documents
@@ -36,15 +36,15 @@ class ReportOperations(BaseWriter):
         """
         keys, args = self._encode_report_header()
         items = (self._encode_result(finished, ungated=ungated) for finished in results)
-        return decode_reports(self._batch("report", actor, keys, args, items))
+        return decode_reports(self._call_in_batches("report", actor, keys, args, items))
 
     def log(self, chunks: Sequence[LogChunk], actor: str) -> list[Answer]:
         """Append output of attempts. Parts that are already stored are ignored."""
         heads = (self._encode_head(chunk) for chunk in chunks if not chunk.tail)
         tails = (self._encode_tail(chunk, chunk.tail) for chunk in chunks if chunk.tail)
         # The head of a log is written first, because the store accepts a live tail only once the head is full.
-        head_answers = iter(self._batch("log", actor, [], [], heads))
-        tail_answers = iter(self._batch("write_tail", actor, [], [], tails))
+        head_answers = iter(self._call_in_batches("log", actor, [], [], heads))
+        tail_answers = iter(self._call_in_batches("write_tail", actor, [], [], tails))
         answers = []
         for chunk in chunks:
             if chunk.tail:
@@ -61,7 +61,7 @@ class ReportOperations(BaseWriter):
     def _encode_head(self, chunk: LogChunk) -> ScriptInput:
         task = chunk.task
         keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
-        progress = progress_argument(chunk.progress)
+        progress = encode_progress_argument(chunk.progress)
         return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text), progress]
 
     def _encode_tail(self, chunk: LogChunk, part: TailPart) -> ScriptInput:
@@ -70,7 +70,7 @@ class ReportOperations(BaseWriter):
         attempt = [task.task_id, task.attempt, task.agent, task.boot]
         return keys, [*attempt, chunk.offset, part.position, as_bytes(part.text)]
 
-    def applied(self, numbers: Mapping[str, tuple[str, int]], refused: Mapping[Answer, int]) -> None:
+    def record_applied_updates(self, numbers: Mapping[str, tuple[str, int]], refused: Mapping[Answer, int]) -> None:
         """Store the boot and number of the newest status update that a task-manager applied, for each agent.
 
         `refused` counts refused updates by answer.
@@ -118,7 +118,7 @@ class ReportOperations(BaseWriter):
             result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
             budget, jitter, finished.log.offset, as_bytes(finished.log.text),
             proof, ms_since_start, result.background_ended or "", result.returned_json, has_artifacts, warnings,
-            duration_ms, exception, result.gaps_json, progress_argument(finished.progress),
+            duration_ms, exception, result.gaps_json, encode_progress_argument(finished.progress),
         ]  # fmt: skip
         return keys, args
 

@@ -33,7 +33,9 @@ class RequeueOperations(BaseWriter):
             )
 
         shared = [keys.epoch, keys.pending, keys.pending_wakeup, keys.dead, keys.cancelling]
-        replies = self._batch("requeue", actor, shared, [encode_epoch(epoch), self._limits.lost], map(encode, tasks))
+        replies = self._call_in_batches(
+            "requeue", actor, shared, [encode_epoch(epoch), self._limits.lost], map(encode, tasks)
+        )
         answers = []
         for answer, status in replies:
             new_status = Status(status) if status else None
@@ -50,7 +52,7 @@ class RequeueOperations(BaseWriter):
         if not attempts:
             return []
         returned = {Attempt(attempt.task_id, attempt.attempt, attempt.agent, attempt.boot) for attempt in attempts}
-        tasks = decode_valid_tasks(self._hashes([attempt.task_id for attempt in attempts]))
+        tasks = decode_valid_tasks(self._read_hashes([attempt.task_id for attempt in attempts]))
         not_started = IN_PROGRESS - {Status.RUNNING}
         unchanged = [task for task in tasks if Attempt.of(task) in returned and task.status in not_started]
         answers = self.requeue(unchanged, "HANDED_BACK", actor)

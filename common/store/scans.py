@@ -109,7 +109,7 @@ class ScanOperations(ClockOperations):
 
         Tasks with invalid data must be deleted too, so the number of attempts and the requestId are used only if valid.
         """
-        for task_id, stored in zip(task_ids, self._hashes(task_ids), strict=True):
+        for task_id, stored in zip(task_ids, self._read_hashes(task_ids), strict=True):
             fields = stored if isinstance(stored, dict) else {}
             attempts = _parse_attempts(fields.get("attempt", ""))
             first = 1

@@ -19,7 +19,7 @@ from common.features import store_hooks
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import ScriptInput, decode_answers, milliseconds
 from common.store.codec import decode_task
-from common.store.dependencies import DEPENDENCY_RESULTS_FIELD, encode_dependency_results, marked_end
+from common.store.dependencies import DEPENDENCY_RESULTS_FIELD, encode_dependency_results, mark_if_truncated
 from common.store.keys import Keys
 from common.store.report import ReportOperations
 from common.transports.redis.client import redis_errors
@@ -76,7 +76,7 @@ class StartOperations(ReportOperations):
         The answers OK and SAME come with the task to run. A task whose data is invalid is FAILED at once, as with
         `claim`, and its answer is TERMINAL.
         """
-        grants = self.grants(attempts, agent, boot_id)
+        grants = self.request_grants(attempts, agent, boot_id)
         return self._decode_granted_tasks(attempts, grants, agent, boot_id)
 
     def _decode_granted_tasks(
@@ -94,7 +94,7 @@ class StartOperations(ReportOperations):
                 answers.append((grant.answer, task))
         return answers
 
-    def grants(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[Grant]:
+    def request_grants(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[Grant]:
         """Like `start`, but return the fields of each task's hash, so that they can be sent to an agent.
 
         codec.decode_task converts the fields to a Task.
@@ -138,7 +138,7 @@ class StartOperations(ReportOperations):
         With '', the script applies no limit, and the grants have no fields.
         """
         keys, args = self._encode_start_header(agent, boot_id, max_bytes)
-        replies = self._batch("start", agent, keys, args, map(self._encode_start, attempts))
+        replies = self._call_in_batches("start", agent, keys, args, map(self._encode_start, attempts))
         return decode_grants(replies)
 
     def _encode_start_header(self, agent: str, boot_id: str, max_bytes: int | str) -> ScriptInput:
@@ -200,7 +200,7 @@ class StartOperations(ReportOperations):
                 # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
                 fields["kwargs"] = "gone from the store; retry the workflow"
 
-    def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], actor: str) -> list[Answer]:
+    def mark_running(self, attempts: Sequence[tuple[Task | Attempt, float]], actor: str) -> list[Answer]:
         """Store the starts of attempts that did not use the start gate: SCHEDULED or DISPATCHED -> RUNNING.
 
         Each attempt comes with the number of seconds since its start.
@@ -211,7 +211,7 @@ class StartOperations(ReportOperations):
             return self.keys.own(task.task_id), args
 
         items = (encode(task, seconds) for task, seconds in attempts)
-        return decode_answers(self._batch("begun", actor, [], [], items))
+        return decode_answers(self._call_in_batches("begun", actor, [], [], items))
 
 
 def _needs_secret_gate(grant: Grant) -> bool:
@@ -220,10 +220,10 @@ def _needs_secret_gate(grant: Grant) -> bool:
 
 def decode_grants(answers: Iterable[Sequence[Any]]) -> list[Grant]:
     """Convert the answers of the script `start`. Internal."""
-    return [Grant(ANSWERS[answer], fields_of(flat)) for answer, flat in answers]
+    return [Grant(ANSWERS[answer], pairs_to_dict(flat)) for answer, flat in answers]
 
 
-def fields_of(flat: list[str]) -> dict[str, str]:
+def pairs_to_dict(flat: list[str]) -> dict[str, str]:
     """Convert a list of alternating names and values to a dict. Internal."""
     texts = iter(flat)
     # Both arguments are the same iterator, so each pair takes two consecutive texts.
@@ -259,5 +259,5 @@ def _read_needed_results(
         # A task's `input` can withhold the output of needed tasks, or allow only that of trusted ones.
         may_read_output = store_hooks.gives(fields.get("input"), needed.trusted == "1")
         if may_read_output:
-            output = marked_end(as_bytes(str(log_end)), log_size)
+            output = mark_if_truncated(as_bytes(str(log_end)), log_size)
         yield DependencyResult(name_of(task_id, workflow_id), Status(needed.status), exit_code, output)

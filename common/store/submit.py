@@ -12,7 +12,7 @@ from common.features import store_hooks
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import BaseWriter, ScriptInput, decode_answers
 from common.store.codec import encode_submission
-from common.store.reasons import quota_reason
+from common.store.reasons import decode_quota_reason
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
@@ -48,9 +48,9 @@ class SubmitOperations(BaseWriter):
             request_id = store_hooks.stored_key(submission.project, submission.request_id or "")
             if callers:
                 with called_by(callers[task_id]):
-                    fields = self._fields(submission)
+                    fields = self._encode_fields(submission)
             else:
-                fields = self._fields(submission)
+                fields = self._encode_fields(submission)
             task_key = keys.task(task_id)
             # The script takes three keys for each task. Without a request_id, it ignores the third.
             request_key = keys.request(request_id) if request_id else task_key
@@ -70,8 +70,8 @@ class SubmitOperations(BaseWriter):
         shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         bounds = [self._limits.pending, int(quotas), self.run_budget]
         submitted = []
-        for answer, task_id, *refusal in self._batch("submit", actor, shared, bounds, encode_all()):
-            reason = quota_reason(*refusal) if refusal else ""
+        for answer, task_id, *refusal in self._call_in_batches("submit", actor, shared, bounds, encode_all()):
+            reason = decode_quota_reason(*refusal) if refusal else ""
             submitted.append(Submitted(task_id, Answer(answer), reason))
         return submitted
 
@@ -100,7 +100,7 @@ class SubmitOperations(BaseWriter):
         items = ((self.keys.own(task_id), [task_id]) for task_id in task_ids)
         # Only a task's hash names its agent, so the script gets the prefixes of the agents' keys and channels.
         shared = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
-        return decode_answers(self._batch("cancel", actor, shared, [self.keys.control_prefix], items))
+        return decode_answers(self._call_in_batches("cancel", actor, shared, [self.keys.control_prefix], items))
 
     def retry(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         """Run tasks again with all their retries: FAILED or CANCELLED -> PENDING (F-API-04).
@@ -118,11 +118,11 @@ class SubmitOperations(BaseWriter):
 
         def call_script(ids: Sequence[str]) -> list[str]:
             items = ((self.keys.own(task_id), [task_id]) for task_id in ids)
-            return self._batch("retry", actor, shared, [int(is_trusted), max_waiting], items)
+            return self._call_in_batches("retry", actor, shared, [int(is_trusted), max_waiting], items)
 
-        return self._retried(task_ids, call_script)
+        return self._run_retry(task_ids, call_script)
 
-    def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
+    def _run_retry(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
         """Run the script `retry` through `call`. Raises Unready if a task is in the archive.
 
         A store with an archive first brings such tasks back.
@@ -136,7 +136,7 @@ class SubmitOperations(BaseWriter):
             )
         return decode_answers(answers)
 
-    def _fields(self, submission: Submission) -> list[str]:
+    def _encode_fields(self, submission: Submission) -> list[str]:
         """Return the fields of a new task outside of workflows."""
         limits = self._limits
         fields = encode_submission(submission)

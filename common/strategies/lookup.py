@@ -38,7 +38,7 @@ def load_strategies(settings: Mapping[str, str], installed: Iterable[EntryPoint]
     return found | {name: _strategy(point) for name, point in points.items()}
 
 
-def guarded(strategies: Mapping[str, Strategy]) -> dict[str, Strategy]:
+def guard_custom_strategies(strategies: Mapping[str, Strategy]) -> dict[str, Strategy]:
     """Return the strategies with a guard around each custom one. Internal."""
     return {
         name: strategy if type(strategy) in _BUILT_IN.values() else GuardedStrategy(strategy)

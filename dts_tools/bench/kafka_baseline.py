@@ -40,7 +40,7 @@ def kafka_round_trip(servers: str) -> Iterator[KafkaRoundTrip]:
     link = KafkaConnections(servers, "bench")
     stamp = time.monotonic_ns()
     there, back = (Topic(f"bench-{way}-{stamp}", 1, 3600) for way in ("there", "back"))
-    link.make([there, back])
+    link.ensure_topics([there, back])
     answerer = subprocess.Popen(
         [sys.executable, "-P", "-m", "dts_tools.bench.kafka_baseline", servers, there.name, back.name],
         stdout=subprocess.PIPE,

@@ -144,9 +144,9 @@ class CourseBus:
         self._received: defaultdict[str, list[ReceivedMessage]] = defaultdict(list)
         self._sent = 0
         self._committed = 0
-        _with_retries(lambda: self._link.make(TOPICS))
+        _with_retries(lambda: self._link.ensure_topics(TOPICS))
         # Some checks depend on short delays, so the first message must not take longer than the others.
-        self._link.warm([topic.name for topic in TOPICS])
+        self._link.load_metadata([topic.name for topic in TOPICS])
 
     def _read(self, topic: str) -> Sequence[ReceivedMessage]:
         for records in self._reader().poll(50).values():

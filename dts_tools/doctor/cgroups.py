@@ -18,7 +18,7 @@ def check_cgroups(proc: Path = Path("/proc"), kernel: str | None = None) -> Chec
         usable = [hierarchy for hierarchy in hierarchies(proc) if hierarchy.writable]
     except (OSError, ValueError, IndexError) as error:
         return unknown(NAME, f"unknown: {error}", _ADVICE)
-    kill = any(hierarchy.kills(kernel) for hierarchy in usable)
+    kill = any(hierarchy.supports_kill(kernel) for hierarchy in usable)
     limits = sorted(set().union(*(hierarchy.limits() for hierarchy in usable)))
     where = [str(hierarchy.directory) for hierarchy in usable if not hierarchy.controllers or hierarchy.limits()]
     seen = (

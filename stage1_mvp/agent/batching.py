@@ -170,7 +170,7 @@ class Reporter(Service):
         self._send_logs(running)
         if busy:
             return LIVE_OUTPUT_INTERVAL
-        if self._running_attempts.quiet(self.wakeup):
+        if self._running_attempts.may_sleep(self.wakeup):
             return SLEEP_UNTIL_WOKEN
         # No pause is needed, because the next step begins by waiting for an attempt.
         return 0
@@ -191,7 +191,7 @@ class Reporter(Service):
 
     def _has_results(self) -> bool:
         """Return whether any result waits to be written to disk or to be reported."""
-        return self._running_attempts.some_ended() or self._outbox.some()
+        return self._running_attempts.has_ended_attempts() or self._outbox.has_results()
 
     def _all_just_started(self) -> bool:
         return all(attempt.seconds < LIVE_OUTPUT_INTERVAL for attempt in self._running_attempts.running())

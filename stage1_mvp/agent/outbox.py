@@ -117,7 +117,7 @@ class Outbox:
         with self._lock:
             self._results |= results
 
-    def some(self) -> bool:
+    def has_results(self) -> bool:
         """Return whether any result waits to be reported."""
         return bool(self._results)
 
@@ -145,7 +145,7 @@ class Outbox:
             if not self._results:
                 self._changed.notify_all()
 
-    def empty(self, seconds: float = 0.0) -> bool:
+    def wait_until_empty(self, seconds: float = 0.0) -> bool:
         """Wait up to `seconds` until all results are reported. Returns whether they are."""
         with self._lock:
             return not self._results or self._changed.wait_for(lambda: not self._results, seconds)

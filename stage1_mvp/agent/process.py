@@ -100,14 +100,14 @@ class AgentProcess:
         installed = executors.values()
         self._call_executors = [executor for executor in installed if isinstance(executor, CallExecutor)]
         self._script_executors = [executor for executor in installed if isinstance(executor, PythonScriptExecutor)]
-        self.executors = traced(executors, resources.member, resources.opened)
+        self.executors = traced(executors, resources.member, resources.close_later)
         self.info = registered_info(resources, list(self.executors), fence_link)
         self.readiness = Readiness(self._backend.leases, resources.member, resources.boot_id, settings.slots)
         self.readiness.checks.append(self._check_users_and_directory)
         self.fields = list(FIELDS)
         """The fields of tasks that this agent understands.
 
-        Stage 5 changes this attribute and the following ones before it calls `lease`.
+        Stage 5 changes this attribute and the following ones before it calls `create_lease_keeper`.
         """
         self.lease_fields: dict[str, str | int] = {}
         self.survivor: Survivor | None = None
@@ -154,7 +154,7 @@ class AgentProcess:
                 return problem
         return self.workplace.check()
 
-    def lease(
+    def create_lease_keeper(
         self, registered_until: Callable[[], float] = lambda: 0.0, on_deadline: Callable[[float], None] | None = None
     ) -> LeaseKeeper:
         """Return the service that keeps the lease. `begin` takes the lease before it starts the services.
@@ -183,14 +183,14 @@ class AgentProcess:
             timing=self._backend.timing,
         )
         self._lease.survivor = self.survivor
-        self._lease.killed = self.fence_link.disconnected
+        self._lease.was_killed = self.fence_link.is_disconnected
         return self._lease
 
     def lease_deadline(self) -> float:
         """Return the monotonic time until which the lease lets tasks run."""
         return self._lease.deadline()
 
-    def task_runner(self, inbox: Inbox) -> TaskRunner:
+    def create_task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""
         settings = self.resources.settings
         ready = self.readiness.ready
@@ -198,7 +198,7 @@ class AgentProcess:
             inbox, self.running_attempts, self.executors, settings, self.signals, ready=ready, watchdog=self._watchdog
         )
 
-    def reporting(self, report: Report) -> tuple[Spooler, Reporter]:
+    def create_reporting_services(self, report: Report) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""
         outbox = Outbox(self.progress)
         spooler = Spooler(self.running_attempts, self.spool, outbox)

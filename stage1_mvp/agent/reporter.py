@@ -64,10 +64,10 @@ class Spooler(Service):
 
     def _spool_results(self, ended: Sequence[tuple[RunningAttempt, Result]]) -> None:
         """Append results to the spool, and empty it when all earlier ones are stored. The caller holds the lock."""
-        timeout = EMPTY_OUTBOX_TIMEOUT if self._spool.large else 0
+        timeout = EMPTY_OUTBOX_TIMEOUT if self._spool.is_oversized else 0
         # Only the thread that holds the lock adds results. So if the outbox is empty now, all results in the file are
         # stored.
-        if self._outbox.empty(timeout):
+        if self._outbox.wait_until_empty(timeout):
             self._spool.settle()
         if not ended:
             self._spool.tidy()
@@ -83,7 +83,7 @@ class Spooler(Service):
 
         That thread then writes the new results too.
         """
-        while self._running_attempts.some_ended():
+        while self._running_attempts.has_ended_attempts():
             acquired = self._lock.acquire(blocking=False)
             if not acquired:
                 return
@@ -94,7 +94,7 @@ class Spooler(Service):
 
     def step(self) -> float:
         # Check this before `write`, so that `write` empties the file before the service sleeps.
-        quiet = self._running_attempts.quiet(self.wakeup)
+        quiet = self._running_attempts.may_sleep(self.wakeup)
         self.write()
         return SLEEP_UNTIL_WOKEN if quiet else TRUNCATE_INTERVAL
 

@@ -17,7 +17,7 @@ from common.process.running import Signals
 from common.process.service import INTERRUPTIBLE_WAIT, Service, interrupt_of
 from common.process.settings import Settings
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
-from stage1_mvp.agent.safety.result_checks import SHORT_REPR, valid_result
+from stage1_mvp.agent.safety.result_checks import SHORT_REPR, sanitize_result
 from stage1_mvp.agent.safety.watchdog import Watchdog
 from stage1_mvp.agent.thread_pool import ThreadPool
 
@@ -99,7 +99,7 @@ class TaskRunner(Service):
             reason = f" ({result.reason})" if result.reason else ""
             log_fields = {"task_id": attempt.task.task_id, "attempt": attempt.task.attempt}
             log.info("ended %s%s", result.status, reason, extra=log_fields)
-        self._running_attempts.ended(attempt, result)
+        self._running_attempts.finish(attempt, result)
 
     def _fail_without_thread(self, attempt: RunningAttempt, error: RuntimeError) -> None:
         self._finish_attempt(attempt, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
@@ -150,4 +150,4 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
     if returned_output and not getattr(output, "total", 0):
         # A custom executor may return `success("text")` instead of writing its output.
         output.write(str(returned.output).encode(errors="replace"))
-    return valid_result(returned, task, cancelled)
+    return sanitize_result(returned, task, cancelled)

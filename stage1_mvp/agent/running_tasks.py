@@ -151,7 +151,7 @@ class RunningAttempts:
         self.on_added(attempts)
         return attempts
 
-    def ended(self, attempt: RunningAttempt, result: Result) -> None:
+    def finish(self, attempt: RunningAttempt, result: Result) -> None:
         """Set the result of an attempt, free its slot, and deliver the result."""
         result = self.on_ended(attempt, result)
         with self._lock:
@@ -182,7 +182,7 @@ class RunningAttempts:
         with self._lock:
             return bool(self._attempt_added.wait_for(lambda: self._in_flight, seconds))
 
-    def quiet(self, wakeup: threading.Event | None = None) -> bool:
+    def may_sleep(self, wakeup: threading.Event | None = None) -> bool:
         """Return whether the agent has been without attempts for a while. If so, the next new attempt sets `wakeup`."""
         with self._lock:
             if self._in_flight or time.monotonic() < self._added_at + STAY_AWAKE_SECONDS:
@@ -265,7 +265,7 @@ class RunningAttempts:
         with self._lock:
             return self._idle.wait_for(lambda: self._executing == 0, seconds)
 
-    def some_ended(self) -> bool:
+    def has_ended_attempts(self) -> bool:
         """Return whether `take_ended` would return any attempts."""
         return bool(self._ended) and not self._reporting_stopped
 

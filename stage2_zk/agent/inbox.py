@@ -146,7 +146,7 @@ class AssignedAttempts:
         with self._changed:
             return {*self._waiting, *self._requested}
 
-    def idle(self) -> float:
+    def idle_seconds(self) -> float:
         """Return how many seconds ago attempts were last taken."""
         return time.monotonic() - self._taken_at
 

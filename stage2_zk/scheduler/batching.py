@@ -108,7 +108,7 @@ class ReadyBatches:
 
     def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
         """Wait for ready tasks, and call `assign` if there are any. Returns the seconds to rest afterwards."""
-        is_quiet = interruptible and self._activity and self._activity.quiet()
+        is_quiet = interruptible and self._activity and self._activity.is_idle()
         waits_for_wakeup = is_quiet or self._clock.monotonic() < self._empty_until
         if waits_for_wakeup:
             timeout = INTERRUPTIBLE_WAIT if is_quiet else WAKEUP_TIMEOUT
@@ -215,7 +215,7 @@ class ReadyBatches:
         """Return the tasks to assign first, with all fields that the choice of their agents needs."""
         # Some agents don't understand all fields, and `ready` was read without most fields.
         if self._placement.mixed:
-            ready = self._store.in_detail(ready)
+            ready = self._store.read_details(ready)
         if is_whole_queue:
             return ready
         return self._overtaking.for_lent_agents(ready)
@@ -256,7 +256,7 @@ class ReadyBatches:
 
     def _mark_dispatched(self, attempts: Sequence[Attempt]) -> None:
         if attempts:
-            answers = self._store.dispatched(attempts, self._term.leader, self._term.epoch)
+            answers = self._store.mark_dispatched(attempts, self._term.leader, self._term.epoch)
             self._term.check(answers)
 
 

@@ -33,7 +33,7 @@ class ForeignEpoch(Service):
         self._term = term
         self._zookeeper = zookeeper
 
-    def found(self) -> bool:
+    def has_conflict(self) -> bool:
         """Return whether the store refuses this term. If Redis is unreachable, a later term checks again."""
         with suppress(Unavailable):
             return self._store.epoch_conflict(self._term.epoch) is not None

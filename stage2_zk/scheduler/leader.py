@@ -80,7 +80,7 @@ class Leader:
         self._schedules_wakeup = WakeupSignal(
             resources.redis(blocking=True), resources.keys, resources.keys.schedules_wakeup
         )
-        self._slot_hints = resources.opened(KeyWatch(self.store.redis, resources.clock))
+        self._slot_hints = resources.close_later(KeyWatch(self.store.redis, resources.clock))
         self._placement: Placement | None = None
         self._narrow = narrow(self.store) if narrow else None
         keys = resources.keys
@@ -93,14 +93,14 @@ class Leader:
             *self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring, keys.limit_wait_queues], margin=0.2
         )
 
-    def live(self) -> LiveAgents:
+    def create_live_agents(self) -> LiveAgents:
         """Return a new service that lists the live agents. Each term needs its own."""
         return LiveAgents(self.resources.registry, self.store.leases, self.resources.clock, self._unneeded_fields)
 
-    def take_back(self, agent: str) -> None:
+    def pause_prefetch(self, agent: str) -> None:
         """Note that tasks which wait at this agent are about to be taken back. See Placement."""
         if self._placement:
-            self._placement.take_back(agent)
+            self._placement.pause_prefetch(agent)
 
     def sleep_when_idle(self, scan: Service, idle_interval: float = 1.0) -> Service:
         """Let a scan rest while no task is ready or with an agent. `idle_interval` is ignored."""
@@ -206,7 +206,7 @@ def scheduler_process(
 
     def services(term: Term) -> Sequence[Service]:
         foreign_epoch = ForeignEpoch(store, term, resources.zookeeper)
-        if foreign_epoch.found():
+        if foreign_epoch.has_conflict():
             return [foreign_epoch]
         return leader_services(term)
 

@@ -182,5 +182,5 @@ class _Lines:
             return []
         ready = self._store.ready(len(task_ids), among=task_ids)
         if ready and self._placement.mixed:
-            return self._store.in_detail(ready)
+            return self._store.read_details(ready)
         return ready

@@ -22,7 +22,7 @@ from common.features.task_hooks import STAGE_5_FIELDS
 from common.features.upgrades.agents import CANT_LIMIT
 from common.store.assign import Assignment, Deferral
 from common.strategies.guard import StrategyFailed
-from common.strategies.lookup import guarded
+from common.strategies.lookup import guard_custom_strategies
 from common.strategies.pool import (
     AgentPool,
     CandidateView,
@@ -74,7 +74,7 @@ class Placement:
         self._agents = agents
         self._clock = clock
         self._busy = busy
-        self._strategies = guarded(strategies)
+        self._strategies = guard_custom_strategies(strategies)
         self._default_strategy = usual
         self._pool = AgentPool()
         self._credits = PrefetchCredits()
@@ -96,7 +96,7 @@ class Placement:
         self._slots_only: dict[str, float] = {}
         """The agents that get no tasks in advance, each with the monotonic time at which that restriction ends."""
 
-    def take_back(self, agent: str) -> None:
+    def pause_prefetch(self, agent: str) -> None:
         """Note that tasks which wait at this agent are about to be taken back. Any thread may call this method.
 
         Without this call, the tasks would seem to have ended quickly, and the agent would get even more tasks.
@@ -167,7 +167,7 @@ class Placement:
             if answer is Answer.OK:
                 continue
             if candidate := self._pool.get(assignment.agent):
-                self._credits.refused(candidate)
+                self._credits.record_refusal(candidate)
 
     @property
     def capacity(self) -> int:
@@ -247,7 +247,7 @@ class Placement:
     def _update_prefetch_limit(self, agent: Candidate, in_flight: int, now: float) -> int:
         """Update and return how many tasks the agent may have beyond its slots."""
         if now < self._slots_only.get(agent.agent, now):
-            self._credits.forget(agent)
+            self._credits.reset_rate(agent)
             return 0
         return self._credits.update_limit(agent, in_flight, now)
 
@@ -289,7 +289,7 @@ class Placement:
         because = getattr(strategy, "because", "")
         why = explain_choice(strategy_name, because, candidate, candidates.members, missing=missing)
         self._pool.chose(candidate)
-        self._credits.gave(candidate)
+        self._credits.record_assignment(candidate)
         self.slots.count_again(candidate)
         self._aside.pop(task.task_id, None)
         # The store checks this limit again, in case the pool's count is out of date.

@@ -45,7 +45,7 @@ class PrefetchCredits:
         self._changed: WeakKeyDictionary[Candidate, tuple[float, int]] = WeakKeyDictionary()
         """When each agent last had no task or finished one, and how many of its tasks are known to be long."""
 
-    def gave(self, candidate: Candidate) -> None:
+    def record_assignment(self, candidate: Candidate) -> None:
         """Note that the agent got one more task, which `candidate.held` includes."""
         measurement = self._rates.get(candidate)
         if measurement is None:
@@ -53,11 +53,11 @@ class PrefetchCredits:
         else:
             measurement.in_flight += 1
 
-    def refused(self, candidate: Candidate) -> None:
-        """Undo `gave`, or the task would seem to have ended at once."""
+    def record_refusal(self, candidate: Candidate) -> None:
+        """Undo `record_assignment`, or the task would seem to have ended at once."""
         self._rates[candidate].in_flight -= 1
 
-    def forget(self, candidate: Candidate) -> None:
+    def reset_rate(self, candidate: Candidate) -> None:
         """Discard the agent's measured rate, so that the measurement starts again."""
         self._rates.pop(candidate, None)
         self._ended.pop(candidate, None)

@@ -77,7 +77,7 @@ class SlotWatch:
         self._read_hints(hints, 0)
 
     def _read_hints(self, hints: KeyWatch, seconds: float) -> None:
-        for key in hints.changed(seconds):
+        for key in hints.wait_for_changes(seconds):
             self._watched.discard(key)
             self._counted.pop(key, None)
         if not hints.has_hints:

@@ -165,7 +165,7 @@ class BusReport:
             self.keep(results, self._number)
         self._running.difference_update([(finished.task.task_id, finished.task.attempt) for finished in results])
 
-    def send_empty(self) -> None:
+    def send_empty_update(self) -> None:
         """Send an update that has only a number. Once that is stored, no earlier update is on its way."""
         self._send([[]])
 

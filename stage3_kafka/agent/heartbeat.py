@@ -71,7 +71,7 @@ class LoadMeter:
             memory=round(psutil.virtual_memory().percent / 100, 3),
         )
 
-    def disk(self) -> tuple[int, int] | None:
+    def disk_space(self) -> tuple[int, int] | None:
         """Return the free and the total bytes of the work directory's disk; None if they are unknown."""
         with contextlib.suppress(OSError):
             if self._work_directory:
@@ -130,7 +130,7 @@ class AgentState:
         unstored = self.unstored()
         running = self.running_attempts.busy()
         # Without tasks, there are no processes to search for.
-        load = self.load.measure(tasks=not self.running_attempts.quiet())
+        load = self.load.measure(tasks=not self.running_attempts.may_sleep())
         return Heartbeat(
             agent=self.assigned.agent,
             boot=self.assigned.boot,
@@ -141,9 +141,9 @@ class AgentState:
             cpu=load.cpu,
             own=load.own,
             memory=load.memory,
-            disk=self.load.disk(),
+            disk=self.load.disk_space(),
             disk_path=self.load.disk_path,
-            idle=round(self.assigned.idle(), 3),
+            idle=round(self.assigned.idle_seconds(), 3),
             draining=self.listener.draining.is_set(),
             waiting=frozenset((attempt.task_id, attempt.attempt) for attempt in waiting),
             held=frozenset((attempt.task_id, attempt.attempt) for attempt in in_flight) | unstored,

@@ -27,7 +27,7 @@ def bus_agent(
 ) -> AgentProcess:
     """Set the services of this boot, and return `process`. Before an attempt starts, `start` is asked for permission.
 
-    `metered` may wrap the report, and `on_deadline` may receive the deadlines of the lease (see AgentProcess.lease).
+    `metered` may wrap the report, and `on_deadline` may receive the deadlines of the lease (see AgentProcess.create_lease_keeper).
     The services in `first` are started before the others. `reporting` returns further services that use the report.
     """
     resources = process.resources
@@ -39,7 +39,7 @@ def bus_agent(
     process.readiness.sending = send_check.problem
     bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot_id, check=send_check)
     report = metered(bus_report)
-    sent = resources.opened(SentResults(process.spool.directory, resources.boot_id, resources.clock))
+    sent = resources.close_later(SentResults(process.spool.directory, resources.boot_id, resources.clock))
     bus_report.keep = sent.add
     recovery = BootRecovery(process.workplace, process.spool, report)
     resender = Resender(resources, sent, bus_report, inherited=recovery.unreported, hurry=signals.hurry)
@@ -64,13 +64,13 @@ def bus_agent(
     # are sent, cancellations arrive, results are reported, and newly assigned tasks are returned.
     return process.serve(
         *first,
-        process.lease(registration.proved_until, on_deadline),
+        process.create_lease_keeper(registration.proved_until, on_deadline),
         HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock, check=send_check),
         resender,
-        *process.reporting(report),
+        *process.create_reporting_services(report),
         *reporting(bus_report),
         recovery,
         listener,
         registration,
-        process.task_runner(AssignedInbox(assigned, start, report)),
+        process.create_task_runner(AssignedInbox(assigned, start, report)),
     )

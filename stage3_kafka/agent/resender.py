@@ -113,7 +113,7 @@ class Resender(Service):
             self._report.finished([late[key].finished for key in lost])
         elif missing:
             # An idle agent sends no later update by itself.
-            self._report.send_empty()
+            self._report.send_empty_update()
 
     def _check_last_update(self) -> None:
         """Replace a last update that is not stored. The leader waits for it, even if it only returned tasks."""
@@ -123,7 +123,7 @@ class Resender(Service):
         if self._store.last_applied().get(self._agent) == (self._boot_id, number):
             self._confirmed = number
         else:
-            self._report.send_empty()
+            self._report.send_empty_update()
 
     def _is_late(self, result: SentResult) -> bool:
         return self._clock.monotonic() >= result.first_sent_at + LATE_AFTER

@@ -26,7 +26,7 @@ class AckTimer:
             return INTERRUPTIBLE_WAIT
         return RECEIVE_TIMEOUT
 
-    def due(self) -> bool:
+    def is_due(self) -> bool:
         """Return whether it is time to acknowledge, although more messages may wait."""
         return self._clock.monotonic() >= self._ack_at
 

@@ -57,7 +57,7 @@ class Manager(Service):
             self._unapplied = ()
             self._acks.owed = True
             failpoint("updates-stored")
-        if not messages or self._acks.due():
+        if not messages or self._acks.is_due():
             # Acknowledge even without messages, because `take` may have moved invalid ones to the dead letters.
             self._queue.ack()
             self._acks.restart()
@@ -102,11 +102,11 @@ class Manager(Service):
             self._store_results(results, refused)
         # Store the numbers of the updates last, because a running task counts as lost if its agent no longer has it and
         # all updates of that agent are stored.
-        self._store.applied({update.agent: (update.boot, update.number) for update in updates}, refused)
+        self._store.record_applied_updates({update.agent: (update.boot, update.number) for update in updates}, refused)
 
     def _store_starts(self, starts: Sequence[StartedAttempt], refused: Counter[Answer]) -> None:
         tasks = [start.task for start in starts]
-        answers = self._store.begun([(start.task, start.seconds) for start in starts], self._actor)
+        answers = self._store.mark_running([(start.task, start.seconds) for start in starts], self._actor)
         self._count_refusals(refused, tasks, answers)
         running = [task for task, answer in zip(tasks, answers, strict=True) if answer is Answer.OK]
         log_by_outcome(log, "applied", [("RUNNING", task.task_id, task.attempt) for task in running])

@@ -90,7 +90,7 @@ class BlameCheck(Service):
             suspicion = _Suspicion(suspect.agent, suspect.boot, attempt)
             if suspect.agent in off_the_bus:
                 blamed.append(suspect)
-            elif leases[suspect.agent].get("unready") == CANT_SEND or not self._heartbeats.works():
+            elif leases[suspect.agent].get("unready") == CANT_SEND or not self._heartbeats.is_bus_delivering():
                 # A marker proves nothing about the agent's own connections, or the topics of output and heartbeats.
                 with self._lock:
                     self._probes.pop(suspicion, None)

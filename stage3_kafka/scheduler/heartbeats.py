@@ -52,7 +52,7 @@ class HeartbeatReader(Service):
         self._seen = seen
         self._read_at = now
         # Read which updates are stored only while some agent has sent more than are known to be stored.
-        if not all(self.told_all(beat) for beat, _ in self._seen.values()):
+        if not all(self.are_updates_stored(beat) for beat, _ in self._seen.values()):
             self._applied = self._store.last_applied()
         if self._read_at >= self._echo_at:
             self._echo_at = self._read_at + ECHO_INTERVAL
@@ -64,7 +64,7 @@ class HeartbeatReader(Service):
         if self._beats:
             self._beats.close()
 
-    def works(self) -> bool:
+    def is_bus_delivering(self) -> bool:
         """Return whether the bus delivers heartbeats now."""
         return self._age(self._echo_name) < MAX_HEARTBEAT_AGE
 
@@ -94,7 +94,7 @@ class HeartbeatReader(Service):
             return 0.0
         return self._loads[one.agent]
 
-    def told_all(self, beat: Heartbeat) -> bool:
+    def are_updates_stored(self, beat: Heartbeat) -> bool:
         """Return whether all updates that the agent sent before this heartbeat are stored."""
         # Each boot numbers its updates from 1. `beat.told` is the last number sent, and `number` the last one stored.
         boot_id, number = self._applied.get(beat.agent, ("", 0))
@@ -110,7 +110,7 @@ class HeartbeatReader(Service):
         if beat is None or beat.boot != task.boot:
             return True
         attempt = (task.task_id, task.attempt)
-        return attempt in beat.waiting or attempt in beat.held or not self.told_all(beat)
+        return attempt in beat.waiting or attempt in beat.held or not self.are_updates_stored(beat)
 
     def _has_heartbeat(self, agent: str, boot_id: str) -> bool:
         seen = self._seen.get(agent)

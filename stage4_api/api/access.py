@@ -52,7 +52,7 @@ class StoredTokens(Protocol):
     def named(self, name: str, matches: Callable[[Token], bool]) -> Token | None:
         """Return the token with this name if `matches` accepts it, or else None."""
 
-    def used(self, token: Token) -> None:
+    def record_use(self, token: Token) -> None:
         """Record that a token was accepted. Does not block."""
 
 
@@ -133,7 +133,7 @@ class AccessControl:
         """
         return not (self._required or self._tokens.asked_for or self.logins)
 
-    def unread(self) -> str:
+    def why_token_file_is_unreadable(self) -> str:
         """Return why the file of tokens can't be read, or '' if it can. While it can't, all requests are refused."""
         why = self._tokens.unread()
         if not why:
@@ -174,14 +174,14 @@ class AccessControl:
             )
 
     def admit(self, headers: Headers, role: Role, address: str) -> str:
-        """Check a request like `token_of`, and return the name of its token; '' if the API needs no tokens."""
-        token = self.token_of(headers, role, address)
+        """Check a request like `check_request`, and return the name of its token; '' if the API needs no tokens."""
+        token = self.check_request(headers, role, address)
         return token.name if token else ""
 
-    def token_of(self, headers: Headers, role: Role, address: str, route: str = "") -> Token | None:
+    def check_request(self, headers: Headers, role: Role, address: str, route: str = "") -> Token | None:
         """Return the token of a request to this route, or None if the API needs no tokens.
 
-        Raises Problem if the token is missing or invalid, or if `allow` refuses the request.
+        Raises Problem if the token is missing or invalid, or if `authorize` refuses the request.
         """
         secret = bearer_token(headers)
         # Also in an open API, because the token decides what the new tasks inherit.
@@ -193,7 +193,7 @@ class AccessControl:
         if not secret:
             raise self._refusal(UNAUTHENTICATED, "send the header `Authorization: Bearer <token>`")
         token = self._whose(secret)
-        self.allow(token, role, route)
+        self.authorize(token, role, route)
         return token
 
     def context_for(self, token: Token | None, context: Context, project: str = "") -> Context:
@@ -203,36 +203,36 @@ class AccessControl:
             return self._runners.confine(context, token, project)
         return context
 
-    def proved(self, secret: str) -> Token:
+    def authenticate_typed_secret(self, secret: str) -> Token:
         """Return the token with this secret, which somebody typed. Raises Problem if it is unknown or has expired."""
         return self._whose(trimmed(secret.removeprefix(BYTE_ORDER_MARK)))
 
-    def named(self, name: str) -> Token:
+    def token_named(self, name: str) -> Token:
         """Return the token with this name. Raises Problem if it is unknown or has expired.
 
         No secret is checked, so use this only for a caller that has already sent the token's secret.
         """
         return self._require_valid(self._tokens.named(name))
 
-    def stored(self, name: str, matches: Callable[[Token], bool]) -> Token:
-        """Like `named`, but for a token in the store, which `matches` must accept."""
+    def stored_token_named(self, name: str, matches: Callable[[Token], bool]) -> Token:
+        """Like `token_named`, but for a token in the store, which `matches` must accept."""
         token = self._from_store(lambda stored: stored.named(name, matches))
         return self._require_valid(token)
 
     def admin_named(self, name: str) -> Token:
-        """Like `named`, but for a token with the role admin, in the file or in the store."""
+        """Like `token_named`, but for a token with the role admin, in the file or in the store."""
         token = self._tokens.named(name)
         if token and token.role is Role.ADMIN and not token.expired(self._clock.time()):
             return token
-        return self.stored(name, lambda stored: stored.role is Role.ADMIN)
+        return self.stored_token_named(name, lambda stored: stored.role is Role.ADMIN)
 
-    def allow(self, token: Token, role: Role, route: str = "") -> None:
+    def authorize(self, token: Token, role: Role, route: str = "") -> None:
         """Count a request with this token. Raises Problem if the token exceeds its rate limit or lacks the role."""
         # Count stored tokens by their digest, because a token in the file can have the same name.
         rate_key = token.digest if token.stored else token.name
         self._count_request(rate_key, token.name)
         if token.stored and self._stored:
-            self._stored.used(token)
+            self._stored.record_use(token)
         is_runner = token.role is Role.RUNNER or any(grant.role is Role.RUNNER for grant in token.grants)
         if is_runner and self._runners and self._runners.allows(route):
             # The handler gets a confined service, which has only the runner's jobs; see `context_for`.
@@ -242,7 +242,7 @@ class AccessControl:
             why = phrase("access.role", "{} has the role {}; this needs the role {}", who, token.role, role)
             raise self._refusal(FORBIDDEN, why, token.name)
 
-    def allow_on_server(self, token: Token, role: Role) -> None:
+    def authorize_on_server(self, token: Token, role: Role) -> None:
         """Internal. Raise Problem unless the token has this role on the whole server."""
         if not token.rights.allows(role, EVERYWHERE):
             english = "this needs the role {} on the whole server, not only in a project; ask an admin of the server"
@@ -299,7 +299,7 @@ class AccessControl:
         """Return the token. Raises Problem if there is none, or if it has expired."""
         if token is None:
             # The token may be in the file that can't be read, so it must not be called unknown.
-            if unread := self.unread():
+            if unread := self.why_token_file_is_unreadable():
                 raise Problem(NOT_READY, unread)
             raise self._refusal(UNAUTHENTICATED, phrase("access.unknown", "unknown token"))
         if token.expired(self._clock.time()):
@@ -311,7 +311,7 @@ class AccessControl:
     def _count_request(self, caller: str, token: str) -> None:
         """Count a request against the rate limit of `caller`. `token` is the name under which a refusal is logged."""
         try:
-            self._rates.count(caller)
+            self._rates.count_request(caller)
         except Problem:
             self._refused(RATE_LIMITED.code, token)
             raise
@@ -355,7 +355,7 @@ class RateLimiter:
         self._buckets: dict[str, tuple[float, float]] = {}
         """A token bucket for each caller: how many requests it has left, and when that was counted."""
 
-    def count(self, caller: str) -> None:
+    def count_request(self, caller: str) -> None:
         """Count a request of this caller. Raises Problem if it exceeds the limit."""
         if not self._rate:
             return

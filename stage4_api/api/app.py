@@ -175,7 +175,7 @@ def create_app(
         follower=HintedWatcher(service, clock),
         clock=clock,
         ids=ids,
-        ready=lambda: access.unread() or ready(),
+        ready=lambda: access.why_token_file_is_unreadable() or ready(),
         working=threading.BoundedSemaphore(settings.api_threads),
         streams=threading.BoundedSemaphore(_most_waiting(settings)),
         # The OpenAPI document is created on first use, because that takes longer than the rest of the start.
@@ -221,7 +221,7 @@ def _add_route(app: Api, route: Route, routes: Sequence[Route], access: AccessCo
         token = None
         if route.role:
             # Raises unless the token has the role that this route needs.
-            token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint)
+            token = access.check_request(sent.headers, route.role, sent.remote_addr or "", endpoint)
         admin = _set_caller(token, route, access)
         query = parse_query(route.query, sent.args) if route.reads_query else None
         project = chosen_project(sent.args) if route.role else ""
@@ -232,7 +232,7 @@ def _add_route(app: Api, route: Route, routes: Sequence[Route], access: AccessCo
         request = _build_request(ids, query, body, token, settings.api, admin=admin)
         context = access.context_for(token, app.context, project)
         # Health checks need no role, and are answered even if the API is busy.
-        with context.worker() if route.role else nullcontext():
+        with context.hold_worker_slot() if route.role else nullcontext():
             check_preconditions(context, route, request, routes)
             answer = _handle(app, route, request, context, token)
         if not isinstance(answer, Response):
@@ -301,7 +301,7 @@ def _limit_to_projects(token: Token, route: Route, access: AccessControl) -> Non
     So far, only the caller's highest role was checked, and that role may apply in only one project.
     """
     if route.server and route.role:
-        access.allow_on_server(token, route.role)
+        access.authorize_on_server(token, route.role)
     is_operator_in_all = all(token.rights.allows(Role.OPERATOR, grant.project) for grant in token.grants)
     hides_urls.set(not is_operator_in_all)
     shows_urls_of.set(token.rights.projects(Role.OPERATOR) or frozenset())

@@ -90,7 +90,7 @@ class InProcessHttp(Http):
                 admin=True,
             )
             context = self._create_context()
-            with context.worker():
+            with context.hold_worker_slot():
                 return route.handler(context, request)
         except Problem as problem:
             raise error_of_problem(problem.kind.status, problems.document(problem, "")) from None

@@ -17,7 +17,7 @@ LATE_OUTPUT_TIMEOUT = 2.0
 """How many seconds a request that waited for a task's end also waits for the rest of its output."""
 
 
-def awaited_task(
+def wait_for_task(
     context: Context, request: Request, task: TaskDocument, seconds: int, read: Callable[[], TaskDocument]
 ) -> TaskDocument:
     """Internal. Wait up to `seconds` until the task has ended or changed, and return the task.

@@ -146,7 +146,7 @@ class Context:
             return []
 
     @contextmanager
-    def worker(self) -> Iterator[None]:
+    def hold_worker_slot(self) -> Iterator[None]:
         """Hold `working` for this request. Raises Problem if that takes too long, or the client has left. Internal."""
         began = self.clock.monotonic()
         acquired = self.working.acquire(timeout=SHORT_WAIT_SECONDS)

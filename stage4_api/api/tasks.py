@@ -18,7 +18,7 @@ from common.process.logs import log_by_outcome
 from common.service.store_service import StoreService
 from stage4_api.api import models, requests
 from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
-from stage4_api.api.long_polling import awaited_task, preferred_wait
+from stage4_api.api.long_polling import preferred_wait, wait_for_task
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import (
     ALREADY_FINAL,
@@ -80,7 +80,7 @@ def get_task(context: Context, request: Request) -> Reply:
     seconds = preferred_wait(request)
     if not seconds:
         return Reply(with_done_by(context, task))
-    task = awaited_task(context, request, task, seconds, read)
+    task = wait_for_task(context, request, task, seconds, read)
     return Reply(with_done_by(context, task), headers={"Preference-Applied": f"wait={seconds}"})
 
 

@@ -72,7 +72,7 @@ class _OpenPage:
         visit.path, self._confined = self._path, None if visit.may_open("viewer", server=True) else visit.context
 
         def render() -> bytes:
-            with visit.context.worker(), self._page.handler(visit) as response:
+            with visit.context.hold_worker_slot(), self._page.handler(visit) as response:
                 if response.is_streamed:
                     # Reading it to its end could occupy a worker for ever.
                     raise Problem(BAD_REQUEST, f"this is a download or a stream; leave out the header {SINCE}")

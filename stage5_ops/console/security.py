@@ -218,9 +218,9 @@ def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute, 
     visit.role = token.role
     visit.by = f"{console.settings.api}/{token.name}"
     if role is not None:
-        console.access.allow(token, role, f"{page.method} {page.path}")
+        console.access.authorize(token, role, f"{page.method} {page.path}")
         if page.server:
-            console.access.allow_on_server(token, role)
+            console.access.authorize_on_server(token, role)
 
 
 def token_of_session(session: Session, console: Console) -> Token | None:
@@ -228,11 +228,11 @@ def token_of_session(session: Session, console: Console) -> Token | None:
     proves = partial(session.proves, seal=console.seal)
     try:
         if session.secret:
-            return console.access.proved(session.secret)
+            return console.access.authenticate_typed_secret(session.secret)
         if session.stored:
-            token = console.access.stored(session.name, proves)
+            token = console.access.stored_token_named(session.name, proves)
         else:
-            token = console.access.named(session.name)
+            token = console.access.token_named(session.name)
     except Problem as problem:
         needs_store = session.stored or session.secret
         if needs_store and problem.kind is UNAVAILABLE:

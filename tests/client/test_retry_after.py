@@ -13,7 +13,7 @@ import pytest
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, decode_finished, encode_finished
 from common.domain.result import Reason, Result
-from common.domain.retry_time import RetryTime, retry_time_of
+from common.domain.retry_time import RetryTime, decode_retry_time
 from common.domain.status import Status
 from dts_client import RetryAfter, TaskFailed, submittable
 from dts_client.outcomes import raised
@@ -34,7 +34,7 @@ def charge() -> None:
 
 
 def time_of(error: BaseException, *retry_on: str) -> RetryTime | None:
-    return retry_time_of(raised("bank:charge", error, retry_on).get("retry_after"))
+    return decode_retry_time(raised("bank:charge", error, retry_on).get("retry_after"))
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def warning_of(error: BaseException) -> str:
     """Return the warning of an attempt that must be retried after the usual delay."""
     outcome = raised("bank:charge", error, ["OSError"])
     assert not outcome["final"]
-    assert retry_time_of(outcome["retry_after"]) == RetryTime()
+    assert decode_retry_time(outcome["retry_after"]) == RetryTime()
     return str(outcome["error"].partition("warning: ")[2])
 
 

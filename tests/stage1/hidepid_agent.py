@@ -26,7 +26,7 @@ def main() -> None:
         say(proof=fence_link.ended.proof.record())
         os._exit(0)
     trees = ProcessTrees("", fence_link.fence, fence_link.children)
-    alone = trees.nothing_adopted()
+    alone = trees.has_no_orphans()
     # The first process becomes a child of the fence, and is hidden, because it is a fork of an agent.
     orphan = left_behind()
     shown = subprocess.Popen(["sleep", "60"], start_new_session=True)

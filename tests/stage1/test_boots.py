@@ -168,7 +168,7 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         (run,) = boot.running_attempts.in_flight()
         assert run.cancelled.is_set()
         assert told == [], "what runs is fenced until it has ended"
-        boot.running_attempts.ended(run, failure(Reason.FENCED, "its lease is over"))
+        boot.running_attempts.finish(run, failure(Reason.FENCED, "its lease is over"))
         ending.join(20)
         look()
         assert [DEADLINE_MESSAGE.unpack(one) for one in told] == [(math.inf,)]

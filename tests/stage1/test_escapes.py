@@ -53,7 +53,7 @@ def agent(server: RedisProcess, agents: StartAgent) -> AgentProcess:
 @pytest.fixture
 def elsewhere() -> Iterator[Path]:
     """A control group that dts does not know."""
-    group = next(tree.directory for tree in hierarchies() if tree.kills()) / f"test-{uuid.uuid4().hex}"
+    group = next(tree.directory for tree in hierarchies() if tree.supports_kill()) / f"test-{uuid.uuid4().hex}"
     group.mkdir()
     yield group
     (group / "cgroup.kill").write_text("1")

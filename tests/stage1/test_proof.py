@@ -24,7 +24,7 @@ DAEMON = "env -i setsid sh -c {middle} &"
 QUIET, LOUD = ">/dev/null 2>&1 </dev/null", ""
 LIVES = "trap '' TERM HUP; {note}; while :; do sleep 60; done"
 
-GROUPS = any(one.writable and one.kills() for one in hierarchies())
+GROUPS = any(one.writable and one.supports_kill() for one in hierarchies())
 
 
 def daemon(redirected: str) -> str:
@@ -224,7 +224,7 @@ def test_other_processes_beside_the_agent_are_not_touched(
 
 def group_of(pid: int) -> Path:
     """Return the control group (version 2) of a process."""
-    place = next(one for one in hierarchies() if one.kills())
+    place = next(one for one in hierarchies() if one.supports_kill())
     own, its = (Path(f"/proc/{one}/cgroup").read_text().splitlines()[-1].split("::")[1] for one in ("self", pid))
     return Path(str(place.directory).removesuffix(own.rstrip("/"))) / its.lstrip("/")
 

@@ -43,7 +43,7 @@ class FakeQueue:
 def inbox_of(harness: LeaderHarness, queue: Queue[Dispatch], held: Callable[[], set[Attempt]]) -> AssignedInbox:
     """That of agent-1, whose boot is b."""
     assigned = QueuedAssignments("agent-1", "b", queue, harness.store, in_flight=held, clock=harness.clock)
-    return AssignedInbox(assigned, harness.store.grants, StoreReport(harness.store, "agent-1"))
+    return AssignedInbox(assigned, harness.store.request_grants, StoreReport(harness.store, "agent-1"))
 
 
 class InboxHarness:
@@ -127,14 +127,14 @@ def test_without_an_answer_the_request_is_repeated_and_granted_once(
     inbox_harness: InboxHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (task_id,) = inbox_harness.give()
-    grants = inbox_harness.leader.store.grants
+    grants = inbox_harness.leader.store.request_grants
 
     def lost(*args: object) -> None:
         grants(*args)  # type: ignore[arg-type]
         raise Unavailable("the answer is lost")
 
     with monkeypatch.context() as patch:
-        patch.setattr(inbox_harness.inbox, "_start", lost)
+        patch.setattr(inbox_harness.inbox, "_request_start", lost)
         with pytest.raises(Unavailable):
             inbox_harness.take()
     assert inbox_harness.status(task_id).status is Status.RUNNING

@@ -136,7 +136,7 @@ def test_only_an_agent_that_finishes_tasks_quickly_gets_some_in_advance() -> Non
     assert given.update_limit(agent, 0, now=100.0) == 0
     for tick in range(1, 20):
         for _ in range(20):
-            given.gave(agent)
+            given.record_assignment(agent)
         fast = given.update_limit(agent, 0, now=100.0 + tick * 0.02)
     assert 40 <= fast <= 110, "20 in 20 ms are 1,000 a second, and a tenth of a second of them waits"
     slow = [given.update_limit(agent, 4, now=101.0 + tick) for tick in range(10)]
@@ -159,7 +159,7 @@ def test_tasks_that_are_taken_back_from_an_agent_do_not_look_as_if_it_had_ended_
     waiting = harness.submit(20)
     harness.store.assign([Assignment(task_id, "agent-1", "b") for task_id in waiting], "scheduler-1", EPOCH)
     choices.refresh()
-    choices.take_back("agent-1")
+    choices.pause_prefetch("agent-1")
     harness.store.requeue([harness.task(task_id) for task_id in waiting], "MOVED", "scheduler-1", EPOCH)
     for _ in range(3):
         harness.clock.ahead += 0.6
@@ -193,7 +193,7 @@ def test_a_leader_uses_the_number_of_held_tasks_in_the_store(harness: LeaderHarn
 def test_an_agent_that_stops_finishing_tasks_gets_no_more_in_advance_after_a_quarter_of_a_second() -> None:
     given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
     for _ in range(8):
-        given.gave(agent)
+        given.record_assignment(agent)
     given.update_limit(agent, 8, now=100.0)
     assert given.update_limit(agent, 4, now=100.02) == 21, "four ends at once look like 200 a second"
     assert given.update_limit(agent, 4, now=100.2) > 0
@@ -205,5 +205,5 @@ def test_long_tasks_that_end_together_earn_no_tasks_in_advance() -> None:
     seen = [(100.0, 4), (108.0, 4), (108.02, 2), (108.04, 0)]
     assert [given.update_limit(agent, held, now) for now, held in seen] == [0, 0, 0, 0]
     for _ in range(4):
-        given.gave(agent)
+        given.record_assignment(agent)
     assert given.update_limit(agent, 0, now=108.06) > 0, "these four were short"

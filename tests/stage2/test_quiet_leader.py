@@ -41,12 +41,12 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pyte
     Leases(resources.redis(), resources.keys).take("agent-1", "b", 600.0, {})
     resources.registry.register(AGENT_GROUP, "agent-1", {"boot": "b", "slots": 1, "types": ["SHELL"]})
     leader = Leader(resources, RecordingDispatch())
-    live = leader.live()
+    live = leader.create_live_agents()
     submit(leader, delay=86_400)
     host = ServiceHost([resources.waker, *leader.create_services(Term("scheduler-1", EPOCH), live)], resources.clock)
     host.start()
     try:
-        until(lambda: live.agents() and leader.activity.quiet())
+        until(lambda: live.agents() and leader.activity.is_idle())
         yield leader
     finally:
         host.abandon()
@@ -61,7 +61,7 @@ def submit(leader: Leader, **fields: Any) -> None:
 @pytest.mark.parametrize("delay", [0, 0.8])
 def test_a_task_wakes_a_quiet_leader(leader: Leader, delay: float) -> None:
     submit(leader, delay=delay)
-    until(lambda: leader.store.counts()[Status.DISPATCHED] and not leader.activity.quiet())
+    until(lambda: leader.store.counts()[Status.DISPATCHED] and not leader.activity.is_idle())
 
 
 def test_a_quiet_leader_finds_a_task_whose_ring_was_lost(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -186,7 +186,7 @@ def test_an_agent_with_long_tasks_does_not_count_as_stuck(harness: LeaderHarness
     given(harness, 2, started=True)
     (waiting,) = harness.submit()
     harness.store.assign([Assignment(waiting, "agent-1", "b")], harness.term.leader, EPOCH)
-    harness.store.dispatched([Attempt(waiting, 1)], harness.term.leader, EPOCH)
+    harness.store.mark_dispatched([Attempt(waiting, 1)], harness.term.leader, EPOCH)
     harness.redis.zincrby("tasks:DISPATCHED", -11_000, waiting)
     StuckTaskScan(harness.store, harness.told, harness.term).step()
     assert states(harness, [waiting]) == {("PENDING", 0)}
@@ -286,7 +286,7 @@ def crowded(harness: LeaderHarness, **more: object) -> list[str]:
     given(harness, started=True)
     waiting = [*harness.submit(**more), *harness.submit(priority=8, **more)]
     harness.store.assign([Assignment(task_id, "agent-1", "b") for task_id in waiting], "scheduler-1", EPOCH)
-    harness.store.dispatched([Attempt(task_id, 1) for task_id in waiting], "scheduler-1", EPOCH)
+    harness.store.mark_dispatched([Attempt(task_id, 1) for task_id in waiting], "scheduler-1", EPOCH)
     return waiting
 
 

@@ -72,7 +72,7 @@ class BusLeaderHarness(LeaderHarness):
         self.assigner.step()
         if running:
             found = [task for task in self.store.get_many(tasks) if task]
-            self.store.begun([(task, 60.0) for task in found], "manager")
+            self.store.mark_running([(task, 60.0) for task in found], "manager")
         return tasks
 
     def statuses(self, tasks: Sequence[str]) -> set[Status]:

@@ -123,7 +123,7 @@ def test_a_task_cancelled_while_the_agent_reads_what_another_one_needs_does_not_
         read(store, hashes)
         harness.store.cancel([other], "person")
 
-    monkeypatch.setattr(TaskStore, "add_ended", slowly)
+    monkeypatch.setattr(TaskStore, "add_dependency_results", slowly)
     agent.hear(dispatch(needy, other))
     assert agent.take() == [needy]
 

@@ -45,10 +45,10 @@ def test_a_task_with_an_update_that_is_not_applied_yet_is_not_lost(
     harness: BusLeaderHarness, inventory: ReconciliationScan
 ) -> None:
     tasks = harness.given(running=True)
-    harness.store.applied({"agent-1": ("b", 6)}, {})
+    harness.store.record_applied_updates({"agent-1": ("b", 6)}, {})
     over_time(harness, inventory, told=7)
     assert harness.statuses(tasks) == {Status.RUNNING}
-    harness.store.applied({"agent-1": ("b", 7)}, {})
+    harness.store.record_applied_updates({"agent-1": ("b", 7)}, {})
     over_time(harness, inventory, told=7)
     assert harness.statuses(tasks) == {Status.PENDING}
 
@@ -59,7 +59,7 @@ def test_a_task_that_has_just_started_is_not_judged_by_an_older_heartbeat(
     """Its order was late, so it has been missing in the heartbeats for long."""
     tasks = harness.given()
     over_time(harness, inventory)
-    harness.store.begun([(harness.task(task_id), 0.0) for task_id in tasks], "manager")
+    harness.store.mark_running([(harness.task(task_id), 0.0) for task_id in tasks], "manager")
     inventory.step()
     assert harness.statuses(tasks) == {Status.RUNNING}
 
@@ -120,7 +120,7 @@ def test_a_task_that_the_agent_does_not_have_and_has_not_reported_is_taken_back(
     harness.beat(told=3)
     stuck(harness).step()
     assert harness.statuses(tasks) == {Status.DISPATCHED}, "what it has told is on its way"
-    harness.store.applied({"agent-1": ("b", 3)}, {})
+    harness.store.record_applied_updates({"agent-1": ("b", 3)}, {})
     harness.beat(told=3)
     stuck(harness).step()
     assert harness.statuses(tasks) == {Status.PENDING}

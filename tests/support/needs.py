@@ -65,7 +65,7 @@ OTHERS: dict[str, tuple[Callable[[], bool], str]] = {
         "run them where `unshare --map-root-user true` works",
     ),
     "control groups": (
-        lambda: os.geteuid() == 0 and any(tree.writable and tree.kills() for tree in hierarchies()),
+        lambda: os.geteuid() == 0 and any(tree.writable and tree.supports_kill() for tree in hierarchies()),
         "run them as root, on Linux 5.14 or newer with a writable /sys/fs/cgroup",
     ),
     "git history": (

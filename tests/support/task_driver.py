@@ -40,7 +40,7 @@ class TaskDriver:
 
     def dispatched(self, **spec: Any) -> str:
         task_id = self.scheduled(**spec)
-        assert self.store.dispatched([Attempt(task_id, 1)], "leader", EPOCH) == [Answer.OK]
+        assert self.store.mark_dispatched([Attempt(task_id, 1)], "leader", EPOCH) == [Answer.OK]
         return task_id
 
     def running(self, **spec: Any) -> str:

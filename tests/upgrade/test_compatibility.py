@@ -83,7 +83,7 @@ def test_each_inbox_starts_the_tasks_that_were_assigned_to_it(agent: Equipment) 
 
 class _Gate:
     def __init__(self, store: TaskStore) -> None:
-        self.start = store.grants
+        self.start = store.request_grants
 
 
 def test_a_stopping_agent_returns_what_it_has_not_started(agent: Equipment) -> None:

@@ -50,7 +50,7 @@ class SimulatedDirectAgent(Service):
         self._runs: dict[tuple[str, int], Run] = {}
         self._assigned = AssignedAttempts(self.name, resources.boot_id)
         self._report = BusReport(bus.status(), bus.logs(), self.name, resources.boot_id)
-        managers = resources.opened(ManagerClient(resources.settings, resources.registry, resources.clock))
+        managers = resources.close_later(ManagerClient(resources.settings, resources.registry, resources.clock))
         self._inbox = AssignedInbox(self._assigned, RemoteService(managers).start, self._report)
         self._pace = PacePoller(PaceStore(resources.redis(), resources.keys), self.name, resources.clock)
 
@@ -95,7 +95,7 @@ class SimulatedDirectAgent(Service):
             cpu=0.0,
             own=0.0,
             memory=0.0,
-            idle=self._assigned.idle(),
+            idle=self._assigned.idle_seconds(),
             draining=False,
             waiting=waiting,
             held=held,

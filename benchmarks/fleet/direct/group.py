@@ -33,7 +33,7 @@ class AgentGroup(Service):
         self._link = KafkaConnections(settings.kafka, names[0])
         bus = cleanup.enter_context(closing(KafkaBus(self._link, "", settings.session)))
         topics = [inbox_topic(f"{DISPATCH_TOPIC}.", name, HOUR) for name in names]
-        self._link.make(topics)
+        self._link.ensure_topics(topics)
         self._consumer = cleanup.enter_context(closing(self._link.consumer()))
         self._consumer.assign([TopicPartition(topic.name, 0) for topic in topics])
         self._agents: dict[str, SimulatedDirectAgent] = {}

@@ -29,7 +29,7 @@ class Hierarchy:
         """Return whether groups can be created in it."""
         return os.access(self.directory, os.W_OK | os.X_OK)
 
-    def kills(self, kernel: str | None = None) -> bool:
+    def supports_kill(self, kernel: str | None = None) -> bool:
         """Return whether groups in it have cgroup.kill, which the root group lacks.
 
         `kernel` is the kernel's release.

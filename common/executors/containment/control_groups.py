@@ -112,7 +112,7 @@ class ControlGroups:
         """
         try:
             found = list(hierarchies())
-            root = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.kills())
+            root = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.supports_kill())
             former = former_base(root, self._own)
             self._root = former.parent if former else root
             self._base = self._root / f"{BOOT_CGROUP_PREFIX}{self._boot_id}"
@@ -153,7 +153,7 @@ class ControlGroups:
             orphans = self._orphans()
             process = spawn()
             try:
-                slot.enter(process.pid)
+                slot.add_process(process.pid)
                 return process, isinstance(process, PausedProcess) or self._followed(slot, process.pid, orphans)
             except OSError as error:
                 log.warning("pid %d can't be moved into its group: %s", process.pid, error)
@@ -162,10 +162,10 @@ class ControlGroups:
     def launch(self, slot: CgroupSlot, program: Program, cancelled: int) -> LaunchedProgram | None:
         """Start a program inside `slot`. See Enclosure.launch."""
         launcher = self.launcher
-        if not (launcher and slot.complete):
+        if not (launcher and slot.is_single_cgroup):
             return None
         # First without the lock, for which all slots would queue up.
-        if not self._adopted.were_none and os.pread(self._listed, _QUICK_READ_BYTES, 0) != self._usual:
+        if not self._adopted.had_no_orphans and os.pread(self._listed, _QUICK_READ_BYTES, 0) != self._usual:
             with self._starting:
                 self._orphans()
         try:
@@ -203,7 +203,7 @@ class ControlGroups:
             if not ours and (not unknown_pids or read_pids(self._listed) - self._own - orphans <= unknown_pids):
                 return True
             for pid in ours:
-                slot.enter(pid)
+                slot.add_process(pid)
             # An exiting process can't be moved, and may take a while to end on a busy machine.
             select.select([], [], [], _POLL_INTERVAL)
         log.warning("pid %d forks faster than its processes can be moved into their group", main)
@@ -217,7 +217,7 @@ class ControlGroups:
         with self._lock:
             self._count_end()
             # A slot with surviving processes is never used again.
-            empty = empty or not slot.populated()
+            empty = empty or not slot.is_populated()
             if empty and slot.killed:
                 self._made.remove(slot)
                 slot.remove()
@@ -267,7 +267,7 @@ class ControlGroups:
         """Return an empty slot with these limits. Call it with the lock held."""
         free = self._free[tuple(limiting.controller for limiting in wanted)]
         if free:
-            free[-1].limit(wanted)
+            free[-1].set_limits(wanted)
             return free.pop()
         slot = CgroupSlot(self._base / f"s{next(self._numbers)}", wanted)
         self._made.append(slot)
@@ -303,7 +303,7 @@ class ControlGroup:
         self._main = 0
         self._inside = True
         self._ended = False
-        self._met = slot.met()
+        self._met = slot.read_limit_hits()
         self._exceeded: list[bool] = []
 
     def start(self, spawn: Callable[[], P]) -> P:
@@ -317,7 +317,7 @@ class ControlGroup:
             tag_process(process.pid, self._escapes.tag)
         self._main = process.pid
         # Processes that it forked before it was moved here were not limited.
-        self._exceeded = self._slot.exceeded()
+        self._exceeded = self._slot.check_limits_exceeded()
         if any(self._exceeded):
             self.kill(KILL_TIMEOUT)
         return process
@@ -339,11 +339,11 @@ class ControlGroup:
         send_signal((pid for pid in pids if (seen := read_process(pid)) and seen.group != self._main), number)
         return len(pids)
 
-    def left(self) -> int:
+    def count_alive(self) -> int:
         if not self._inside:
             # At least its process group must be empty.
             signal_group(self._main, signal.SIGKILL)
-        return max(1, len(self._slot.pids())) if self._slot.populated() else 0
+        return max(1, len(self._slot.pids())) if self._slot.is_populated() else 0
 
     def pids(self) -> set[int]:
         return self._slot.pids()
@@ -359,26 +359,26 @@ class ControlGroup:
     def kill_escaped(self, patience: float) -> int:
         return self._escapes.kill(self._main, patience)
 
-    def overrun(self) -> str:
+    def describe_limits_reached(self) -> str:
         if not self._met:
             return ""
         exceeded = self._exceeded or [False] * len(self._met)
-        seen = zip(self._slot.limitings, self._met, self._slot.met(), exceeded, strict=True)
+        seen = zip(self._slot.limitings, self._met, self._slot.read_limit_hits(), exceeded, strict=True)
         return " and ".join(
             str(limiting) for limiting, before, now, over in seen if over or (now[0] > before[0] and now[1] > before[1])
         )
 
-    def alone(self) -> bool:
-        return self._inside and self._slot.has_only(self._main) and not self._escapes.survivors()
+    def has_only_main_process(self) -> bool:
+        return self._inside and self._slot.has_only(self._main) and not self._escapes.find_survivors()
 
     def mark_idle(self) -> bool:
         return self._groups.mark_idle()
 
     def mark_busy(self) -> None:
         self._groups.mark_busy()
-        self._escapes.begin()
+        self._escapes.begin_attempt()
         if self._met:
-            self._met = self._slot.met()
+            self._met = self._slot.read_limit_hits()
 
     def release(self, code: int | None = None) -> bool:
         # Perhaps somebody else killed the whole group.

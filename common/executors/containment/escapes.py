@@ -61,11 +61,11 @@ class FenceOrphans:
         self._used_tags: set[int] = set()
 
     @property
-    def were_none(self) -> bool:
+    def had_no_orphans(self) -> bool:
         """Whether the last check found no orphans."""
         return self.last_seen[0] == self._only_agent
 
-    def none_since(self, earlier: tuple[bytes, float]) -> bool:
+    def has_no_new_orphans(self, earlier: tuple[bytes, float]) -> bool:
         """Return whether one read proves that there is no new orphan. `earlier` is an earlier value of `last_seen`."""
         if self._adopted is None:
             return self._fence is None
@@ -125,9 +125,9 @@ class Escapes:
         self._group = group
         self._mark = mark
         self.tag = orphans.acquire_tag()
-        self.begin()
+        self.begin_attempt()
 
-    def begin(self) -> None:
+    def begin_attempt(self) -> None:
         """Note that the attempt begins now, so that older processes are not its own."""
         self._seen_before = self._orphans.last_seen
         self._began = time.clock_gettime(time.CLOCK_BOOTTIME)
@@ -155,9 +155,9 @@ class Escapes:
                 break
         return len(killed)
 
-    def survivors(self, patience: float = 0.0) -> list[int]:
+    def find_survivors(self, patience: float = 0.0) -> list[int]:
         """Return the processes that are, or may be, left of the attempt. They get `patience` seconds to exit."""
-        if self._orphans.none_since(self._seen_before):
+        if self._orphans.has_no_new_orphans(self._seen_before):
             return []
         found = self._search(0)
         if found.escaped and patience:
@@ -168,7 +168,7 @@ class Escapes:
     def close(self) -> bool:
         """End the attempt. Returns whether it is certain that no escaped process is left."""
         # The tools that ran a container may still be removing it.
-        if survivors := self.survivors(KILL_TIMEOUT):
+        if survivors := self.find_survivors(KILL_TIMEOUT):
             log.warning(
                 "processes outside of the task's control group keep running until the agent stops: pid %s",
                 ", ".join(map(str, survivors)),
@@ -180,7 +180,7 @@ class Escapes:
     def _find(self, main: int) -> _Found:
         if read_process(main) and self._owns(main):
             return self._search(main)
-        return _Found() if self._orphans.none_since(self._seen_before) else self._search(0)
+        return _Found() if self._orphans.has_no_new_orphans(self._seen_before) else self._search(0)
 
     def _search(self, main: int) -> _Found:
         found = _Found()

@@ -72,7 +72,7 @@ class LimitController:
             with contextlib.suppress(FileNotFoundError):
                 (group / name).write_text(text or str(self.limit))
 
-    def met(self, group: Path) -> tuple[int, int]:
+    def read_hits(self, group: Path) -> tuple[int, int]:
         """Return how often processes were refused or killed so far, and how often because of this limit.
 
         The limit was reached between two calls if both numbers have risen.
@@ -85,7 +85,7 @@ class LimitController:
         # Memory is allocated in blocks, so the use can stay a little below the limit.
         return held_back, held_back if peak is None or peak >= self.limit - self.limit // 64 else 0
 
-    def exceeded(self, group: Path) -> bool:
+    def is_exceeded(self, group: Path) -> bool:
         """Return whether the group has too many processes. The kernel does not check the limit for moved ones."""
         if self.controller != "pids":
             return False

@@ -53,7 +53,7 @@ class LimitNotEnforceable(Exception):
 
 
 class ProcessGroup(Protocol):
-    """The processes of one attempt. Used by its thread only. The main process is not reaped until `left` is 0."""
+    """The processes of one attempt. Used by its thread only. The main process is not reaped until `count_alive` is 0."""
 
     @property
     def means(self) -> str:
@@ -79,7 +79,7 @@ class ProcessGroup(Protocol):
         """Send a signal to all processes, and return their number. `spare_main` leaves out the main one's group."""
         ...
 
-    def left(self) -> int:
+    def count_alive(self) -> int:
         """Return the number of live processes. Fast if there are none."""
         ...
 
@@ -96,22 +96,22 @@ class ProcessGroup(Protocol):
         ...
 
     def kill_escaped(self, patience: float) -> int:
-        """Kill the processes that have left the enclosure, which `left` and `kill` ignore. Returns their number.
+        """Kill the processes that have left the enclosure, which `count_alive` and `kill` ignore. Returns their number.
 
         The tools that run a container get `patience` seconds to remove it. The main process may have been reaped.
         """
         ...
 
-    def overrun(self) -> str:
+    def describe_limits_reached(self) -> str:
         """Describe the limit that was reached and ended a process; empty if none was."""
         ...
 
-    def alone(self) -> bool:
+    def has_only_main_process(self) -> bool:
         """Return whether the main process, which has no children, is the only one."""
         ...
 
     def mark_idle(self) -> bool:
-        """End the attempt, but keep the main process for another one (`reuse`). Call it only if it is `alone`.
+        """End the attempt, but keep the main process for another one (`reuse`). Call it only if it is `has_only_main_process`.
 
         Returns whether it is certain that no other process is left. Call `mark_busy` before any other method.
         """

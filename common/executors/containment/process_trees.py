@@ -65,7 +65,7 @@ class ProcessTrees:
 
     def strays(self) -> set[int]:
         """Return live orphans and their descendants that belong to no known attempt. Call it with the lock held."""
-        if self.reaper is None or self.nothing_adopted():
+        if self.reaper is None or self.has_no_orphans():
             return set()
         table = all_processes()
         adopted = [seen for pid, seen in table.items() if seen.parent == self.reaper and pid != os.getpid()]
@@ -77,7 +77,7 @@ class ProcessTrees:
         ]
         return set(with_descendants(roots + self._unseen(table), table))
 
-    def nothing_adopted(self) -> bool:
+    def has_no_orphans(self) -> bool:
         """Return whether we are the subreaper's only child. Then no process of an ended attempt is left."""
         if self.reaper is None:
             return False
@@ -128,8 +128,8 @@ class ProcessTree:
         send_signal((pid for pid, group in members.items() if group != self.main), number)
         return len(members)
 
-    def left(self) -> int:
-        if self._trees.nothing_adopted() and not read_process(self.main):
+    def count_alive(self) -> int:
+        if self._trees.has_no_orphans() and not read_process(self.main):
             return 0
         return len(self.pids())
 
@@ -138,7 +138,7 @@ class ProcessTree:
             return self._members().keys() | self._own_strays()
 
     def likely_pids(self) -> set[int]:
-        if self._trees.nothing_adopted():
+        if self._trees.has_no_orphans():
             return {self.main, *descendants(self.main)}
         return self.pids()
 
@@ -162,11 +162,11 @@ class ProcessTree:
         """Return 0: there is no group to leave."""
         return 0
 
-    def overrun(self) -> str:
+    def describe_limits_reached(self) -> str:
         return ""
 
-    def alone(self) -> bool:
-        if self._trees.nothing_adopted():
+    def has_only_main_process(self) -> bool:
+        if self._trees.has_no_orphans():
             return True
         with self._trees.lock:
             return self._members().keys() <= {self.main} and not self._trees.strays()

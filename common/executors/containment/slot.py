@@ -39,7 +39,7 @@ class CgroupSlot:
             self._kill = self._file(directory / "cgroup.kill", os.O_WRONLY)
             for group in beside:
                 group.mkdir()
-            # The group of version 2 comes last. A child that is forked during `enter` then starts in the agent's
+            # The group of version 2 comes last. A child that is forked during `add_process` then starts in the agent's
             # group, where ControlGroups finds and moves it. In the other order, it would be here without its limits.
             self._joined = [*(self._file(group / "cgroup.procs", os.O_WRONLY) for group in beside), self._procs]
             for limiting, group in self._limits:
@@ -53,33 +53,33 @@ class CgroupSlot:
         """The limits for its processes."""
         return [limiting for limiting, _ in self._limits]
 
-    def limit(self, limitings: Sequence[LimitController]) -> None:
+    def set_limits(self, limitings: Sequence[LimitController]) -> None:
         """Change the values of the limits. The slot must be empty. Raises OSError."""
         for number, (limiting, (former, group)) in enumerate(zip(limitings, self._limits, strict=True)):
             if limiting != former:
                 limiting.apply(group)
                 self._limits[number] = (limiting, group)
 
-    def met(self) -> list[tuple[int, int]]:
-        """Return how often each limit was reached, in two counts (see LimitController.met)."""
-        return [limiting.met(group) for limiting, group in self._limits]
+    def read_limit_hits(self) -> list[tuple[int, int]]:
+        """Return how often each limit was reached, in two counts (see LimitController.read_hits)."""
+        return [limiting.read_hits(group) for limiting, group in self._limits]
 
-    def exceeded(self) -> list[bool]:
+    def check_limits_exceeded(self) -> list[bool]:
         """Return for each limit whether it is exceeded."""
-        return [limiting.exceeded(group) for limiting, group in self._limits]
+        return [limiting.is_exceeded(group) for limiting, group in self._limits]
 
-    def enter(self, pid: int) -> None:
+    def add_process(self, pid: int) -> None:
         """Move a process with all its threads into the slot. Does nothing if it has ended. Raises OSError."""
         with contextlib.suppress(ProcessLookupError):
             for procs in self._joined:
                 os.write(procs, b"%d" % pid)
 
     @property
-    def complete(self) -> bool:
-        """Return whether a process that is started inside it has all its limits, so that it need not `enter`."""
+    def is_single_cgroup(self) -> bool:
+        """Return whether a process that is started inside it has all its limits, so that it need not `add_process`."""
         return len(self._joined) == 1
 
-    def populated(self) -> bool:
+    def is_populated(self) -> bool:
         """Return whether it has live processes. Zombies don't count."""
         return b"populated 1" in os.pread(self.events, 256, 0)
 
@@ -96,7 +96,7 @@ class CgroupSlot:
         self.killed = True
         os.write(self._kill, b"1")
         deadline = time.monotonic() + within
-        while self.populated():
+        while self.is_populated():
             if time.monotonic() > deadline:
                 return False
             # Poll instead of waiting for a change of the file, which the kernel reports at most a hundred times a

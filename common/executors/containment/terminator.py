@@ -8,7 +8,7 @@ from common.executors.containment.process_group import ProcessGroup
 from common.executors.containment.stale_groups import KILL_TIMEOUT
 
 _MAX_KILL_ROUNDS = 10
-"""How often `Terminator.clear` kills, about a second each."""
+"""How often `Terminator.kill_until_empty` kills, about a second each."""
 
 
 class Terminator:
@@ -21,7 +21,7 @@ class Terminator:
         self._first_kill: float | None = None
 
     @property
-    def killed(self) -> bool:
+    def has_killed(self) -> bool:
         return self._first_kill is not None
 
     def terminate(self, *, spare_main: bool = False) -> None:
@@ -45,13 +45,13 @@ class Terminator:
             self._first_kill = self._first_kill or now
             self._note("KILL", count)
 
-    def clear(self) -> int:
+    def kill_until_empty(self) -> int:
         """Kill the remaining processes repeatedly. Returns how many are left after about ten seconds."""
         for _ in range(_MAX_KILL_ROUNDS):
-            if not self._process_group.left():
+            if not self._process_group.count_alive():
                 return 0
             self.kill()
-        return self._process_group.left()
+        return self._process_group.count_alive()
 
     def proof(self, *, ended_at: float, certain: bool) -> TerminationProof:
         """Return the proof for the task's history. `ended_at` is the monotonic time at which no process was left."""

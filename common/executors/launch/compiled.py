@@ -35,7 +35,7 @@ def compiled_file() -> Path:
     return cache / "dts" / "launch" / f"{version}.so"
 
 
-def compiled() -> ctypes.CDLL:
+def compile_and_load() -> ctypes.CDLL:
     """Compile launch.c if that was not done yet, and load it. Agents never call this. Raises NotCompiled."""
     file = compiled_file()
     try:

@@ -56,7 +56,7 @@ class WorkerRunner:
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         """Run the call to its end. Blocks, and returns a Result for any failure."""
-        if refused := self._commands.give(task.paths.files):
+        if refused := self._commands.chown_to_task_user(task.paths.files):
             return refused
         try:
             key = sharing_key(task.spec)
@@ -67,7 +67,7 @@ class WorkerRunner:
             return self._run(_Call(task, cancelled, output, key, None))
         try:
             call = _Call(task, cancelled, output, key, self._commands.short(needs))
-            return with_warning(self._commands.give(needs) or self._run(call), warnings)
+            return with_warning(self._commands.chown_to_task_user(needs) or self._run(call), warnings)
         finally:
             remove_directory(needs)
 
@@ -126,7 +126,7 @@ class WorkerRunner:
             worker.places.return_files()
             self._retire(worker, call, answer.why)
             return None if used else failure(Reason.AGENT_ERROR, f"its worker can't run it: {answer.why[:200]}")
-        if answer.state in (READY, SPENT) and worker.process.process_group.alone():
+        if answer.state in (READY, SPENT) and worker.process.process_group.has_only_main_process():
             return self._answered(worker, call, answer)
         return self._end_with_call(worker, call, answer, began)
 
@@ -153,7 +153,7 @@ class WorkerRunner:
         process_group = worker.process.process_group
         outcome = read_outcome(answer.report or "{}", answer.returned)
         # Only a failure has an exit code. Its limits must be read before another call gets the worker.
-        failed = exit_result(1, process_group.overrun()) if "code" in outcome or not outcome else None
+        failed = exit_result(1, process_group.describe_limits_reached()) if "code" in outcome or not outcome else None
         why = self._why_not_kept(worker, call, answer, has_progress=self._close_progress(worker))
         proof = _proof(process_group.means, certain=process_group.mark_idle())
         worker.places.return_files()

@@ -127,7 +127,7 @@ class WorkerStarter:
     def _start(self, task: Task, argv: list[str], places: WorkerPlaces) -> Worker | Result:
         if files := task.paths.files:
             task = replace(task, paths=replace(task.paths, files=places.files))
-        command = self._commands.command(task, argv, places.private, places.progress)
+        command = self._commands.build_command(task, argv, places.private, places.progress)
         mark = {"DTS_BOOT": task.boot, WORKER: secrets.token_hex(8)}
         links = {name: places.link_of(name) for name in secret_files(task.spec)}
         env = {name: value for name, value in {**command.env, **links, **mark}.items() if name not in _OF_A_CALL}

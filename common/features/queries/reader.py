@@ -58,11 +58,13 @@ class TaskReader(WaitingReader):
 
     def summaries(self, task_ids: Sequence[str]) -> list[Task]:
         """Return the given tasks, shortened as by `find`. Missing and invalid tasks are left out. Internal."""
-        return decode_valid_tasks(self._listed(task_ids)) if task_ids else []
+        return decode_valid_tasks(self._read_summaries(task_ids)) if task_ids else []
 
     def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
         """Return at least the beginning of the JSON that each task returned, or ''. Internal."""
-        return [fields.get("returned", "") if isinstance(fields, dict) else "" for fields in self._listed(task_ids)]
+        return [
+            fields.get("returned", "") if isinstance(fields, dict) else "" for fields in self._read_summaries(task_ids)
+        ]
 
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
@@ -149,7 +151,7 @@ class TaskReader(WaitingReader):
         """Return up to `limit` running tasks with a request to cancel, oldest request first."""
         with redis_errors():
             ids = self._redis.zrange(self.keys.cancelling, 0, limit - 1)
-        found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids])) if ids else []
+        found = decode_valid_tasks(self._read_hashes([str(task_id) for task_id in ids])) if ids else []
         return [task for task in found if task.status is Status.RUNNING and task.cancel_requested]
 
     def overdue(self, margin: float, first: int = 0, limit: int = 200) -> tuple[list[Task], int]:
@@ -160,7 +162,7 @@ class TaskReader(WaitingReader):
         with redis_errors():
             now, _ = self._redis.time()
             ids = self._redis.zrange(self.keys.index(Status.RUNNING), first, first + limit - 1)
-        found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
+        found = decode_valid_tasks(self._read_hashes([str(task_id) for task_id in ids]))
         running = [task for task in found if task.status is Status.RUNNING]
         return [task for task in running if overdue_at(task, margin) < now], len(ids)
 
@@ -178,7 +180,7 @@ class TaskReader(WaitingReader):
             ids = self._redis.zrange(self.keys.index(status), "-inf", before, byscore=True, offset=0, num=limit)
         return [
             task
-            for task in decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
+            for task in decode_valid_tasks(self._read_hashes([str(task_id) for task_id in ids]))
             if task.status is status
         ]
 
@@ -188,7 +190,7 @@ class TaskReader(WaitingReader):
             ids = self._redis.zrange(self.keys.index(status), 0, limit - 1)
         return [
             task
-            for task in decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
+            for task in decode_valid_tasks(self._read_hashes([str(task_id) for task_id in ids]))
             if task.status is status
         ]
 

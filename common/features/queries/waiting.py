@@ -143,7 +143,7 @@ class WaitingReader(AgentReader):
         return list(map(str, ids))
 
     def _unplaceable_among(self, ids: Sequence[str]) -> list[Task]:
-        found = decode_valid_tasks(self._hashes(list(dict.fromkeys(ids)))) if ids else []
+        found = decode_valid_tasks(self._read_hashes(list(dict.fromkeys(ids)))) if ids else []
         return sorted((task for task in found if task.waiting.startswith(UNPLACEABLE)), key=lambda one: one.created_at)
 
     def _unplaceable_in(self, project: str, size: int) -> list[str]:

@@ -280,7 +280,7 @@ class ScheduleOperations(ResultReader):
         shared += [keys.epoch, keys.schedules, keys.task_prefix, keys.schedule_outcomes]
         shared += [keys.workflows, keys.workflow_prefix]
         args: list[str | int] = [encode_epoch(epoch), self._limits.pending, repair]
-        answers = self._batch("fire", actor, shared, args, map(self._act, acts))
+        answers = self._call_in_batches("fire", actor, shared, args, map(self._act, acts))
         return [
             ScheduleChangeResult(
                 Answer(answer),
@@ -324,7 +324,7 @@ class ScheduleOperations(ResultReader):
         if isinstance(run, Workflow):
             run_id = run.workflow_id or ""
             return run_id, "", self.workflow_args(run_id, run)
-        return run.task_id or "", run.digest(), list(self._fields(run))
+        return run.task_id or "", run.digest(), list(self._encode_fields(run))
 
 
 def decode_due(schedule_id: str, revision: str, following: str, last: str, waiting: str, *more: str) -> DueSchedule:

@@ -46,8 +46,8 @@ from common.features.workflows.unused_rollbacks import unused_rollbacks
 from common.features.workflows.workflow import Workflow
 from common.store.base import decode_answers
 from common.store.codec import decode_error, encode_submission
-from common.store.progress import PROGRESS_FIELDS, stored_progress
-from common.store.reasons import quota_reason
+from common.store.progress import PROGRESS_FIELDS, decode_stored_progress
+from common.store.reasons import decode_quota_reason
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, phrase
 from common.transports.redis.client import redis_errors
@@ -190,7 +190,7 @@ class WorkflowOperations(TaskWriter):
         answer, found, *why = self._scripts.call(
             "workflow", actor, shared, [self.pending_bound, self.run_budget, *args]
         )
-        return Submitted(found, within_budget(answer, self.run_budget), *map(quota_reason, why))
+        return Submitted(found, within_budget(answer, self.run_budget), *map(decode_quota_reason, why))
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:
         """Return the arguments that create a workflow (scripts/lib/new_workflow.lua). Raises InvalidWorkflow."""
@@ -375,7 +375,7 @@ class WorkflowOperations(TaskWriter):
             str(step_round or ""),
             *([repair] if repair else []),
         ]
-        return self._retried(task_ids, lambda _: self._scripts.call("retry", actor, keys, args))
+        return self._run_retry(task_ids, lambda _: self._scripts.call("retry", actor, keys, args))
 
     def bring_back(self, task_ids: Sequence[str]) -> bool:
         """Copy the given tasks from the archive into Redis. Returns False if their ids are in use. Internal."""
@@ -451,7 +451,7 @@ def _task_state(
         title=known["title"],
         display_name=display_name(name, known["name"], known["job"]) if has_own_name else "",
         child=known["child"],
-        progress=stored_progress(known),
+        progress=decode_stored_progress(known),
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",
         held=status is Status.PENDING and bool(known["held"]) and not known["waitsFor"],
         waits_for_rate=rate_of_line(known["parkedIn"]) if status is Status.PENDING else "",

@@ -87,7 +87,7 @@ class KafkaBus:
         return self._shared(self._logs, form, f"{MANAGER_GROUP}-logs")
 
     def beat(self, beat: Heartbeat) -> None:
-        self._link.make([self._beats])
+        self._link.ensure_topics([self._beats])
         own, headers = beat.agent.encode(), headers_of(beat.agent, ())
         self._link.send([(self._beats.name, own, part.encode(), headers) for part in beat.split()])
 
@@ -169,7 +169,7 @@ class KafkaControlSender:
 
     def publish(self, orders: Sequence[Order]) -> None:
         # Agents create their topic before they register. A deleted topic is created again for the agent's next boot.
-        self._link.make([self._topic(order.agent) for order in orders])
+        self._link.ensure_topics([self._topic(order.agent) for order in orders])
         self._link.send(
             [
                 (
@@ -184,8 +184,8 @@ class KafkaControlSender:
         )
 
     def warm(self, agents: Sequence[str]) -> None:
-        self._link.make([self._topic(agent) for agent in agents])
-        self._link.warm([self._link.called(self._topic(agent)) for agent in agents])
+        self._link.ensure_topics([self._topic(agent) for agent in agents])
+        self._link.load_metadata([self._link.called(self._topic(agent)) for agent in agents])
 
 
 class KafkaHeartbeats:

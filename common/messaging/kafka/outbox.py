@@ -134,7 +134,7 @@ class KafkaOutbox(Service):
     def _send(self, body: bytes, message: _Message) -> None:
         message.confirmation = None
         name = self._topic_names[message.order.agent]
-        if self._producer and name and self._producer.knows(name):
+        if self._producer and name and self._producer.has_metadata(name):
             # The next step tries again.
             with suppress(KafkaError):
                 message.confirmation = self._producer.send(name, body, None, self._headers(message.order))
@@ -171,10 +171,10 @@ class KafkaOutbox(Service):
         with self._lock:
             self._replace_producer(producer)
             for agent in unreachable & self._topic_names.keys():
-                self._link.doubt(self._topic(agent))
+                self._link.mark_unchecked(self._topic(agent))
                 self._topic_names[agent] = ""
             for name in filter(None, self._topic_names.values()):
-                producer.knows(name)
+                producer.has_metadata(name)
 
     def _replace_producer(self, producer: Producer | None) -> None:
         if self._producer:
@@ -189,14 +189,14 @@ class KafkaOutbox(Service):
             topics = {agent: self._topic(agent) for agent, name in self._topic_names.items() if not name}
         # One request for all is faster. If Kafka refuses it, the loop finds out for which agent.
         with suppress(Unready):
-            self._link.make(list(topics.values()))
+            self._link.ensure_topics(list(topics.values()))
         for agent, topic in topics.items():
             try:
-                self._link.make([topic])
+                self._link.ensure_topics([topic])
             except Unready as error:
                 self._cause = str(error)
                 continue
             with self._lock:
                 self._topic_names[agent] = self._link.called(topic)
                 if self._producer:
-                    self._producer.knows(self._topic_names[agent])
+                    self._producer.has_metadata(self._topic_names[agent])

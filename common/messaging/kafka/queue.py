@@ -107,7 +107,7 @@ class KafkaQueue(Generic[T]):
         waiting = list(bodies)
         if not waiting:
             return
-        self._link.make([self._topic])
+        self._link.ensure_topics([self._topic])
         messages = []
         for body in waiting:
             text = self._form.encode(body)
@@ -123,7 +123,7 @@ class KafkaQueue(Generic[T]):
     def _opened(self) -> Consumer:
         if self._consumer is not None:
             return self._consumer
-        self._link.make([self._topic])
+        self._link.ensure_topics([self._topic])
         consumer = self._link.consumer(self._reader or None, self._session)
         try:
             with kafka_errors():
@@ -131,7 +131,7 @@ class KafkaQueue(Generic[T]):
         except Exception:
             consumer.close(timeout_ms=0)
             # If the topic was deleted meanwhile, nobody else may ever create it again.
-            self._link.doubt(self._topic)
+            self._link.mark_unchecked(self._topic)
             raise
         self._consumer = consumer
         return consumer
@@ -241,7 +241,7 @@ class KafkaQueue(Generic[T]):
 
     def _notice(self, consumer: Consumer, *, brought: bool) -> None:
         """Raise Unavailable without a connection or a group: then an empty poll does not mean an empty queue."""
-        connected = brought or consumer.in_touch
+        connected = brought or consumer.is_connected
         if brought or not connected or not consumer.is_joining:
             self._joining_since = None
         elif self._joining_since is None:
@@ -269,7 +269,7 @@ class KafkaQueue(Generic[T]):
         """Store dead letters, each with position, original body and reason, before their messages are settled."""
         if not letters:
             return
-        self._link.make([self._dead])
+        self._link.ensure_topics([self._dead])
         at = from_datetime(datetime.now(UTC))
         found = [
             _DeadLetter(f"{partition.partition}-{offset}", at, reason, body)

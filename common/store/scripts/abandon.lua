@@ -16,7 +16,7 @@ local function request(n)
   return task, history, id, agent
 end
 
-local stale_term = Leader.fenced(newest_epoch, epoch)
+local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
 
 local function abandon(task, history, id, agent)
   if stale_term then

@@ -34,7 +34,7 @@ local function request(n)
   return Status.read(id, key, history, FIELDS), agent, lease, in_flight, boot, tonumber(most), why, why_id
 end
 
-local stale_term = Leader.fenced(newest_epoch, epoch)
+local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
 local stopped = Agents.on_hold()
 
 -- Reads an agent's state once for all its tasks, because only this script changes it meanwhile.
@@ -82,7 +82,7 @@ local function take(task)
     return 'TERMINAL'
   elseif is_paced and not Hooks.pass_or_hold.paced_task(task, score) then
     return 'STALE_STATE'
-  elseif task.limits and not Limits.take_places(task.key, task.id, task.limits, score) then
+  elseif task.limits and not Limits.take_slots(task.key, task.id, task.limits, score) then
     return 'STALE_STATE'
   elseif is_paced then
     Hooks.moved.paced_task(task)

@@ -59,7 +59,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
       elseif not Hooks.pass_or_hold.claim(task) then
         redis.call('ZADD', space .. 'queue:delayed', Time.now + Queue.RECHECK_MS, id)
         parked = parked + 1
-      elseif task.limits and not Limits.take_places(key, id, task.limits, score) then
+      elseif task.limits and not Limits.take_slots(key, id, task.limits, score) then
         parked = parked + 1
       else
         granted[#granted + 1] = start(task, attempt)

@@ -15,7 +15,7 @@ local function request(n)
   return KEYS[11 + n], id, tonumber(aside), why, why_ids
 end
 
-if Leader.fenced(newest_epoch, epoch) then
+if Leader.reject_if_stale(newest_epoch, epoch) then
   return 'FENCED'
 end
 local NOTED_FOR = 30000

@@ -12,7 +12,7 @@ local function request(n)
   return key, history, id, attempt
 end
 
-local stale_term = Leader.fenced(newest_epoch, epoch)
+local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
 
 local function dispatched(key, history, id, attempt)
   if stale_term then

@@ -6,7 +6,7 @@ local Time = require 'lib.time'
 local newest_epoch, lease, evicted = KEYS[8], KEYS[9], KEYS[10]
 local epoch, boot, remember_ms = ARGV[3], ARGV[4], tonumber(ARGV[5])
 
-if Leader.fenced(newest_epoch, epoch) then
+if Leader.reject_if_stale(newest_epoch, epoch) then
   return 'FENCED'
 end
 redis.call('ZREMRANGEBYSCORE', evicted, '-inf', Time.now)

@@ -50,7 +50,7 @@ end
 local KEPT = 1000
 local MOST_WAITING = 2000
 local AFTER_TROUBLE = 10000
-local stale_term = epoch ~= '' and Leader.fenced(keys.epoch, epoch)
+local stale_term = epoch ~= '' and Leader.reject_if_stale(keys.epoch, epoch)
 local stopped = epoch ~= '' and Agents.on_hold()
 local room = bounds.waiting - redis.call('ZCARD', Status.index.PENDING)
 

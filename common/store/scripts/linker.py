@@ -40,7 +40,7 @@ class Line(NamedTuple):
 
 
 class File:
-    """A script or module. In its `code`, `Queue.ready` has become `modules['lib.queue'].ready`."""
+    """A script or module. In its `code`, `Queue.add_ready` has become `modules['lib.queue'].add_ready`."""
 
     def __init__(self, folder: str, name: str) -> None:
         path = f"{folder}.{name}".replace(".", "/") + ".lua"

@@ -13,7 +13,7 @@ local function request(n)
   return KEYS[9 + n], id, digest, reason
 end
 
-local stale_term = Leader.fenced(newest_epoch, epoch)
+local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
 local has_reason = {}
 
 local function park(task, id, digest, reason)

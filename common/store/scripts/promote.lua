@@ -43,7 +43,7 @@ for _, id in ipairs(due) do
       Limits.park_or_wake(task.key, id, task.limitedBy)
     else
       redis.call('ZREM', delayed, id)
-      Queue.ready(pending, wakeup, id, task.priority)
+      Queue.add_ready(pending, wakeup, id, task.priority)
     end
   end
 end

@@ -20,6 +20,6 @@ for n = 1, count do
   end
 end
 for _ = 1, freed do
-  Limits.next_in_limit(limit)
+  Limits.wake_next(limit)
 end
 return freed

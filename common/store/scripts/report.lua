@@ -154,9 +154,9 @@ local function report(task, result)
   if wait > 0 then
     redis.call('ZADD', delayed, Time.now + wait, task.id)
   elseif after == 'PENDING' then
-    Queue.ready(pending, wakeup, task.id, hmget(task.key, 'priority'))
+    Queue.add_ready(pending, wakeup, task.id, hmget(task.key, 'priority'))
   elseif after == 'FAILED' and result.budget == 'lost' then
-    Attempts.give_up(dead, task.id, task.lost)
+    Attempts.record_dead_task(dead, task.id, task.lost)
   end
   if task.linked then
     Ending.settle(task.key, task.id, after)

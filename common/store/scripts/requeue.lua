@@ -35,7 +35,7 @@ local function request(n)
     { lease = lease, in_flight = in_flight, attempt = attempt, status = status, boot = boot, reason = reason }
 end
 
-local stale_term = epoch ~= '' and Leader.fenced(epoch_key, epoch)
+local stale_term = epoch ~= '' and Leader.reject_if_stale(epoch_key, epoch)
 
 -- Returns whether the boot of a task is lost, and how its processes ended, if the agent's next boot has stored that.
 local function is_lost(task, lease)
@@ -95,13 +95,13 @@ local function requeue(task, seen)
     Status.move(id, key, status, after, 'lost', lost)
     Hooks.moved.back_to_queue(task)
     local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'
-    Queue.ready(pending, wakeup, id, hmget(key, 'priority'), keeps_turn and ready_since(key) or nil)
+    Queue.add_ready(pending, wakeup, id, hmget(key, 'priority'), keeps_turn and ready_since(key) or nil)
   elseif after == 'CANCELLED' then
     Status.move(id, key, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
   else
     Status.move(id, key, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp, 'exitCode', '',
       'error', 'its agent was lost ' .. lost .. ' time(s); see its history' .. release.advice)
-    Attempts.give_up(dead, id, lost)
+    Attempts.record_dead_task(dead, id, lost)
   end
   if status == 'RUNNING' then
     LostOutput.keep_output(task, Status.final[after])

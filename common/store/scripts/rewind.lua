@@ -10,7 +10,7 @@ local Time = require 'lib.time'
 local epoch_key, schedules, schedule, history = unpack(KEYS, 8, 11)
 local epoch, id, revision, seen, last, following, look, ran = unpack(ARGV, 3, 10)
 
-if Leader.fenced(epoch_key, epoch) then
+if Leader.reject_if_stale(epoch_key, epoch) then
   return 'FENCED'
 end
 local old_revision, old_last, old_waiting = hmget(schedule, 'revision', 'last', 'waiting')

@@ -11,7 +11,7 @@ local function request(n)
   return line, tonumber(wanted), reason
 end
 
-local stale_term = Leader.fenced(newest_epoch, epoch)
+local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
 
 local function wake(line, wanted, reason)
   if stale_term then

@@ -139,7 +139,7 @@ class KafkaConnections:
                 raise Unanswered(f"Kafka did not confirm: {converted}") from error
             raise converted from error
 
-    def warm(self, topics: Collection[str]) -> None:
+    def load_metadata(self, topics: Collection[str]) -> None:
         """Load the metadata of these topics at once, so that their first messages are faster. Raises Unavailable."""
         with kafka_errors():
             producer = self._sending()
@@ -197,7 +197,7 @@ class KafkaConnections:
                 **_QUIET,
             )
 
-    def make(self, topics: Sequence[Topic]) -> None:
+    def ensure_topics(self, topics: Sequence[Topic]) -> None:
         """Create the missing ones of these topics, and correct the settings of the others. Raises Unavailable."""
         missing = [topic for topic in topics if topic.name not in self._made]
         if not missing:
@@ -241,16 +241,16 @@ class KafkaConnections:
             if issubclass(errors[name], kafka_error.AuthorizationError)
         }
 
-    def doubt(self, topic: Topic) -> None:
-        """Let the next `make` check this topic again, because it may have been deleted."""
+    def mark_unchecked(self, topic: Topic) -> None:
+        """Let the next `ensure_topics` check this topic again, because it may have been deleted."""
         self._made.discard(topic.name)
 
     def called(self, topic: Topic) -> str:
-        """Return the topic's name in this cluster, after `make`."""
+        """Return the topic's name in this cluster, after `ensure_topics`."""
         return self._called.get(topic.name, topic.name)
 
     def partitions(self, topic: Topic) -> list[TopicPartition]:
-        """Return its partitions, after `make`. One that was created by hand may have another number of them.
+        """Return its partitions, after `ensure_topics`. One that was created by hand may have another number of them.
 
         Raises Unavailable.
         """

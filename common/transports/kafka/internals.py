@@ -130,7 +130,7 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         return self._coordinator is not None and bool(self._coordinator.need_rejoin())
 
     @property
-    def in_touch(self) -> bool:
+    def is_connected(self) -> bool:
         """Return whether it is connected to any broker now."""
         nodes = [broker.node_id for broker in self._client.cluster.brokers()]
         if self._coordinator is not None:
@@ -164,7 +164,7 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
                 raise UnknownTopicOrPartitionError(topic) from error
             raise
 
-    def knows(self, topic: str) -> bool:
+    def has_metadata(self, topic: str) -> bool:
         """Return whether it has a topic's metadata, so that `send` won't block. If not, it begins to load that."""
         if self._metadata.partitions_for_topic(topic) is not None:
             return True

@@ -132,7 +132,7 @@ def find_error_rule(error: Exception) -> ErrorRule | None:
     return next((ERROR_TABLE[code] for kind, code in _OF_CLASS.items() if isinstance(error, kind)), None)
 
 
-def certainly_not_done(error: Exception) -> bool:
+def was_certainly_not_executed(error: Exception) -> bool:
     """Return whether the command was certainly not carried out, because it was not sent or was refused."""
     return _without_connection(error) or (find_error_rule(error) is not None and not _within_a_script(error))
 

@@ -40,10 +40,10 @@ class ReconnectOnFailover(AbstractConnection):
             refusal = find_error_rule(error)
             if refusal is not None and refusal.moved:
                 self._stale = True
-                self.leaves()
+                self.on_primary_lost()
             raise
 
-    def leaves(self) -> None:
+    def on_primary_lost(self) -> None:
         """Called when the server is not the primary any more."""
 
     def send_packed_command(self, *args: Any, **options: Any) -> None:

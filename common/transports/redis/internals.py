@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from redis import Connection, SSLConnection
 from redis.retry import Retry
 
-from common.transports.redis.errors import certainly_not_done
+from common.transports.redis.errors import was_certainly_not_executed
 from common.transports.tls import context_without_cas
 
 T = TypeVar("T")
@@ -64,7 +64,7 @@ class FirstErrorRetry(Retry):
             try:
                 return do()
             except self._supported_errors as error:
-                if not certainly_not_done(error):
+                if not was_certainly_not_executed(error):
                     doubtful.append(error)
                 raise
 

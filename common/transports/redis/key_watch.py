@@ -62,7 +62,7 @@ class KeyWatch:
                 self._hints.read_response()
                 self.has_hints = True
 
-    def changed(self, within: float) -> set[str]:
+    def wait_for_changes(self, within: float) -> set[str]:
         """Wait for hints, and return their keys. Returns at once if Redis gives no hints."""
         if self.has_hints:
             with self._listening():

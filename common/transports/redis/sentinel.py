@@ -259,7 +259,7 @@ class _ToMaster(ReconnectOnFailover, OpenSocketHook):
                 raise exceptions.ConnectionError(f"connecting to {self.host}, {ANNOUNCED}: {error}") from error
             raise
 
-    def leaves(self) -> None:
+    def on_primary_lost(self) -> None:
         self._master.doubt()
 
 
@@ -280,5 +280,5 @@ def _log_in_to_master(connection: _ToMaster) -> None:
     connection.send_command("ROLE")  # type: ignore[no-untyped-call]
     role = connection.read_response()[0]
     if role not in ("master", b"master"):
-        connection.leaves()
+        connection.on_primary_lost()
         raise exceptions.ConnectionError(f"connecting to {connection.host}:{connection.port}: it is not the master now")

@@ -37,10 +37,10 @@ def install(as_json: bool) -> None:
     \b
     Exit codes: 0 it is installed · 1 it can't be compiled or loaded here
     """
-    from common.executors.launch.compiled import NotCompiled, compiled, compiled_file
+    from common.executors.launch.compiled import NotCompiled, compile_and_load, compiled_file
 
     try:
-        compiled()
+        compile_and_load()
     except NotCompiled as error:
         raise CommandError(f"{error}. Agents also work without the launcher.") from error
     if as_json:

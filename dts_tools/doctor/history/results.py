@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from common.domain.result import CHARGED
-from common.domain.retry_time import RetryTime, retry_time_of
+from common.domain.retry_time import RetryTime, decode_retry_time
 from common.domain.status import Status, Verb
 from common.text.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.invariants import I9, I10, Violation
@@ -34,7 +34,7 @@ def check_retry_waits(life: TaskRecords, since: float) -> Iterator[Violation]:
 
 def _earliest_retry(failed: Entry) -> float:
     """Return the time that the store has noted, or that of the function's RetryAfter if it is later; 0 for neither."""
-    requested = retry_time_of(failed.more.get("retryAfter")) or RetryTime()
+    requested = decode_retry_time(failed.more.get("retryAfter")) or RetryTime()
     times = [to_seconds_or_zero(failed.more.get("retryAt", "")), requested.at or 0.0]
     if requested.seconds:
         times.append(round(failed.at + requested.seconds, 3))

@@ -114,7 +114,7 @@ class BusTap:
         """Send raw messages to the managers, valid or not. Raises Unavailable."""
         if self._settings.kafka:
             link, status = self._kafka()
-            link.make([status])
+            link.ensure_topics([status])
             link.send([(status.name, None, message, []) for message in raw])
             link.close()
             return

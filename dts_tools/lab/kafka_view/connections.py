@@ -11,7 +11,7 @@ from common.transports.kafka.internals import Consumer
 class ReadOnlyConnections(KafkaConnections):
     """Lets an observer use the readers of the bus, without the repairs that they make on the way."""
 
-    def make(self, topics: Sequence[Topic]) -> None:
+    def ensure_topics(self, topics: Sequence[Topic]) -> None:
         """Do nothing. A queue would create its topic, or correct its settings."""
 
     def send(self, messages: Sequence[object]) -> None:

@@ -67,7 +67,7 @@ class FenceLink:
         """Notify the fence that no task runs, so that it enforces no deadline until it gets the next one."""
         self.send_deadline(math.inf)
 
-    def disconnected(self) -> bool:
+    def is_disconnected(self) -> bool:
         """Return whether the fence has died."""
         return self._disconnected
 

@@ -33,7 +33,7 @@ class Survivor(Protocol):
         """Return whether the boot goes on although its lease is over. If so, the boot tries to take the lease again."""
         ...
 
-    def renewed(self) -> None:
+    def on_lease_renewed(self) -> None:
         """Called each time the lease was renewed, or taken again."""
         ...
 
@@ -115,7 +115,7 @@ class LeaseKeeper(Service):
         self._registered_until = also
         self._deadline = 0.0
         self._gave_up = False
-        self.killed: Callable[[], bool] = lambda: False
+        self.was_killed: Callable[[], bool] = lambda: False
         """Returns whether the agent was killed. If so, `close` lets the lease expire, because a released lease means
         that the agent stopped on purpose.
         """
@@ -177,7 +177,7 @@ class LeaseKeeper(Service):
             return 1.0
         self._extend_deadline(sent_at)
         if self.survivor:
-            self.survivor.renewed()
+            self.survivor.on_lease_renewed()
         self._log_server_change()
         return self._timing().renew_after
 
@@ -186,7 +186,7 @@ class LeaseKeeper(Service):
         return max(self._deadline, self._registered_until())
 
     def close(self) -> None:
-        if self._gave_up or self.killed():
+        if self._gave_up or self.was_killed():
             return
         try:
             self._leases.release(self._holder.agent, self._holder.boot_id)

@@ -20,7 +20,7 @@ SHORT_REPR = Repr()
 SHORT_REPR.maxother = MAX_ERROR_CHARACTERS
 
 
-def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
+def sanitize_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
     """Return a result that the store accepts, with the right reason if the attempt was stopped."""
     if type(returned) is Result and returned.decorator_options:
         # Warn if the function's decorator has options, like a timeout, that the task was submitted without.

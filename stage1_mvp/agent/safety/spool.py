@@ -83,14 +83,14 @@ class Spool:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     @property
-    def large(self) -> bool:
+    def is_oversized(self) -> bool:
         """Whether the file should be emptied even if the agent is busy."""
         return self._size > MAX_FILE_BYTES
 
     def settle(self) -> None:
         """Note that all results are stored. The file records that later: with the next results, or in `tidy`."""
         self._all_stored = True
-        if self.large:
+        if self.is_oversized:
             self.tidy()
 
     def tidy(self) -> None:

@@ -96,7 +96,7 @@ class Watchdog(Service):
                 # Check `_calls` again, because the executor may have returned since the copy was made.
                 if attempt.cancelled.is_set() and attempt in self._calls:
                     self._escalate(attempt, call, time.monotonic())
-        if self._running_attempts.quiet(self.wakeup):
+        if self._running_attempts.may_sleep(self.wakeup):
             return SLEEP_UNTIL_WOKEN
         return CHECK_INTERVAL
 
@@ -118,7 +118,7 @@ class Watchdog(Service):
         log.error("executor %s hangs", attempt.task.spec.type, extra={"task_id": attempt.task.task_id})
         del self._calls[attempt]
         _interrupt(attempt, call.thread, _Parked)
-        self._running_attempts.ended(
+        self._running_attempts.finish(
             attempt, replace(stopped, error=f"{stopped.error}. {HUNG_EXECUTOR_HINT}", retryable=False)
         )
 

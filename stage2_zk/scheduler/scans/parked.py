@@ -112,7 +112,7 @@ class ParkedTaskScan(Service):
             if digest_of(wait_queue.first) in wait_queue.name
         }
         if others := [wait_queue for wait_queue in waiting if wait_queue.name not in samples]:
-            detailed = zip(others, self._store.in_detail([wait_queue.first for wait_queue in others]), strict=True)
+            detailed = zip(others, self._store.read_details([wait_queue.first for wait_queue in others]), strict=True)
             samples |= {wait_queue.name: task for wait_queue, task in detailed if digest_of(task) in wait_queue.name}
         return samples
 

@@ -88,7 +88,7 @@ class StuckTaskScan(Service):
         log.info("sent again: not started within %g s", self._resend_after, extra=log_fields)
         # SCHEDULED means that no sending was recorded so far. The other tasks are DISPATCHED already.
         attempts = [Attempt.of(task) for task in tasks if task.status is Status.SCHEDULED]
-        answers = self._store.dispatched(attempts, self._term.leader, self._term.epoch)
+        answers = self._store.mark_dispatched(attempts, self._term.leader, self._term.epoch)
         self._term.check(answers)
 
     def _take_back(self, tasks: Sequence[Task]) -> None:

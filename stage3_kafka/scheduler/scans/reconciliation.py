@@ -100,7 +100,7 @@ class ReconciliationScan(Service):
                     stray[_StrayAttempt(agent, beat.boot, task_id, attempt)] = beat
         long_missing = _track_differences(self._missing, missing, now)
         # Until all updates of its agent are stored, a missing task may have ended, with its result still on the way.
-        lost = [task for task in long_missing if self._heartbeats.told_all(missing[task])]
+        lost = [task for task in long_missing if self._heartbeats.are_updates_stored(missing[task])]
         self._take_back(lost[:SCRIPT_BATCH_SIZE])
         long_stray = _track_differences(self._stray, stray, now)
         self._stop(long_stray[:SCRIPT_BATCH_SIZE])

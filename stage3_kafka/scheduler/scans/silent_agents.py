@@ -39,7 +39,7 @@ class SilentAgentScan(Service):
         """For `may_blame` see BlameCheck. Older programs don't pass it, and rely on the echo of heartbeats alone."""
         self._store = store
         self._term = term
-        self._may_blame = may_blame or (lambda suspects: list(suspects) if heartbeats.works() else [])
+        self._may_blame = may_blame or (lambda suspects: list(suspects) if heartbeats.is_bus_delivering() else [])
         self._heartbeats = heartbeats
         self._agents = agents
         self._clock = clock

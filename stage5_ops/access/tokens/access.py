@@ -99,7 +99,7 @@ class TokenCache(StoredTokens):
 
         return self._find(lookup)
 
-    def used(self, token: Token) -> None:
+    def record_use(self, token: Token) -> None:
         """Record the use of a token in the background, unless that was done lately."""
         now = self._clock.monotonic()
         with self._changed:

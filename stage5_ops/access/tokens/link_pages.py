@@ -96,7 +96,7 @@ def _session_for(visit: PageRequest, secret: str) -> Session | None:
 def _long_session(visit: PageRequest, name: str, secret: str, session_id: str) -> Session | None:
     console = visit.console
     now = visit.context.clock.time()
-    token = console.access.stored(name, lambda _: True)
+    token = console.access.stored_token_named(name, lambda _: True)
     tokens = StoreTokens.on(console.context.service)
     by = f"{console.settings.api}/{token.name}"
     _check_creator(visit, tokens, token.name, hash_secret(secret))

@@ -55,7 +55,7 @@ class ArtifactsExecutor:
             if not isinstance(result, Result):
                 # The runner reports that.
                 return result  # type: ignore[unreachable]
-            if not directory.untouched():
+            if not directory.is_unchanged():
                 return self._with_files(result, task, directory)
             reusable = _is_closed(result, task)
             return result

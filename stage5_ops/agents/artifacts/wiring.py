@@ -23,7 +23,7 @@ def support_artifacts(process: AgentProcess, users: AgentUsers, transfers: Serve
     resources = process.resources
     settings, clock = resources.settings, resources.clock
     folder = settings.home / "artifacts" / resources.member
-    spool = resources.opened(ArtifactSpool(folder, resources.boot_id, settings.artifacts_spool))
+    spool = resources.close_later(ArtifactSpool(folder, resources.boot_id, settings.artifacts_spool))
     limits = KnownLimits(questions, settings, clock)
     directories = DirectoryPool(process.workplace.path, "artifacts")
     owner = partial(owner_of, users)

@@ -60,7 +60,7 @@ class Container:
         The agent needs this for its lease, and creates its groups only when it has the lease.
         """
         writable = [hierarchy for hierarchy in self._hierarchies if hierarchy.writable]
-        if not any(hierarchy.kills() for hierarchy in writable):
+        if not any(hierarchy.supports_kill() for hierarchy in writable):
             return set()
         controllers: set[str] = set()
         for hierarchy in writable:

@@ -25,7 +25,7 @@ def support_capacity(process: AgentProcess, users: AgentUsers) -> None:
         process.fields.extend(CANT_LIMIT[field] for field in fields)
         log.info("this agent accepts no tasks with `%s`: it has no control groups for that", "` or `".join(fields))
     if limit := container.memory():
-        kills = process.resources.opened(MemoryKills(limit, process.resources.clock))
+        kills = process.resources.close_later(MemoryKills(limit, process.resources.clock))
         if process.fence_link.ended and kills.counts().reached:
             log.warning("this agent was restarted, perhaps because %s", kills.cause)
         process.executors = {type_: MemoryCause(executor, kills) for type_, executor in process.executors.items()}

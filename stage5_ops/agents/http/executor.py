@@ -77,7 +77,9 @@ class HttpExecutor:
                 return machine_failure(error)
             task = replace(task, paths=task.paths.writing(str(directory)))
             argv = [launcher.python, *_OPTIONS, str(directory / _PROGRAM_FILE), str(directory)]
-            result = launcher.commands.give(directory) or launcher.commands.run(task, argv, cancelled, output)
+            result = launcher.commands.chown_to_task_user(directory) or launcher.commands.run(
+                task, argv, cancelled, output
+            )
             uid = context.user.uid if context.user else os.geteuid()
             try:
                 report = launcher.reports.validate_json(read_written(directory / REPORT_FILE, uid, _LARGEST_REPORT))

@@ -67,13 +67,15 @@ def compose(
         signals.stop.set()
         signals.hurry.set()
 
-    renewing, polling, asking, reporting = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(4))
+    renewing, polling, asking, reporting = (
+        resources.close_later(GatewayClient(connect, clock, revoked)) for _ in range(4)
+    )
     leases = GatewayLeases(renewing, clock, settings.weight, lapsed=lapsed)
     report = ValuesReport(GatewayReport(reporting, boot), reporting)
     backend = GatewayBackend(asking, leases, agent, boot)
     users = task_users(settings, always=True)
     process = AgentProcess(resources, signals, fence_link, backend, users=users)
-    transfers, questions = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(2))
+    transfers, questions = (resources.close_later(GatewayClient(connect, clock, revoked)) for _ in range(2))
     support_http(process, users)
     support_values(process, users)
     uploader = support_artifacts(process, users, transfers, questions)
@@ -96,7 +98,7 @@ def compose(
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
     state_sync.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
-    spooler, reporter = process.reporting(report)
+    spooler, reporter = process.create_reporting_services(report)
     pacer = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock)
     reporter.output_is_due = pacer.is_due
     reporter.may_be_watched = pacer.may_be_watched
@@ -109,14 +111,14 @@ def compose(
         uploader,
         janitor,
         *wait.services,
-        process.lease(on_deadline=wait.on_deadline),
+        process.create_lease_keeper(on_deadline=wait.on_deadline),
         spooler,
         reporter,
         *wait.reporting(report),
         BootRecovery(process.workplace, process.spool, report),
         poller,
         state_sync,
-        process.task_runner(AssignedInbox(assigned, wait.start, report, decode=backend.decode)),
+        process.create_task_runner(AssignedInbox(assigned, wait.start, report, decode=backend.decode)),
     )
 
 
@@ -140,9 +142,9 @@ def _heartbeat(
         cpu=load.cpu,
         own=load.own,
         memory=load.memory,
-        disk=meter.disk(),
+        disk=meter.disk_space(),
         disk_path=meter.disk_path,
-        idle=round(assigned.idle(), 3),
+        idle=round(assigned.idle_seconds(), 3),
         draining=state_sync.draining,
         waiting=frozenset(attempt[:2] for attempt in waiting),
         held=frozenset(attempt[:2] for attempt in in_flight),

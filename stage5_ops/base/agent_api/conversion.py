@@ -16,7 +16,7 @@ from common.domain.messages import Heartbeat
 from common.domain.output import TailPart, as_text
 from common.domain.progress import ProgressUpdate
 from common.domain.result import Reason, Result, TerminationProof
-from common.domain.retry_time import RetryTime, error_to_send, received_error
+from common.domain.retry_time import RetryTime, add_old_server_warning, remove_old_server_warning
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.domain.task_limits import LONGEST_WARNING
@@ -190,7 +190,7 @@ def end_to_wire(end: FinishedAttempt) -> End:
         status=result.status.value,  # type: ignore[arg-type]  # results have only final ones
         reason=None if result.status is Status.SUCCESS else reason,
         exit_code=result.exit_code if abs(result.exit_code or 0) < 2**32 else None,
-        error=_fitting(error_to_send(result.error, result.retry_after)),
+        error=_fitting(add_old_server_warning(result.error, result.retry_after)),
         result=_fitting(result.output),
         output_bytes=max(0, result.output_bytes),
         returned_json=result.returned_json,
@@ -215,7 +215,7 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
     proof = proof_from_wire(end.proof) if end.proof else None
     exception = Raised(**{name: _printable(text) for name, text in end.exception}) if end.exception else None
     retry_after = RetryTime(end.retry_after.seconds, end.retry_after.at) if end.retry_after else None
-    error = _printable(received_error(end.error, retry_after))
+    error = _printable(remove_old_server_warning(end.error, retry_after))
     result = Result(
         Status(end.status), end.reason, end.exit_code, error, end.result, end.output_bytes, proof,
         end.background_ended, returned_json=end.returned_json, retryable=end.retryable, exception=exception,

@@ -69,7 +69,7 @@ class RestWatch(Service):
         if abs(self._clock_offset - before) > 1:
             self._rest.after_clock_jump()
         # Also at the first step, because the last task-manager may have been killed during a rest.
-        if (hz := RESTING_HZ if all(work.quiet() for work in self._works) else USUAL_HZ) != self._hz:
+        if (hz := RESTING_HZ if all(work.is_idle() for work in self._works) else USUAL_HZ) != self._hz:
             self._hz = 0
             self._store.set_hz(hz)
             self._hz = hz

@@ -176,7 +176,7 @@ def _add(blueprint: Blueprint, page: PageRoute, console: Console) -> None:
         if SINCE in request.headers and request.method == "GET" and page.role:
             return follow(console, page, path)
         # Requests without a session don't take a worker, so that they can't block others.
-        with console.context.worker() if page.role else nullcontext():
+        with console.context.hold_worker_slot() if page.role else nullcontext():
             visit = authorize_request(console, page)
             if visit.project and request.method == "GET" and "project" not in request.args:
                 query = urlencode([*request.args.items(multi=True), ("project", visit.project)])
@@ -185,7 +185,7 @@ def _add(blueprint: Blueprint, page: PageRoute, console: Console) -> None:
             if not (page.role and visit.rights.limited):
                 return page.handler(visit)
         # A team waits for its share of the workers. That wait does not count against the time limit of the page.
-        with visit.context.worker():
+        with visit.context.hold_worker_slot():
             reset_deadline()
             return page.handler(visit)
 

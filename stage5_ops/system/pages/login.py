@@ -42,8 +42,8 @@ def submit_login(visit: PageRequest) -> Response:
     if console.access.open:
         return visit.then(back)
     try:
-        token = console.access.proved(request.form.get("token", ""))
-        console.access.allow(token, token.role)
+        token = console.access.authenticate_typed_secret(request.form.get("token", ""))
+        console.access.authorize(token, token.role)
     except Problem as problem:
         status, wrong = problem.kind.status, problem.detail
         return _login_page(visit, status, back=back, wrong=wrong, unchecked=status == 503, kept=kept)

@@ -21,7 +21,7 @@ BOARDS = ("overview", "scheduling", "agents", "api")
 def show_system(visit: PageRequest) -> Response:
     """Show firing alerts, the health of the servers, schedulers, task-managers and APIs, and the message bus."""
     seen, old = visit.overview(), stale()
-    why = old.why if old else visit.console.access.unread()
+    why = old.why if old else visit.console.access.why_token_file_is_unreadable()
     firing, prometheus = visit.console.alerts.latest() if visit.console.alerts else (None, None)
     own, grafana = visit.console.settings.api, visit.console.settings.grafana_url.rstrip("/")
     boards = BOARDS if grafana else ()

@@ -20,7 +20,7 @@ class Direct(Tasks):
     def __init__(self, redis: Redis) -> None:
         super().__init__(redis)
         self.leases, self.report = Leases(redis, self.store.keys), StoreReport(self.store, AGENT)
-        self.inbox = AssignedInbox(self.assigned, self.store.grants, self.report)
+        self.inbox = AssignedInbox(self.assigned, self.store.request_grants, self.report)
 
 
 Agent = Direct | Joined

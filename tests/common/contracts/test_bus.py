@@ -72,7 +72,7 @@ def _kafka(servers: str) -> BusBackend:
 
     def tell(raw: bytes) -> None:
         link = KafkaConnections(servers, "test")
-        link.make([status_topic(namespace)])
+        link.ensure_topics([status_topic(namespace)])
         link.send([(status_topic(namespace).name, None, raw, [])])
         link.close()
 

@@ -82,7 +82,7 @@ class KafkaQueueHarness:
         return handle
 
     def push(self, body: bytes) -> None:
-        self._link.make([self._topic])
+        self._link.ensure_topics([self._topic])
         self._link.send([(self._topic.name, None, body, [])])
 
     def dead(self) -> list[tuple[bytes, str]]:

@@ -111,7 +111,7 @@ Start = Callable[..., Attempt]
 
 
 def _can_make_groups() -> bool:
-    return any(one.writable and one.kills() for one in hierarchies())
+    return any(one.writable and one.supports_kill() for one in hierarchies())
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import pytest
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.executors.directory import AttemptDirectories, remove_directory
-from common.executors.launch.compiled import NotCompiled, compiled
+from common.executors.launch.compiled import NotCompiled, compile_and_load
 from tests.common.executors.conftest import Start, directories_in, task_of, with_each_group_kind
 
 NOBODY = 65534
@@ -121,7 +121,7 @@ def test_if_no_directory_can_be_created_the_task_is_handed_back(start: Start, tm
 def _compiled() -> ctypes.CDLL | None:
     """Return None where it can't be compiled. Then Python does everything."""
     try:
-        return compiled()
+        return compile_and_load()
     except NotCompiled:
         return None
 

@@ -11,7 +11,7 @@ from common.executors.containment.control_groups import ControlGroups
 from common.executors.context import ExecutorContext
 from common.executors.launch import compiled as compiled_module
 from common.executors.launch import launcher as launcher_module
-from common.executors.launch.compiled import SOURCE, NotCompiled, compiled, compiled_file
+from common.executors.launch.compiled import SOURCE, NotCompiled, compile_and_load, compiled_file
 from common.executors.launch.glibc import PosixSpawn, is_supported
 from common.executors.launch.launcher import CantLaunch, Launcher, find_launcher
 from common.executors.shell import ShellExecutor
@@ -34,7 +34,7 @@ ls -l /proc/$$/fd > open; sed 's/.* [0-9:]* \\([0-9]\\)/\\1/' open
 def test_a_program_gets_the_same_wherever_it_is_started(tmp_path: Path, groups: ControlGroups, by: str) -> None:
     executor = ShellExecutor(ExecutorContext(tmp_path, enclosures=groups))
     seen = []
-    for launcher in (None, Launcher(PosixSpawn() if by == "glibc" else compiled().run)):
+    for launcher in (None, Launcher(PosixSpawn() if by == "glibc" else compile_and_load().run)):
         groups.launcher = launcher
         attempt = Attempt(executor, task_of(["sh", "-c", EVERYTHING]))
         assert attempt.result().status is Status.SUCCESS, attempt.log
@@ -48,7 +48,7 @@ def test_a_program_gets_the_same_wherever_it_is_started(tmp_path: Path, groups: 
 @pytest.mark.needs("control groups", "cc")
 @pytest.mark.parametrize("code", [0, 3])
 def test_one_call_runs_a_short_program_to_its_proved_end(tmp_path: Path, groups: ControlGroups, code: int) -> None:
-    groups.launcher = Launcher(compiled().run)
+    groups.launcher = Launcher(compile_and_load().run)
     token = CancelToken()
     command = Command(["/bin/sh", "-c", f"exit {code}"], str(tmp_path), {"A": "b"}, {}, timeout=60, grace=1, linger=1)
 
@@ -81,14 +81,14 @@ def test_after_a_kill_programs_start_again(start: Start) -> None:
 @pytest.mark.needs("cc")
 def test_it_is_compiled_once_for_each_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    assert compiled().run
+    assert compile_and_load().run
     file = compiled_file()
     assert (file.parent.stat().st_mode & 0o777, list(file.parent.iterdir())) == (0o700, [file])
     monkeypatch.setattr(compiled_module, "COMPILER", "no-such-compiler")
-    assert compiled().run
+    assert compile_and_load().run
     file.chmod(0o770)
     with pytest.raises(NotCompiled, match="other users may change"):
-        compiled()
+        compile_and_load()
     changed = tmp_path / "launch.c"
     changed.write_text(SOURCE.read_text() + "\n")
     monkeypatch.setattr(compiled_module, "SOURCE", changed)
@@ -110,4 +110,4 @@ def test_a_launcher_that_others_may_change_is_not_loaded(tmp_path: Path, monkeyp
     file.touch()
     file.chmod(0o770)
     with pytest.raises(NotCompiled, match="other users may change"):
-        compiled()
+        compile_and_load()

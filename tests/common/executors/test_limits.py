@@ -174,5 +174,5 @@ def test_only_the_attempts_own_limit_counts_as_reached(
     for files in (before, after):
         for name, text in files.items():
             (tmp_path / name).write_text(text)
-        counts.append(limiting.met(tmp_path))
+        counts.append(limiting.read_hits(tmp_path))
     assert all(new > old for old, new in zip(*counts, strict=True)) is met

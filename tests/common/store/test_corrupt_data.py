@@ -162,7 +162,7 @@ def test_every_verb_treats_a_key_of_another_type_as_missing(redis: Redis, driver
     store, log = driver.store, LogChunk(task, 0, "x")
     assert store.submit([Submission.of(task_id="t", content="true")], "x", driver.ids)[0].answer is Answer.CONFLICT
     assert store.assign([Assignment("t", AGENT, BOOT)], "leader", EPOCH)[0][0] is Answer.NOT_FOUND
-    assert store.dispatched([Attempt("t", 1)], "leader", EPOCH) == [Answer.NOT_FOUND]
+    assert store.mark_dispatched([Attempt("t", 1)], "leader", EPOCH) == [Answer.NOT_FOUND]
     assert store.start([Attempt("t", 1)], AGENT, BOOT) == [(Answer.NOT_FOUND, None)]
     assert store.log([log, LogChunk(other, 0, "x")], AGENT) == [Answer.NOT_FOUND, Answer.OK]
     assert store.requeue([task], "STUCK", "leader", EPOCH) == [(Answer.NOT_FOUND, None)]

@@ -42,7 +42,7 @@ VERBS: dict[str, tuple[Status | None, Ask, Any]] = {
     ),
     "dispatched": (
         Status.SCHEDULED,
-        lambda store, _: store.dispatched([Attempt("t", 1)], "leader", EPOCH)[0],
+        lambda store, _: store.mark_dispatched([Attempt("t", 1)], "leader", EPOCH)[0],
         Answer.SAME,
     ),
     "start": (Status.DISPATCHED, lambda store, _: store.start([Attempt("t", 1)], AGENT, BOOT)[0][0], Answer.SAME),

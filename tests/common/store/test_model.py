@@ -270,7 +270,9 @@ class Callers(RuleBasedStateMachine):
         self.ask(
             "dispatched",
             lambda: [self.model.dispatched(task.task_id, task.attempt, epoch) for task in tasks],
-            lambda: self.store.dispatched([Attempt(task.task_id, task.attempt) for task in tasks], "leader", epoch),
+            lambda: self.store.mark_dispatched(
+                [Attempt(task.task_id, task.attempt) for task in tasks], "leader", epoch
+            ),
         )
 
     @rule(some=SOME)
@@ -292,7 +294,7 @@ class Callers(RuleBasedStateMachine):
         self.ask(
             "begun",
             lambda: [self.model.begun(task.task_id, task.attempt, task.agent, task.boot) for task in tasks],
-            lambda: self.store.begun([(task, 0.5) for task in tasks], "manager"),
+            lambda: self.store.mark_running([(task, 0.5) for task in tasks], "manager"),
         )
 
     @rule(

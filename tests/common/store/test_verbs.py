@@ -314,7 +314,7 @@ def assign(store: TaskStore, task: Task, asker: str) -> str:
 
 
 def dispatched(store: TaskStore, task: Task, asker: str) -> str:
-    return store.dispatched([_attempt(task, asker)], "leader", _epoch(asker))[0]
+    return store.mark_dispatched([_attempt(task, asker)], "leader", _epoch(asker))[0]
 
 
 def start(store: TaskStore, task: Task, asker: str) -> str:
@@ -360,7 +360,7 @@ def log(store: TaskStore, task: Task, asker: str) -> str:
 
 
 def begun(store: TaskStore, task: Task, asker: str) -> str:
-    return store.begun([(_as_asked(task, asker), 1.5)], "manager")[0]
+    return store.mark_running([(_as_asked(task, asker), 1.5)], "manager")[0]
 
 
 def ungated(store: TaskStore, task: Task, asker: str) -> str:

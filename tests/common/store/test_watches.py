@@ -83,7 +83,7 @@ def test_a_watch_for_a_change_fires_once_at_each_kind_of_change(one: Store) -> N
     held = Attempt("t", 1, "agent-1", BOOT)
     changes: list[Callable[[], object]] = [
         lambda: one.store.assign([Assignment("t", "agent-1", BOOT)], "leader", 1),
-        lambda: one.store.dispatched([held], "leader", 1),
+        lambda: one.store.mark_dispatched([held], "leader", 1),
         lambda: one.store.start([held], "agent-1", BOOT),
         lambda: (one.prints(held, "a"), one.prints(held, "b", 1)),
         lambda: one.store.cancel(["t"], "me"),

@@ -54,7 +54,7 @@ def test_the_next_host_is_used_if_the_first_is_frozen(
 
         def all_clients_work() -> bool:
             with suppress(Unavailable), closing(link.consumer()) as consumer:
-                link.make([topic])
+                link.ensure_topics([topic])
                 link.send([(topic.name, None, b"hello", [])])
                 return topic.name in consumer.topics()
             return False
@@ -66,7 +66,7 @@ def test_clients_that_reach_no_host_leave_no_threads(frozen: str, monkeypatch: p
     monkeypatch.setitem(_COMMON, "bootstrap_timeout_ms", 50)
     before = set(threading.enumerate())
     with closing(KafkaConnections(f"{frozen},{frozen}", "test")) as link:
-        for request in (link.topics, link.consumer, lambda: link.warm([])):
+        for request in (link.topics, link.consumer, lambda: link.load_metadata([])):
             with pytest.raises(Unavailable, match="Kafka is away"):
                 request()
     until(lambda: set(threading.enumerate()) <= before)
@@ -124,7 +124,7 @@ def test_doctor_warns_of_topics_with_one_copy_only_on_several_brokers(own_server
             [topics] = broker_checks(settings, TaskStore(redis), MemoryRegistry(MemoryBroker(), 60))
             return topics
 
-        link.make([Topic(STATUS_TOPIC, 1, 60), Topic("of-another-program", 1, 60)])
+        link.ensure_topics([Topic(STATUS_TOPIC, 1, 60), Topic("of-another-program", 1, 60)])
         until(lambda: check().verdict is Verdict.OK)
         with second_broker(link, controller, tmp_path):
             with link.admin() as admin:

@@ -32,7 +32,7 @@ class System:
         self.manager = self.bus.status("manager-1")
 
     def push(self, *bodies: bytes) -> None:
-        self.link.make([self.topic])
+        self.link.ensure_topics([self.topic])
         self.link.send([(self.topic.name, None, body, []) for body in bodies])
 
     def letters(self, many: int) -> list[DeadLetter]:
@@ -81,7 +81,7 @@ def test_a_large_binary_message_is_stored_as_an_excerpt_and_blocks_nothing(syste
 @pytest.mark.long
 def test_a_topic_with_a_small_limit_gets_a_short_excerpt(system: System) -> None:
     dead = f"{system.topic.name}.dlq"
-    system.link.make([Topic(dead, 1, 3600)])
+    system.link.ensure_topics([Topic(dead, 1, 3600)])
     with system.link.admin() as admin:
         from kafka.admin import ConfigResource, ConfigResourceType
 
@@ -157,7 +157,7 @@ def test_agents_whose_ids_differ_only_in_dots_and_underscores_have_separate_topi
 
 def test_an_agent_keeps_the_topic_of_an_earlier_version(system: System) -> None:
     old = Topic(f"{system.namespace}task-dispatch-topic.web_1", 1, 3600)
-    system.link.make([old])
+    system.link.ensure_topics([old])
     system.bus.orders().publish([order("web_1")])
     with closing(KafkaQueue(system.link, old, "old-agent", Codec(Order.encode, Dispatch.decode))) as queue:
         assert [message.body for message in queue.take(9, 30)] == [order("web_1")]

@@ -49,7 +49,7 @@ class Inbox:
 @pytest.fixture
 def inbox(kafka: Cluster) -> Iterator[Inbox]:
     with closing(Inbox(kafka.environment["DTS_KAFKA"])) as inbox:
-        inbox.link.make([inbox.topic])
+        inbox.link.ensure_topics([inbox.topic])
         yield inbox
 
 

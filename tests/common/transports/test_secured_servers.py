@@ -253,7 +253,7 @@ def test_kafka_works_by_tls_and_password(kafka_by_tls: SecuredKafka, mechanism: 
 
 def _made(link: KafkaConnections, topic: Topic) -> bool:
     try:
-        link.make([topic])
+        link.ensure_topics([topic])
     except Unavailable:
         return False
     return True

@@ -37,7 +37,7 @@ def test_stage_1_needs_no_other_processes(store: TaskStore, registry: MemoryRegi
 
 def test_missing_processes_of_later_stages_are_reported(store: TaskStore, registry: MemoryRegistry) -> None:
     store.defer([], "scheduler-1", 7)
-    store.applied({"agent-1": ("b", 3)}, {})
+    store.record_applied_updates({"agent-1": ("b", 3)}, {})
     scheduler, manager, api = role_checks(store, registry, "http://127.0.0.1:8000")
     assert {scheduler.verdict, manager.verdict, api.verdict} == {Verdict.BAD}
     assert scheduler.seen == "no scheduler runs: tasks are accepted but not started"

@@ -32,7 +32,7 @@ local function forget_result(task)
 end
 
 -- Adds a note to tasks:dead about a task that failed because it lost too many agents. The newest 10,000 are kept.
-local function give_up(dead, id, lost)
+local function record_dead_task(dead, id, lost)
   redis.call('LPUSH', dead, '{"at":"' .. Time.stamp .. '","taskId":"' .. id .. '","lost":' .. lost .. '}')
   redis.call('LTRIM', dead, 0, 9999)
 end
@@ -56,5 +56,5 @@ end
 
 return {
   last_attempt = last_attempt, next_attempt = next_attempt, add_in_flight = add_in_flight, remove_in_flight = remove_in_flight, forget_result = forget_result,
-  give_up = give_up, append = append,
+  record_dead_task = record_dead_task, append = append,
 }

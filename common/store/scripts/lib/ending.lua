@@ -18,7 +18,7 @@ local function settle(key, id, after)
   end
   for name in pairs(task.limits and decoded(task.limits) or {}) do
     if redis.call('SREM', space .. 'limit:' .. name, id) == 1 then
-      Limits.next_in_limit(space .. 'limit:' .. name)
+      Limits.wake_next(space .. 'limit:' .. name)
     end
   end
   Hooks.ended.places(task, after)

@@ -14,7 +14,7 @@ local function fence_silent_leaders(key)
 end
 
 -- Returns whether a leader's epoch is older than the newest one, which is stored in `key`. Stores a newer epoch there.
-local function fenced(key, epoch)
+local function reject_if_stale(key, epoch)
   local stored = redis.call('GET', key)
   if stored == LAST_EPOCH then -- only for upgrades from 0.2.0: the epoch has moved to another key
     key = key .. ':current'
@@ -31,4 +31,4 @@ local function fenced(key, epoch)
   return false
 end
 
-return { LAST_EPOCH = LAST_EPOCH, fence_silent_leaders = fence_silent_leaders, fenced = fenced }
+return { LAST_EPOCH = LAST_EPOCH, fence_silent_leaders = fence_silent_leaders, reject_if_stale = reject_if_stale }

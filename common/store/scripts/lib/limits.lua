@@ -43,7 +43,7 @@ end
 
 -- Takes a slot of each limit of a task that is about to be given to an agent. If a limit has no free slot, the
 -- task takes no slot and waits in that limit's queue, with its turn. Returns whether the task may be given out.
-local function take_places(task, id, limits, score)
+local function take_slots(task, id, limits, score)
   limits = decoded(limits)
   for key, most in pairs(limits) do
     local limit = space .. 'limit:' .. key
@@ -63,7 +63,7 @@ local function stop_waiting(task, id, score)
   redis.call('HDEL', task, 'limitedBy')
   Parking.leave(task, id)
   redis.call('ZREM', space .. 'queue:delayed', id)
-  Queue.ready_at(space .. 'queue:pending', space .. 'bell:pending', id, score)
+  Queue.add_ready_at(space .. 'queue:pending', space .. 'bell:pending', id, score)
 end
 
 -- Takes a task out of a limit's queue, and makes it ready. Returns false if the entry was out of date.
@@ -79,7 +79,7 @@ local function wake(limit, id, score)
 end
 
 -- Makes the task ready that has waited longest for a slot of this limit.
-local function next_in_limit(limit)
+local function wake_next(limit)
   repeat
     local id, score = unpack(redis.call('ZRANGE', limit .. ':waiting', 0, 0, 'WITHSCORES'))
   until not id or wake(limit, id, score)
@@ -123,6 +123,6 @@ local function park_or_wake(task, id, key)
 end
 
 return {
-  take_places = take_places, next_in_limit = next_in_limit, check_wait_queues = check_wait_queues, park_or_wake = park_or_wake,
+  take_slots = take_slots, wake_next = wake_next, check_wait_queues = check_wait_queues, park_or_wake = park_or_wake,
   wake = wake,
 }

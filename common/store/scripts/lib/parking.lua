@@ -87,7 +87,7 @@ local function wake(task)
   if redis.call('ZSCORE', pending, task.id) then
     return false
   end
-  Queue.ready_at(pending, space .. 'bell:pending', task.id, task.turn)
+  Queue.add_ready_at(pending, space .. 'bell:pending', task.id, task.turn)
   return true
 end
 

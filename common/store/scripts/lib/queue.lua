@@ -20,7 +20,7 @@ end
 
 -- Adds a task to the queue of ready tasks with its turn `at` (ms), and wakes a waiting agent or leader.
 local has_sent_wakeup = false
-local function ready_at(pending, wakeup, id, at)
+local function add_ready_at(pending, wakeup, id, at)
   redis.call('ZADD', pending, at, id)
   -- One element in the bell is enough.
   if not has_sent_wakeup and redis.call('LLEN', wakeup) == 0 then
@@ -31,11 +31,11 @@ end
 
 -- Adds a task to the queue of ready tasks. Its turn is when it became ready: at `since` (ms), or now. Each level of
 -- priority above the default of 4 counts as a minute of waiting, so tasks of a low priority are not delayed forever.
-local function ready(pending, wakeup, id, priority, since)
+local function add_ready(pending, wakeup, id, priority, since)
   local usual = not (priority or since)
   local at = usual and Time.now_text or (since or Time.now) - ((tonumber(priority) or 4) - 4) * 60000
   local score = Hooks.reserve.score(id, at)
-  ready_at(pending, wakeup, id, string.find(id, '.', 1, true) and Order.by_number(id, score) or score)
+  add_ready_at(pending, wakeup, id, string.find(id, '.', 1, true) and Order.by_number(id, score) or score)
 end
 
 -- Adds a PENDING task to the delayed ones if it is due later, else to the ready ones. `due` is ISO 8601 text or nil.
@@ -48,7 +48,7 @@ local function enqueue(delayed, pending, wakeup, id, due, priority)
       send_wakeup('bell:needs')
     end
   else
-    ready(pending, wakeup, id, priority)
+    add_ready(pending, wakeup, id, priority)
   end
 end
 
@@ -97,6 +97,6 @@ local function due_and_priority(task)
 end
 
 return {
-  send_wakeup = send_wakeup, forget_id = forget_id, ready_at = ready_at, ready = ready, enqueue = enqueue,
+  send_wakeup = send_wakeup, forget_id = forget_id, add_ready_at = add_ready_at, add_ready = add_ready, enqueue = enqueue,
   RECHECK_MS = RECHECK_MS, check_later = check_later, check_rarely = check_rarely, check_now = check_now, due_and_priority = due_and_priority,
 }

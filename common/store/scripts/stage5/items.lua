@@ -89,7 +89,7 @@ local function on_item_retry(task, step)
 end
 
 -- Skips the waiting items of a step that has ended or is being cancelled, or `most` of them. Returns whether more may be
--- left. `on_ended` is `Ending.settle`.
+-- left. `on_ended` is `Ending.release_and_notify`.
 local function skip_waiting_items(step, after, on_ended, most)
   local cause = hmget(space .. 'task:' .. step, 'cause') or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
   local why, skipped = step .. (after == 'FAILED' and ' failed' or ' was cancelled'), 0

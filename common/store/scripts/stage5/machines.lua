@@ -32,7 +32,7 @@ end
 -- Returns an assigned task to the queue, because the loan of its machine has ended.
 local function take_back_from_lender(id, in_flight)
   if HandBack.take_back(id, in_flight, 'HANDED_BACK') then
-    Queue.ready(space .. 'queue:pending', space .. 'bell:pending', id, hmget(space .. 'task:' .. id, 'priority'))
+    Queue.add_ready(space .. 'queue:pending', space .. 'bell:pending', id, hmget(space .. 'task:' .. id, 'priority'))
   end
 end
 

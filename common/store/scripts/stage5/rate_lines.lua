@@ -138,7 +138,7 @@ end
 local function make_ready(task, turn)
   Used.family_paths[task.id] = hmget(task.key, 'ancestry')
   local score = Hooks.reserve.score(task.id, 0) + turn
-  Queue.ready_at(pending, space .. 'bell:pending', task.id, string.format('%.17g', score))
+  Queue.add_ready_at(pending, space .. 'bell:pending', task.id, string.format('%.17g', score))
 end
 
 -- Returns a task that the gate has refused to the queue, with the turn that it had.

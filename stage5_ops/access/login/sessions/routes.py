@@ -82,7 +82,7 @@ def end_sessions(_: Context, request: Request) -> Reply:
 
 def _token(request: Request) -> Token | None:
     secret = request.headers.get("Authorization", "").partition(" ")[2]
-    return current_api().access.proved(secret) if request.token else None
+    return current_api().access.authenticate_typed_secret(secret) if request.token else None
 
 
 def _directory(request: Request) -> SessionDirectory:

@@ -113,7 +113,7 @@ class JoinedAttempts:
             JOINED_RESULTS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK]
         )
         if refused := Counter[Answer](answer for answer in answers if answer is not Answer.OK):
-            self._store.applied({}, refused)
+            self._store.record_applied_updates({}, refused)
             late = [(answer, end.task.task_id, end.task.attempt) for end, answer in zip(ends, answers, strict=True)]
             log_by_outcome(log, f"update of {agent} refused", [entry for entry in late if not entry[0].done])
         return [answer.value if answer.done else Answer.FENCED.value for answer in answers]

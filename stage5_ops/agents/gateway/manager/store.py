@@ -10,7 +10,7 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.store.base import milliseconds
 from common.store.pipelining import Pipelined
-from common.store.progress import progress_argument
+from common.store.progress import encode_progress_argument
 from common.store.scripts import ScriptCall, Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
@@ -96,7 +96,7 @@ class GatewayStore:
         args: list[str | int | bytes] = [MARK_WITHIN]
         for chunk in chunks:
             keys += [self._keys.task(chunk.task_id), self._keys.log(chunk.task_id, chunk.attempt)]
-            args += [chunk.attempt, chunk.boot, chunk.offset, chunk.data, progress_argument(chunk.progress)]
+            args += [chunk.attempt, chunk.boot, chunk.offset, chunk.data, encode_progress_argument(chunk.progress)]
         answers = yield ScriptCall(self._scripts, "append_output", agent, keys, args)
         return list(answers)
 

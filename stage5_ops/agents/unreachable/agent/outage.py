@@ -128,7 +128,7 @@ class OutageGuard(Service):
         with self._lock:
             return self._lose_lease()
 
-    def renewed(self) -> None:
+    def on_lease_renewed(self) -> None:
         with self._lock:
             self._renewed = True
 

@@ -26,7 +26,7 @@ class WaitSupport:
     start: Start
     """For its inbox."""
     on_deadline: Callable[[float], None]
-    """For `AgentProcess.lease`."""
+    """For `AgentProcess.create_lease_keeper`."""
     services: Sequence[Service]
     """To start before all others, so that they stop after the last task."""
     reporting: Callable[[Report], Sequence[Service]]

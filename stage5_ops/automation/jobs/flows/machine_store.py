@@ -15,7 +15,7 @@ from common.features.stage5.trust import FROM_TRUSTED
 from common.features.workflows.expansion import MACHINE, Agent
 from common.features.workflows.store import StoredWorkflow
 from common.store.codec import encode_submission
-from common.store.reasons import within_quota
+from common.store.reasons import raise_if_refused
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.hashes import read_hashes
@@ -82,7 +82,7 @@ class MachineTasks:
             keys.workflow(run.workflow_id),
         ]
         answer = Scripts(self._store.redis, keys, f"{__package__}.scripts").call("add_machine", by, shared, args)
-        return Answer(within_quota(answer))
+        return Answer(raise_if_refused(answer))
 
     def _check_revisions(self, plan: StepPlan) -> None:
         """Refuse a child run that could not start. It would fail the run, and no retry could repair that."""

@@ -10,7 +10,7 @@ from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from common.features.stage5.flows.budget import within_budget
 from common.features.stage5.flows.phases import OPEN, VALUES
-from common.store.reasons import quota_reason
+from common.store.reasons import decode_quota_reason
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
@@ -109,7 +109,7 @@ class StepStore:
         for fields in items:
             args += [len(fields), *fields]
         answer, made, goes_on, *why = self._scripts.call("add_items", self._by, shared, args)
-        return ItemProgress(within_budget(answer, budget), made, bool(goes_on), *map(quota_reason, why))
+        return ItemProgress(within_budget(answer, budget), made, bool(goes_on), *map(decode_quota_reason, why))
 
     def write_output(self, step: Step, offset: int, data: bytes) -> None:
         """Write a part of the log of an open step. Nothing is written once the step has ended."""

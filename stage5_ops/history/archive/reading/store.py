@@ -219,7 +219,7 @@ class ArchivedStore(ReadingStore):
         if self._live.has_workflow(workflow_id):
             super().note_cancelled(workflow_id, cancelled=cancelled)
 
-    def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
+    def _run_retry(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
         # All that needs the archive comes first, so that an error means that nothing was retried.
         statuses = self._archived_statuses(task_ids)
         blocked = set() if self._restorer.bring_back(task_ids, for_retry=True) else self._blocked(task_ids)
@@ -270,7 +270,7 @@ def manager_store(resources: Resources, observer: ScriptObserver | None = None) 
         return resources.store(observer=observer)
     limits = limits_of(resources.settings)
     return ArchivedStore(
-        resources.redis(), resources.keys, limits, observer=observer, archive=resources.opened(archive)
+        resources.redis(), resources.keys, limits, observer=observer, archive=resources.close_later(archive)
     )
 
 

@@ -28,11 +28,11 @@ class LiveStore(TaskStore):
 
     def hashes(self, task_ids: Sequence[str]) -> list[Hash]:
         """Return the whole hash of each task or stub."""
-        return self._hashes(task_ids)
+        return self._read_hashes(task_ids)
 
     def listed(self, task_ids: Sequence[str]) -> list[Hash]:
         """Return the hash of each task or stub, shortened for a list."""
-        return self._listed(task_ids)
+        return self._read_summaries(task_ids)
 
     def without_hash(self, task_ids: Sequence[str]) -> list[str]:
         """Return those of the tasks of which Redis does not even have a stub."""

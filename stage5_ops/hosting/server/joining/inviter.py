@@ -102,7 +102,7 @@ class Inviter:
         except BadSetting as error:
             raise audited_refusal(JOIN_REFUSED, str(error)) from None
         service, server = Enrollment.on(context.service), body.private_address or str(flask.request.remote_addr)
-        with context.worker():
+        with context.hold_worker_slot():
             answer = retry_once(lambda: service.join_server(server, digest, claim, spend, request.by))["answer"]
         if answer != Answer.OK:
             raise audited_refusal(JOIN_REFUSED, f"{TOKEN_REFUSALS[answer]}; create a new one with `dts server token`")

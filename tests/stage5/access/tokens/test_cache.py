@@ -66,7 +66,7 @@ def test_many_requests_share_one_call_and_one_record_of_use(cache: TokenCache, m
     for _ in range(100):
         token = cache.whose(admin)
         assert token
-        cache.used(token)
+        cache.record_use(token)
     until(lambda: managers.count("record_token_use"))
     assert (managers.count("token_hashes"), managers.count("record_token_use")) == (1, 1)
 

@@ -49,7 +49,7 @@ class Busy(Joined):
 
     def end(self, result: Result | None = None) -> None:
         (run,) = self.runs.running()
-        self.runs.ended(run, result or success())
+        self.runs.finish(run, result or success())
 
     def reports_separately(self) -> bool:
         """Return whether the Reporter was woken, and then stores the result of a."""

@@ -98,7 +98,7 @@ def test_the_output_of_all_tasks_waits_for_one_request(agent: Member) -> None:
 def test_much_output_goes_at_once_and_the_rest_with_the_result(agent: Member) -> None:
     agent.prints(agent.a, b"x" * MUCH)
     agent.prints(agent.a, b"rest")
-    agent.runs.ended(agent.a, success())
+    agent.runs.finish(agent.a, success())
     assert (agent.paths(), agent.log("a")) == ([OUTPUT.path, REPORT.path], b"x" * MUCH + b"rest")
 
 
@@ -184,7 +184,7 @@ def test_refused_output_waits_in_few_chunks_and_delays_no_result(agent: Member) 
         agent.prints(agent.b, b"y")
     assert 8 <= agent.client.output_backoff.left <= 12
     assert len(agent.outbox.read([])) == 2
-    agent.runs.ended(agent.a, success())
+    agent.runs.finish(agent.a, success())
     assert (agent.paths(), agent.log("a")) == ([OUTPUT.path, REPORT.path], b"x" * 200_000)
     agent.recover()
     agent.reporter.step()
@@ -195,7 +195,7 @@ def test_a_result_that_waits_for_its_long_output_delays_no_other(agent: Member) 
     agent.proxy = lambda path, _body: BUSY if path == OUTPUT.path else None
     agent.a.output.write(b"x" * 1_000_000)
     for run in (agent.a, agent.b):
-        agent.runs.ended(run, success())
+        agent.runs.finish(run, success())
     assert (agent.runs.in_flight(), agent.task("b").status) == ([agent.a], Status.SUCCESS)
     agent.recover()
     agent.reporter.step()
@@ -207,7 +207,7 @@ def test_a_result_overtakes_its_slow_output(agent: Member) -> None:
         if path == OUTPUT.path:
             agent.a.output.write(b"end")
             with ThreadPoolExecutor() as pool:
-                pool.submit(agent.runs.ended, agent.a, success()).result(PATIENCE)
+                pool.submit(agent.runs.finish, agent.a, success()).result(PATIENCE)
             assert agent.task("a").status is Status.SUCCESS
 
     agent.proxy = ends_meanwhile

@@ -59,4 +59,4 @@ def test_an_agent_of_an_earlier_stage_does_not_ignore_the_setting(redis_at: Redi
     with closing(Resources(settings, redis_at.client, "agent-1")) as resources:
         boot = AgentProcess(resources, Signals(), FenceLink())
         with pytest.raises(BadSetting, match="DTS_UNTRUSTED needs an agent of stage 5"):
-            boot.lease()
+            boot.create_lease_keeper()

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from common.executors.containment.control_groups import ControlGroups
-from common.executors.launch.compiled import compiled
+from common.executors.launch.compiled import compile_and_load
 from common.executors.launch.launcher import Launcher
 from tests.common.executors.conftest import groups  # noqa: F401
 from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent, open_folder
@@ -28,6 +28,6 @@ def public() -> Iterator[Path]:
 def agent(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Agent]:
     made: ControlGroups | None = None if request.param == "trees" else request.getfixturevalue("groups")
     if made:
-        made.launcher = Launcher(compiled().run) if request.param == "launcher" else None
+        made.launcher = Launcher(compile_and_load().run) if request.param == "launcher" else None
     with Agent(tmp_path, made, python=SYSTEM_PYTHON) as started:
         yield started

@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.domain.task import DependencyResult
 from common.executors import process
 from common.executors.containment.control_groups import ControlGroups
-from common.executors.launch.compiled import compiled
+from common.executors.launch.compiled import compile_and_load
 from common.executors.launch.launcher import Launcher
 from stage5_ops.agents.users.account import Account
 from tests.common.executors.conftest import Attempt, alive, directories_in, task_of
@@ -122,7 +122,7 @@ def test_links_and_fifos_that_a_task_leaves_are_deleted_but_not_followed(agent: 
 def test_the_launcher_needs_no_fallback_and_limits_apply(
     groups: ControlGroups, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    groups.launcher = Launcher(compiled().run)
+    groups.launcher = Launcher(compile_and_load().run)
     with Agent(tmp_path, groups) as agent:
         assert "limit of 3 processes" in agent.run("for i in 1 2 3 4 5; do sleep 20 & done; wait", processes=3)[0].error
         unusable: Any = None

@@ -28,12 +28,12 @@ def test_a_jump_of_the_clock_ends_the_rest(own_redis: Callable[..., Any], monkey
     with closing(rest.resources(Settings(redis_url=url), partial(connect, url), "m")) as resources:
         watch, redis = RestWatch(rest, resources), resources.redis()
         for work in (resources.waker.tasks, resources.waker.schedules):
-            work.begin_quiet(checked_at=float("inf"))
+            work.mark_idle(checked_at=float("inf"))
         watch.step()
         assert redis.config_get("hz") == {"hz": str(RESTING_HZ)}
         monkeypatch.setattr(resources.clock, "time", lambda: time.time() - 500)
         watch.step()
-        assert (resources.waker.tasks.quiet(), redis.config_get("hz")) == (False, {"hz": str(USUAL_HZ)})
+        assert (resources.waker.tasks.is_idle(), redis.config_get("hz")) == (False, {"hz": str(USUAL_HZ)})
 
 
 def test_a_due_schedule_gets_an_exact_timer_and_lets_the_scans_of_tasks_rest(
@@ -48,7 +48,7 @@ def test_a_due_schedule_gets_an_exact_timer_and_lets_the_scans_of_tasks_rest(
         with closing(resources.waker) as waker:
             waker.step()
             watch.step()
-        assert (waker.tasks.quiet(), redis.config_get("hz")) == (True, {"hz": str(USUAL_HZ)})
+        assert (waker.tasks.is_idle(), redis.config_get("hz")) == (True, {"hz": str(USUAL_HZ)})
 
 
 @pytest.fixture

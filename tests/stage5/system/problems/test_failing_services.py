@@ -48,7 +48,7 @@ def test_only_lasting_failures_are_reported_and_without_secrets(
 ) -> None:
     resources.health.append(health := ServiceHealth("archiver"))
     for second in range(60):
-        health.step_ended(outcome(second), second)
+        health.record_step_end(outcome(second), second)
     assert "".join(service.error for service in failing_services(resources)) == reported
 
 

@@ -95,5 +95,5 @@ def test_a_task_on_the_way_to_its_agent_counts(team: Team) -> None:
     team.set_quotas(maxRunning=1)
     first, second = (made.task_id for made in team.add(2))
     assign(team, [first])
-    assert team.store.dispatched([Attempt(first, 1)], "leader", 1) == [Answer.OK]
+    assert team.store.mark_dispatched([Attempt(first, 1)], "leader", 1) == [Answer.OK]
     assert assign(team, [second]) == [Answer.FULL]

@@ -58,7 +58,7 @@ def test_the_first_uncommitted_message_is_shown_and_stays_uncommitted(
     topic = status_topic(settings.namespace)
     group = f"{settings.namespace}task-manager"
     reports = [StatusUpdate(f"agent-{number}", "boot", number, []).encode() for number in range(3000)]
-    link.make([topic])
+    link.ensure_topics([topic])
     link.send([(topic.name, b"key", raw, []) for raw in [*reports, b"\xff\x1b[2J password"]])
     partition = _partition_with(observer, "status", [0, 2998, 2999, 3000])
     assert (partition.end, partition.committed, partition.lag) == (3001, None, 3001)

@@ -41,7 +41,7 @@ class Boot:
     def renew(self) -> None:
         self.deadline = self.now + LEASE
         self.guard.on_deadline(self.deadline)
-        self.guard.renewed()
+        self.guard.on_lease_renewed()
 
     def wait(self, seconds: float) -> None:
         self.now += seconds
@@ -93,7 +93,7 @@ def test_the_fence_has_the_deadline_of_the_lease_while_another_task_runs(boot: B
     assert boot.fence == LIMIT
     other = boot.start("other", "requeue")
     assert boot.fence == LEASE
-    boot.runs.ended(other, success())
+    boot.runs.finish(other, success())
     assert boot.fence == LIMIT
 
 
@@ -101,7 +101,7 @@ def test_other_tasks_end_before_the_lease_even_if_a_renewal_hangs(boot: Boot) ->
     backup, other = boot.start("backup", "wait"), boot.start("other", "fail")
     boot.wait(LEASE - 1)
     assert (backup.cancelled.reason, other.cancelled.reason, boot.fence) == ("", Reason.FENCED, LEASE)
-    boot.runs.ended(other, stopped_result(Reason.FENCED, -9, TIMEOUT))
+    boot.runs.finish(other, stopped_result(Reason.FENCED, -9, TIMEOUT))
     assert other.result
     assert (other.result.reason, boot.fence) == (Reason.AGENT_LOST, LIMIT)
 
@@ -147,7 +147,7 @@ def test_the_limit_counts_from_the_request_and_not_from_its_answer(boot: Boot) -
 def test_a_result_keeps_the_boot_alive_until_it_is_delivered(boot: Boot) -> None:
     backup = boot.start("backup", "wait")
     boot.now = 2 * LEASE
-    boot.runs.ended(backup, success())
+    boot.runs.finish(backup, success())
     assert boot.guard.survives()
     assert boot.fence == math.inf
 

@@ -57,7 +57,7 @@ class Agent:
         return self._outage.task(self.attempt.task_id).status
 
     def _ask(self, attempts: Sequence[Attempt], agent: str, boot: str) -> Sequence[tuple[Answer, dict[str, Any]]]:
-        answers = self._outage.store.grants(attempts, agent, boot)
+        answers = self._outage.store.request_grants(attempts, agent, boot)
         if self.loses_answers:
             raise Unavailable("no answer")
         return answers

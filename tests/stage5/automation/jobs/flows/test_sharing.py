@@ -142,7 +142,9 @@ def test_tasks_get_copies_while_an_older_task_manager_runs(flows: Flows) -> None
 def test_an_agent_that_reads_redis_itself_gets_the_task_only_if_it_adds_the_value(flows: Flows) -> None:
     two_shards(flows)
     brief = flows.store.ready()
-    assert all({SHARED, "paramFiles"} <= requirements_of(task)[2] for task in (*brief, *flows.store.in_detail(brief)))
+    assert all(
+        {SHARED, "paramFiles"} <= requirements_of(task)[2] for task in (*brief, *flows.store.read_details(brief))
+    )
     leases = {"fields": "withheld"}, {"fields": "withheld,secrets"}, {"joined": "1"}, {"fields": ",".join(FIELDS)}
     assert [SHARED in kinds_refused(lease) for lease in leases] == [True, False, False, False]
     ((_, fields),) = StoreCheck(flows.redis, flows.keys).start([assign(flows, "w.use.0")], "agent-1", BOOT)

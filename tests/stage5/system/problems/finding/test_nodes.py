@@ -74,7 +74,7 @@ def test_a_frozen_or_dead_zookeeper_node_is_named(system: Watched, tmp_path: Pat
 
 def _is_ready(link: KafkaConnections) -> bool:
     with suppress(Unavailable):
-        link.make([Topic(STATUS_TOPIC, 1, 3600)])
+        link.ensure_topics([Topic(STATUS_TOPIC, 1, 3600)])
         return KafkaBus(link, "", 60).managers() == []
     return False
 

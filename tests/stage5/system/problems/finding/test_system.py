@@ -61,9 +61,9 @@ def test_a_disk_that_fills_up_is_one_problem_but_a_reported_one_does_not_end(sys
 
 
 def test_an_agent_measures_the_disk_of_its_work_directory(tmp_path: Path) -> None:
-    free, size = LoadMeter(1, tmp_path).disk() or (0, 0)
+    free, size = LoadMeter(1, tmp_path).disk_space() or (0, 0)
     assert 0 < free < size == shutil.disk_usage(tmp_path).total
-    assert LoadMeter(1, tmp_path / "missing").disk() is None
+    assert LoadMeter(1, tmp_path / "missing").disk_space() is None
 
 
 def test_data_on_one_disk_is_one_problem(system: Watched, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
