@@ -137,7 +137,7 @@ def measure_archiving(runs: int, archive: NewArchive) -> None:
             timed, seconds = timed + waiting, seconds + time.monotonic() - began
             busy += processor_seconds(pids) - spent
         until(lambda: not redis.exists(keys.output), WITHIN, every=0.5, what="all output to leave Redis")
-        if redis.zcard(store.keys.all) != runs or redis.exists(keys.failed):
+        if redis.zcard(store.keys.all_tasks) != runs or redis.exists(keys.failed):
             raise click.ClickException(f"not all runs are archived and still in Redis:\n{system.log('manager-1')}")
         click.echo(f"Redis holds {(used(redis) - before) / runs:,.0f} bytes for each of {runs:,} runs (aim 4,000)")
         click.echo(

@@ -88,7 +88,7 @@ def _run_tasks(redis: Redis, case: str) -> None:
             jobs.run_job("report", {}, "ann", "", f"report-{ids.new()}")
         else:
             store.submit([Submission.of(content="true")] * CASES[case], "ann", ids)
-        attempts = [Attempt(task.task_id, 1, "agent", "boot") for task in store.ready()]
+        attempts = [Attempt(task.task_id, 1, "agent", "boot") for task in store.ready_tasks()]
         store.assign([Assignment(attempt.task_id, "agent", "boot") for attempt in attempts], "leader", 1)
         store.mark_dispatched(attempts, "leader", 1)
         store.start(attempts, "agent", "boot")

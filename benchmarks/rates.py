@@ -56,7 +56,9 @@ def measure(server: ServerProcess, store: TaskStore, rate: int, tasks: int, seco
 
 def _ended_with_rates(store: TaskStore) -> list[Task]:
     ids = store.redis.zrange(store.keys.index(Status.SUCCESS), 0, -1)
-    return [task for task in store.each(list(map(str, ids))) if isinstance(task, Task) and task.spec.rates]
+    return [
+        task for task in store.get_many_or_errors(list(map(str, ids))) if isinstance(task, Task) and task.spec.rates
+    ]
 
 
 def _with_new_server(rate: int, tasks: int, seconds: float) -> list[float]:

@@ -32,7 +32,7 @@ from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import SERVERS_ONLY
 from dts_tools.output.console import print_table
-from stage4_api.manager.service import RemoteService, methods
+from stage4_api.manager.service import RemoteService, rpc_methods
 
 SECRET, SERVICE = "costs", "costs"
 ARGUMENTS = {"tasks": ["01JC5W3N8Q0000000000000000"], "by": "costs"}
@@ -44,7 +44,7 @@ def manage(redis_url: str) -> None:
     """Run a manager with an additional echo method until standard input is closed. Prints its address."""
     clock = SystemClock()
     store = TaskStore(connect(redis_url))
-    answers = {**methods(StoreService(store, IdGenerator(clock))), "echo": dict}
+    answers = {**rpc_methods(StoreService(store, IdGenerator(clock))), "echo": dict}
     server = RpcServer("127.0.0.1:0", SECRET, SERVICE, answers, clock)
     host = ServiceHost([server], clock)
     host.start()
@@ -146,7 +146,7 @@ def costs(calls: int, rounds: int, redis_url: str | None, bare: bool) -> None:
         for number in range(rounds):
             click.echo(f"round {number + 1} of {rounds}", err=True)
             tcp.append(median_of(by_tcp, calls))
-            rpc.append(median_of(lambda: caller.call("echo", ARGUMENTS, again=True), calls))
+            rpc.append(median_of(lambda: caller.call("echo", ARGUMENTS, repeatable=True), calls))
             script.append(rate_of(given.store.request_grants, given.attempts(calls)))
             gate.append(rate_of(RemoteService(caller).start, given.attempts(calls)))
     of_tcp = statistics.median(one / bare_one for one, bare_one in zip(rpc, tcp, strict=True))

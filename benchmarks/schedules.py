@@ -75,7 +75,7 @@ def burst(redis: Redis, count: int) -> float:
     """Return the seconds until all runs are created if many schedules are due in the same minute."""
     store = stored(redis, count, due=True, cron="* * * * *")
     leader, begun = ScheduleScan(store, Term("leader", 1), SystemClock()), time.perf_counter()
-    while redis.zcard(store.keys.all) < count:
+    while redis.zcard(store.keys.all_tasks) < count:
         leader.step()
     return time.perf_counter() - begun
 
@@ -94,9 +94,9 @@ def lateness(schedules: int) -> list[float]:
         for number in range(schedules):
             queue_client.put_schedule(f"s-{number}", each, "bench")
         store = TaskStore(redis)
-        skipped = redis.zcard(store.keys.all)
-        until(lambda: redis.zcard(store.keys.all) >= skipped + RUNS, within=120, every=0.5)
-        ids = [str(one) for one in redis.zrange(store.keys.all, skipped, skipped + RUNS - 1)]
+        skipped = redis.zcard(store.keys.all_tasks)
+        until(lambda: redis.zcard(store.keys.all_tasks) >= skipped + RUNS, within=120, every=0.5)
+        ids = [str(one) for one in redis.zrange(store.keys.all_tasks, skipped, skipped + RUNS - 1)]
         found = [task for task in store.get_many(ids) if task and task.started_at]
         return [_late(task.task_id, task.started_at) for task in found]
 

@@ -24,11 +24,11 @@ from common.features.upgrades.versions import RETURNS
 from common.messaging.factory import create_bus
 from common.process.failpoints import failpoint
 from common.process.plugins import plugin_packages
-from common.process.service import Service, until_tick
+from common.process.service import Service, seconds_until_tick
 from common.registries.factory import create_registry
 from common.rpc import server as rpc_server
 from common.rpc.protocol import dial
-from common.rpc.transport import connection
+from common.rpc.transport import wrap_socket
 from simulation.disk import FakeFcntl, FakeOs
 from simulation.machine import Machine, SimulatedExecutor, WakingCancelToken
 from simulation.rpc import FakeRpcConnection, FakeRpcListener, FakeSocket, RpcRouter
@@ -167,9 +167,9 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         create_registry: lambda settings, client, clock: create_registry(settings, client.at("registry"), clock),
         create_bus: lambda settings, client, ids, name: create_bus(settings, client.at("bus"), ids, name),
         dial: lambda address, *_: FakeSocket(exchange(), address),
-        connection: FakeRpcConnection,
+        wrap_socket: FakeRpcConnection,
         # All simulated machines share one clock, so common ticks would hide many orders of events.
-        until_tick: lambda period, _: period,
+        seconds_until_tick: lambda period, _: period,
         rpc_server._Server: lambda owner, *_: FakeRpcListener(exchange(), owner),  # noqa: SLF001
         WorkDirectory: _FakeWorkDirectory,
         AutoProcessGroups: _ProcessGroups,
@@ -185,7 +185,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         support_capacity: lambda *_: None,
         support_http: lambda *_: None,
         support_sandbox: lambda *_: None,
-        support_values: lambda agent, _: agent.fields.extend([RETURNS, PARAM_FILES]),
+        support_values: lambda agent, _: agent.supported_task_fields.extend([RETURNS, PARAM_FILES]),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),

@@ -107,7 +107,7 @@ class FakeSocket:
 
 
 class FakeRpcConnection:
-    """Replaces the connection that `common.rpc.transport.connection` returns to a client."""
+    """Replaces the connection that `common.rpc.transport.wrap_socket` returns to a client."""
 
     def __init__(self, dialled: FakeSocket, _: float) -> None:
         self._exchange, self._address = dialled.exchange, dialled.address
@@ -118,8 +118,8 @@ class FakeRpcConnection:
         """Whether the other side has closed it."""
         return self._exchange.reach(self._address) != self._there
 
-    def ask(self, method: str, body: bytes, within: float) -> Any:
-        return self._exchange.ask(self._address, method, body, within)
+    def call(self, method: str, body: bytes, timeout: float) -> Any:
+        return self._exchange.ask(self._address, method, body, timeout)
 
     def close(self) -> None:
         self.closed = True

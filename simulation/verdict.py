@@ -81,7 +81,7 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
         rates_reset=read_rates_reset(redis, cluster.keys),  # type: ignore[arg-type]
     )
     checker = HistoryChecker(terms, _by_task(cluster.journal), log)
-    ids = cluster.servers["redis"].call("ZRANGE", cluster.keys.all, 0, -1)
+    ids = cluster.servers["redis"].call("ZRANGE", cluster.keys.all_tasks, 0, -1)
     for life in lives.of(ids):
         checker.look(life)
     for life in lives.of(checker.missing):

@@ -22,7 +22,7 @@ from common.store.wakeup import WakeupSignal
 from stage1_mvp.agent.command import agent
 from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.inbox import TaskInbox
-from stage1_mvp.agent.intake import Intake, pushed_tasks
+from stage1_mvp.agent.intake import Intake, open_submission_queue
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.fence_link import FenceLink
@@ -30,43 +30,49 @@ from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan, RecoveryScan
 
 
-def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, fence_link: FenceLink) -> AgentProcess:
-    """Create one boot of the agent. `client` creates Redis clients and takes the options of `connect`.
+def compose(
+    settings: Settings, connect_redis: Callable[..., Redis], signals: Signals, fence_link: FenceLink
+) -> AgentProcess:
+    """Create one boot of the agent. `connect_redis` creates Redis clients and takes the options of `connect`.
 
     A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id.
     """
     check_retention(settings)
-    name = settings.agent
-    resources = Resources(settings, client, name)
+    agent_id = settings.agent
+    resources = Resources(settings, connect_redis, agent_id)
     agent_process = AgentProcess(resources, signals, fence_link)
     store = BasicStore(resources.redis(), resources.keys, limits_of(settings))
     # A claim may wait in Redis and must never be repeated, so it needs a blocking client.
     blocking_store = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
-    report = StoreReport(store, name)
+    report = StoreReport(store, agent_id)
     # A function that returns the attempts that this boot runs or has not reported yet.
     in_flight = agent_process.running_attempts.in_flight_keys
     spooler, reporter = agent_process.create_reporting_services(report)
     inbox = TaskInbox(
-        blocking_store, name, resources.boot_id, in_flight=in_flight, clock=resources.clock, reporter=reporter
+        blocking_store, agent_id, resources.boot_id, in_flight=in_flight, clock=resources.clock, reporter=reporter
     )
-    boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
+    boot_recovery = BootRecovery(agent_process.work_directory, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, and results are reported.
-    return agent_process.serve(
+    return agent_process.with_services(
         agent_process.create_lease_keeper(),
-        CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
+        CancelListener(resources.redis(), store, agent_id, agent_process.running_attempts, resources.clock),
         spooler,
         reporter,
-        PurgeScan(store, name),
-        PromotionScan(store, name),
-        ExpiryScan(store, name),
+        PurgeScan(store, agent_id),
+        PromotionScan(store, agent_id),
+        ExpiryScan(store, agent_id),
         DependencyScan(
-            store, name, WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup).wait
+            store,
+            agent_id,
+            WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup).wait,
         ),
         boot_recovery,
-        RecoveryScan(store, name, resources.boot_id, boot_recovery.done),
+        RecoveryScan(store, agent_id, resources.boot_id, boot_recovery.done),
         agent_process.create_task_runner(inbox),
-        Intake(pushed_tasks(resources, resources.redis(blocking=True), name), store, name, resources.ids),
+        Intake(
+            open_submission_queue(resources, resources.redis(blocking=True), agent_id), store, agent_id, resources.ids
+        ),
     )
 
 

@@ -78,7 +78,7 @@ class Equipment:
         self.agent = resources.member
         self.boot = resources.boot_id
         self.about = process.info
-        self.workplace = process.workplace
+        self.workplace = process.work_directory
         self.spool = process.spool
         self.enclosures = process.process_groups
         self.executors = process.executors

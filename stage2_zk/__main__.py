@@ -48,7 +48,7 @@ def compose_agent(
     registration = AgentRegistration(
         resources.registry, name, info=agent_process.info, stop=signals.stop, release_unstarted=release_unstarted
     )
-    registration.follow(agent_process.readiness, resources.clock)
+    registration.link_readiness(agent_process.readiness, resources.clock)
     queue = RedisListQueue(
         resources.redis(blocking=True),
         keys,
@@ -66,11 +66,11 @@ def compose_agent(
         in_flight=agent_process.running_attempts.in_flight_keys,
         clock=resources.clock,
     )
-    boot_recovery = BootRecovery(agent_process.workplace, agent_process.spool, report)
+    boot_recovery = BootRecovery(agent_process.work_directory, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, results are reported, and newly assigned tasks are returned.
-    return agent_process.serve(
-        agent_process.create_lease_keeper(registration.proved_until),
+    return agent_process.with_services(
+        agent_process.create_lease_keeper(registration.live_until),
         CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
         *agent_process.create_reporting_services(report),
         boot_recovery,
@@ -83,13 +83,13 @@ def compose_agent(
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
     """Create one boot of a scheduler. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.scheduler)
-    leader = Leader(resources, RedisDispatches(resources.redis(), resources.keys), managed=False)
+    leader = Leader(resources, RedisDispatches(resources.redis(), resources.keys), has_task_managers=False)
 
     def duties(term: Term) -> Sequence[Service]:
         live = leader.create_live_agents()
         return [
             *leader.create_services(term, live),
-            RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.pause_prefetch),
+            RebalanceScan(leader.store, term, agents=live.agents, pause_prefetch=leader.pause_prefetch),
         ]
 
     return scheduler_process(resources, duties)

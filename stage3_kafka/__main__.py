@@ -55,7 +55,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
         live = leader.create_live_agents()
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         work_stealing = WorkStealing(
-            sender, heartbeats, agents=live.agents, clock=resources.clock, taking_back=leader.pause_prefetch
+            sender, heartbeats, agents=live.agents, clock=resources.clock, on_steal=leader.pause_prefetch
         )
         return [*bus_services(leader, sender, term, live, heartbeats), work_stealing]
 

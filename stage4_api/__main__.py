@@ -36,7 +36,7 @@ from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 from stage3_kafka.scheduler.services import bus_services
 from stage4_api.ask import ask
 from stage4_api.gate_check import GateCheck
-from stage4_api.manager.service import ManagerClient, RemoteService, methods
+from stage4_api.manager.service import ManagerClient, RemoteService, rpc_methods
 from stage4_api.manager.services import plugin_services, rpc_services
 
 
@@ -64,7 +64,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
         return [
             *bus_services(leader, control_messages, term, live, heartbeats),
             leader.sleep_when_idle(
-                RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.pause_prefetch)
+                RebalanceScan(leader.store, term, agents=live.agents, pause_prefetch=leader.pause_prefetch)
             ),
         ]
 
@@ -80,7 +80,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
         LogWriter(resources.bus.logs(name), store, name),
         Manager(resources.bus.status(name), store, name, resources.clock, gated=True),
         *plugin_services(resources, store),
-        *rpc_services(resources, methods(StoreService(store, resources.ids))),
+        *rpc_services(resources, rpc_methods(StoreService(store, resources.ids))),
     ]
     return RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
 

@@ -40,7 +40,7 @@ from stage3_kafka.scheduler.services import bus_services
 from stage4_api.ask import ask
 from stage4_api.gate_check import GateCheck
 from stage4_api.manager.cluster_state import ClusterState, Sources
-from stage4_api.manager.service import ManagerClient, RemoteService, methods
+from stage4_api.manager.service import ManagerClient, RemoteService, rpc_methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
 from stage5_ops.access.secrets.keyring import Keyring, Members
 from stage5_ops.access.secrets.placement import SecretLabels
@@ -145,7 +145,13 @@ def compose_scheduler(
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
-    leader = Leader(resources, joined.control_sender, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
+    leader = Leader(
+        resources,
+        joined.control_sender,
+        StoreMetrics(metrics),
+        add_required_labels=SecretLabels,
+        delays_dispatched_mark=True,
+    )
     leader.batch_delay = Gathering(leader.store, resources.clock).pause_after
     leader.start_capacity = joined.start_limit.free_capacity
     leader.server_delay = joined.server_delay
@@ -157,8 +163,8 @@ def compose_scheduler(
             leader.store,
             term,
             agents=live.agents,
-            taking_back=leader.pause_prefetch,
-            narrow=SecretLabels(leader.store),
+            pause_prefetch=leader.pause_prefetch,
+            add_required_labels=SecretLabels(leader.store),
             server_delay=joined.server_delay,
         )
         absence, unstarted, inventory = joined.scans(leader.store, term)
@@ -166,13 +172,13 @@ def compose_scheduler(
         leader.on_throttled = rates.wakeup.set
         return [
             *joined.sending(leader.store, term, live),
-            leader.activity.wakes(absence, 4, alone=4),
+            leader.activity.wakes(absence, 4, standalone_sleep=4),
             leader.slow_when_idle(unstarted),
-            leader.activity.wakes(inventory, 4, alone=8),
+            leader.activity.wakes(inventory, 4, standalone_sleep=8),
             *bus_services(leader, joined.control_sender, term, live, heartbeats),
             leader.sleep_when_idle(rebalance),
             rate_lines.wakes(rates),
-            leader.activity.wakes(seen.of_term(term, live.agents), 2, alone=8),
+            leader.activity.wakes(seen.of_term(term, live.agents), 2, standalone_sleep=8),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]
 
@@ -223,7 +229,7 @@ def compose_manager(
     vitals = full_cluster(cluster.vitals)
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
-        resources.waker.work(ArchiveKeys(store.keys).queue).wakes(monitor, 4, alone=8)
+        resources.waker.work(ArchiveKeys(store.keys).queue).wakes(monitor, 4, standalone_sleep=8)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
     sentinels = sentinel_poller(settings, resources.clock)
     nodes = NodeCheck(settings, resources.clock)
@@ -244,8 +250,8 @@ def compose_manager(
     services = [
         tasks.wakes(sync, 0),
         *first,
-        tasks.wakes(MetricsRecorder(store), 0, alone=16),
-        tasks.wakes(keyring, 0, alone=2),
+        tasks.wakes(MetricsRecorder(store), 0, standalone_sleep=16),
+        tasks.wakes(keyring, 0, standalone_sleep=2),
         *([StoreWatchdog(store, settings, resources.clock)] if watchdog else []),
         *([traffic] if traffic else []),
         SystemCollector(metrics, store, resources.bus, resources.clock, traffic=traffic),
@@ -260,7 +266,8 @@ def compose_manager(
         *plugin_services(resources, store),
         *(create(resources) for create in beside),
         *rpc_services(
-            resources, {**RpcMetrics(metrics).measured(methods(service)), **(exchange.methods() if exchange else {})}
+            resources,
+            {**RpcMetrics(metrics).measured(rpc_methods(service)), **(exchange.methods() if exchange else {})},
         ),
     ]
     manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")

@@ -73,11 +73,11 @@ class Lease:
     def _left(self) -> float:
         """Return for how many more seconds a renewal may be sent."""
         timing = self._timing()
-        return self._renewed_at + timing.seconds - timing.margin - timing.request_timeout - time.monotonic()
+        return self._renewed_at + timing.duration - timing.safety_margin - timing.request_timeout - time.monotonic()
 
     def _time_limit(self) -> float:
         timing = self._timing()
-        usual = timing.seconds / (10 if self._several_servers() else 5)
+        usual = timing.duration / (10 if self._several_servers() else 5)
         return max(timing.request_timeout, min(self._left(), max(SLOW_ANSWER, usual)))
 
     def _pause(self) -> float:

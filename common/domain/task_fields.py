@@ -50,7 +50,7 @@ class Since:
     version: str
     """The release that added it. Digests omit such a field while it has its default, so old digests stay valid."""
     stage: Literal[1, 5] = 1
-    """With 5, earlier stages refuse it, and the code that builds it into an agent adds it to `AgentProcess.fields`."""
+    """With 5, earlier stages refuse it, and the code that builds it into an agent adds it to `AgentProcess.supported_task_fields`."""
     read_by: Literal["all", "agents", "servers", "nobody"] = "all"
     """Who must know it. The leader chooses only such agents, and a task is refused until all servers know it."""
     child: Literal["refused", "free", "inherited"] = "refused"

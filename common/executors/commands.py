@@ -1,6 +1,6 @@
 """Runs a task's command in its own directory and environment. Used by all executors that start a process.
 
-`short` returns a short path to a directory, through a link. Programs create Unix sockets in TMPDIR, and the path of a
+`short_path` returns a short path to a directory, through a link. Programs create Unix sockets in TMPDIR, and the path of a
 socket can have only 107 bytes. `task.paths.files` is the directory with the attempt's copy of its `files`, or ''.
 """
 
@@ -20,7 +20,7 @@ from common.executors.context import ExecutorContext
 from common.executors.directory import AttemptDirectories, remove_directory
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
-from common.executors.needs import NeedsWriter, with_warning
+from common.executors.needs import NeedsWriter, with_input_warnings
 from common.executors.observed import with_killed_programs
 from common.executors.process import run_process
 from common.executors.progress.files import PROGRESS_FILE_NAME
@@ -57,7 +57,7 @@ def marker_variables(task: Task) -> dict[str, str]:
     return {"TASK_ID": task.task_id, "TASK_ATTEMPT": str(task.attempt), "DTS_BOOT": task.boot}
 
 
-def attempt_environment(task: Task, base: Mapping[str, str], directory: str, progress: str = "") -> dict[str, str]:
+def attempt_environment(task: Task, base: Mapping[str, str], directory: str, progress_file: str = "") -> dict[str, str]:
     """Return the environment of an attempt. The task's `env` overrides `base`, but not the marker variables."""
     environment = {
         **base,
@@ -71,8 +71,8 @@ def attempt_environment(task: Task, base: Mapping[str, str], directory: str, pro
         environment["TRACEPARENT"] = task.traceparent
     if task.tracestate:
         environment["TRACESTATE"] = task.tracestate
-    if progress:
-        environment[PROGRESS] = progress
+    if progress_file:
+        environment[PROGRESS] = progress_file
     environment.update(task.run_variables)
     environment.update(task.spec.env)
     if task.paths.files:
@@ -125,7 +125,7 @@ class CommandRunner:
         if context.user:
             self._owner = (context.user.uid, context.user.gid)
         self._inherited = inherited_environment(context)
-        self.short = self._directories.short
+        self.short_path = self._directories.short_path
         """Returns the path by which tasks reach a directory in the work directory."""
 
     def run(
@@ -163,14 +163,14 @@ class CommandRunner:
             _make_executable(directory, files)
             command = self.build_command(task, argv, directory, progress_file)
             if needs:
-                command = _with_needs_directory(command, self.short(needs))
+                command = _with_needs_directory(command, self.short_path(needs))
             if adapt:
                 command = adapt(command)
             # `chown_to_task_user` makes the task's user the owner of these directories, and returns a failure if it can't.
             refused = self.chown_to_task_user(directory, needs, task.paths.files)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
             explained = with_killed_programs(result, task.spec)
-            return with_warning(explained, warnings)
+            return with_input_warnings(explained, warnings)
         finally:
             # Never reuse the directory of a sandboxed task, which may have sent its descriptor to another sandbox.
             reusable = _proves_no_process_is_left(result) and not self._context.sandbox
@@ -221,17 +221,17 @@ class CommandRunner:
             argv = [*interpreter, name, *task.spec.args]
             return self.run(task, argv, cancelled, output, {name: script}, start=start)
         try:
-            file = self._directories.make_beside(name or script_file_name(task.spec.name), script)
+            file = self._directories.make_separate_file(name or script_file_name(task.spec.name), script)
         except OSError as error:
             return machine_failure(error)
         try:
             _make_executable(file.parent, [file.name])
             if refused := self.chown_to_task_user(file.parent):
                 return refused
-            argv = [*interpreter, self.short(file), *task.spec.args]
+            argv = [*interpreter, self.short_path(file), *task.spec.args]
             if self._context.sandbox:
                 # The script is outside the task's directory, so the sandbox must be given access to it.
-                script_directory = str(Path(self.short(file)).parent)
+                script_directory = str(Path(self.short_path(file)).parent)
                 task = replace(task, paths=task.paths.writing(script_directory))
             return self.run(task, argv, cancelled, output, start=start)
         finally:
@@ -288,14 +288,14 @@ class CommandRunner:
             return machine_failure(error)
         return None
 
-    def build_command(self, task: Task, argv: Sequence[str], directory: str, progress: str = "") -> Command:
-        """Return how to run `argv` for this attempt, with its private `directory` and its file for `progress`."""
-        directory = self.short(directory)
+    def build_command(self, task: Task, argv: Sequence[str], directory: str, progress_file: str = "") -> Command:
+        """Return how to run `argv` for this attempt, with its private `directory` and its file for `progress_file`."""
+        directory = self.short_path(directory)
         paths = task.paths
         if self._context.sandbox:
             writable = [directory]
-            if progress:
-                writable.append(str(Path(progress).parent))
+            if progress_file:
+                writable.append(str(Path(progress_file).parent))
             paths = paths.writing(*writable)
         limits = NO_LIMITS
         if task.spec.memory or task.spec.processes:
@@ -303,7 +303,7 @@ class CommandRunner:
         return Command(
             argv=argv,
             cwd=task.spec.cwd or task.paths.files or directory,
-            env=attempt_environment(task, self._inherited, directory, progress),
+            env=attempt_environment(task, self._inherited, directory, progress_file),
             mark=marker_variables(task),
             timeout=task.spec.timeout,
             grace=self._context.grace,

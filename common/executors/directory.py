@@ -18,7 +18,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from common.executors.launch.compiled import loaded
+from common.executors.launch.compiled import loaded_library
 
 if TYPE_CHECKING:
     # `dts down` uses this module, and does not need pydantic.
@@ -48,7 +48,7 @@ class AttemptDirectories:
         self._work_dir = work_dir.absolute()
         # Joining strings is much faster than joining paths.
         self._beginning = f"{self._work_dir}/"
-        self.short = ShortPathLink(self._work_dir).shorten
+        self.short_path = ShortPathLink(self._work_dir).shorten
         """Returns the path of a file in one of these directories, if possible with less than 60 characters."""
         self._free: list[str] = []
         """Empty directories. To rename one costs a fraction of making and deleting one."""
@@ -83,7 +83,7 @@ class AttemptDirectories:
             pass
         remove_directory(directory)
 
-    def make_beside(self, name: str, content: bytes) -> Path:
+    def make_separate_file(self, name: str, content: bytes) -> Path:
         """Create a file in a separate directory. Returns its absolute path.
 
         Raises OSError, like `make`.
@@ -140,7 +140,7 @@ class AttemptDirectories:
 
 def _set_free(directory: str | Path, free: str) -> bool:
     """Rename a directory if it is as `mkdir` made it. Returns whether it did."""
-    if library := loaded():
+    if library := loaded_library():
         # One call, because after each system call Python's threads compete for the GIL.
         return bool(library.set_free(os.fsencode(directory), os.fsencode(free)))
     return _untouched(directory) and _renamed(directory, free)
@@ -259,7 +259,7 @@ class ShortPathLink:
             return False
 
     def _make(self) -> bool:
-        remove_dangling()
+        remove_dangling_links()
         try:
             os.symlink(self._directory, self._link)  # noqa: PTH211
         except FileExistsError:
@@ -275,7 +275,7 @@ def _folder() -> Path:
     return Path(min(tempfile.gettempdir(), "/tmp", key=len))  # noqa: S108
 
 
-def remove_dangling() -> None:
+def remove_dangling_links() -> None:
     """Remove the links of killed agents, whose directories no longer exist."""
     with contextlib.suppress(OSError):
         for link in _folder().glob(f"{LINK_PREFIX}????????"):

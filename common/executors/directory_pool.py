@@ -18,11 +18,11 @@ class Directory(NamedTuple):
 
     path: str
     owner: Owner | None
-    new: tuple[int, ...]
+    initial_fingerprint: tuple[int, ...]
 
     def is_unchanged(self) -> bool:
         """Return whether nothing was put into it, and nothing about it was changed."""
-        return _appearance(self.path) == self.new
+        return _appearance(self.path) == self.initial_fingerprint
 
     def remove(self) -> None:
         """Delete it, or the link or file that a task has put in its place."""

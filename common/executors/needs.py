@@ -61,7 +61,7 @@ def granted_results(task: Task) -> list[NeededResult]:
     ]
 
 
-def with_warning(result: Result, warnings: Sequence[str]) -> Result:
+def with_input_warnings(result: Result, warnings: Sequence[str]) -> Result:
     """Add to the result's error that the task got incomplete input. The status stays."""
     if not warnings:
         return result

@@ -25,7 +25,7 @@ from common.executors.containment.process_group import LimitNotEnforceable, Proc
 from common.executors.containment.terminator import Terminator
 from common.executors.failures import limit_failure, spawn_failure
 from common.executors.launch.program import LaunchedProgram
-from common.executors.spawn import Child, Command, Process, Start, StartedProcess, exit_fd_of, spawn, start_in
+from common.executors.spawn import Child, Command, Process, Start, StartedProcess, open_exit_fd, spawn, start_in_group
 
 log = logging.getLogger("dts.executors")
 
@@ -74,12 +74,12 @@ def run_process(
         if launched:
             raise_oom_score(launched.pid)
             process: Process = Child(launched.pid)
-            reading = launched.output
+            reading = launched.output_fd
             exit_fd = _exit_fd_of_launched(launched)
-            waited = launched.seconds
+            waited = launched.waited_seconds
         else:
-            reading, process = start_in(command, process_group, start or spawn)
-            exit_fd = exit_fd_of(process.pid)
+            reading, process = start_in_group(command, process_group, start or spawn)
+            exit_fd = open_exit_fd(process.pid)
             waited = 0.0
     except (OSError, ValueError) as error:
         process_group.release()
@@ -92,7 +92,7 @@ def run_started(
     command: Command, started: StartedProcess, cancelled: Cancellation, output: Output, waited: float
 ) -> Result:
     """Do what `run_process` does, for a process that has run for `waited` seconds already."""
-    run = _Run(command, started.process, started.reading, started.exit_fd, started.process_group, cancelled, output)
+    run = _Run(command, started.process, started.output_fd, started.exit_fd, started.process_group, cancelled, output)
     return run.wait_for_result(cancelled.fileno(), waited)
 
 
@@ -109,29 +109,29 @@ def _try_to_launch(
 def _exit_fd_of_launched(launched: LaunchedProgram) -> int | None:
     if launched.exit_fd >= 0:
         return launched.exit_fd
-    return exit_fd_of(launched.pid)
+    return open_exit_fd(launched.pid)
 
 
 def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGroup, output: Output) -> Result:
     """Return the result of a program that ended, with all its processes, while the launcher still waited for it."""
-    code = launched.code
+    code = launched.exit_code
     terminator = None
     try:
         if code != 0:
             # A retry may follow, which must not overlap with escaped processes. After a success they keep running.
             terminator = Terminator(process_group)
             terminator.kill_escaped()
-        if launched.output >= 0:
-            while data := os.read(launched.output, _READ_SIZE):
+        if launched.output_fd >= 0:
+            while data := os.read(launched.output_fd, _READ_SIZE):
                 output.write(data)
         overrun = process_group.describe_limits_reached() if code else ""
     finally:
-        if launched.output >= 0:
-            os.close(launched.output)
+        if launched.output_fd >= 0:
+            os.close(launched.output_fd)
         certain = process_group.release(code)
     # There is no terminator only if the exit code is 0.
     if terminator is None:
-        return _success_result(process_group.means, certain=certain)
+        return _success_result(process_group.tracking_method, certain=certain)
     proof = terminator.proof(ended_at=time.monotonic(), certain=certain)
     return replace(exit_result(code, overrun), proof=proof, background_ended=proof.killed)
 
@@ -239,7 +239,7 @@ class _Run:
         """Raise the scores of early children. Repeat that if there were any, because they may just have forked."""
         self.raise_scores_at = math.inf
         with contextlib.suppress(OSError):
-            if raise_inherited_oom_scores(self.process_group.likely_pids()):
+            if raise_inherited_oom_scores(self.process_group.approximate_pids()):
                 self.raise_scores_at = time.monotonic() + OOM_SCORE_CHECK_DELAY
 
     def _on_exit(self) -> None:
@@ -275,13 +275,13 @@ class _Run:
         """Send TERM to all processes of the task, and KILL after `grace` seconds."""
         if self.stopped_for is None:
             self.stopped_for = reason
-            self.terminator.terminate(spare_main=self.command.only_waits)
+            self.terminator.terminate(skip_main=self.command.only_waits)
             self._set_timer(self.command.grace, self._kill)
 
     def _kill_escaped(self) -> None:
         """Kill escaped processes. A container's tools get time to remove it, unless the agent is fenced."""
         if self.cancelled.is_set() and self.cancelled.reason == Reason.FENCED:
-            self.terminator.kill_escaped(patience=0.0)
+            self.terminator.kill_escaped(cleanup_timeout=0.0)
         else:
             self.terminator.kill_escaped()
 

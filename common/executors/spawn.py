@@ -78,10 +78,10 @@ Start = Callable[[Command, int], Process]
 
 
 class StartedProcess(NamedTuple):
-    """A process in its enclosure. The descriptors are those of `start_in` and `exit_fd_of`."""
+    """A process in its enclosure. The descriptors are those of `start_in_group` and `open_exit_fd`."""
 
     process: Process
-    reading: int
+    output_fd: int
     exit_fd: int | None
     process_group: ProcessGroup
 
@@ -149,7 +149,7 @@ def spawn(command: Command, output: int, *, stdin: int = subprocess.DEVNULL) -> 
     )
 
 
-def start_in(command: Command, process_group: ProcessGroup, start: Start) -> tuple[int, Process]:
+def start_in_group(command: Command, process_group: ProcessGroup, start: Start) -> tuple[int, Process]:
     """Start the process. Returns the reading end of its output, and the process."""
     reading, writing = os.pipe()
 
@@ -172,7 +172,7 @@ def start_in(command: Command, process_group: ProcessGroup, start: Start) -> tup
         os.close(writing)
 
 
-def exit_fd_of(pid: int) -> int | None:
+def open_exit_fd(pid: int) -> int | None:
     """Return a descriptor that becomes readable when the process ends, or None if that fails or is not supported."""
     try:
         return os.pidfd_open(pid)

@@ -100,16 +100,16 @@ class RedisDeadLetters:
 class KafkaDeadLetters:
     """Dead letters in Kafka, in topics named `<topic>.dlq` that begin with `namespace`, or in all if it is None."""
 
-    def __init__(self, link: "KafkaConnections", namespace: str | None = None) -> None:
+    def __init__(self, connections: "KafkaConnections", namespace: str | None = None) -> None:
         from common.messaging.kafka.bus import dead_letter_topics
         from common.messaging.kafka.dead_letters import DeadLetterReader
 
-        self._link = link
+        self._connections = connections
         self._ours = dead_letter_topics(namespace)
-        self._letters = DeadLetterReader(link, bodies=True)
+        self._letters = DeadLetterReader(connections, bodies=True)
 
     def newest(self, limit: int) -> Sequence[DeadLetter]:
-        topics = [name for name in self._link.topics() if self._ours.fullmatch(name)]
+        topics = [name for name in self._connections.topics() if self._ours.fullmatch(name)]
         found: list[DeadLetter] = []
         for topic, letters in self._letters.letters(topics).items():
             # In the order of arrival, because offsets of a partition are ascending.
@@ -130,12 +130,12 @@ class KafkaDeadLetters:
     def replay(self, letter: DeadLetter) -> bool:
         _check_whole(letter)
         # Sent first, deleted afterwards: a repeated message does no harm, a lost one would.
-        self._link.send([(letter.queue, None, letter.body.encode(errors="surrogateescape"), [])])
+        self._connections.send([(letter.queue, None, letter.body.encode(errors="surrogateescape"), [])])
         return self.drop(letter)
 
     def close(self) -> None:
         self._letters.close()
-        self._link.close()
+        self._connections.close()
 
 
 class AllDeadLetters:

@@ -2,9 +2,47 @@
 
 RENAMED_ARGUMENTS = {
     "common.executors.containment.auto": {"AutoProcessGroups.__init__": {"boot": "boot_id"}},
-    "common.executors.containment.control_groups": {"ControlGroups.__init__": {"boot": "boot_id"}},
-    "common.executors.containment.process_trees": {"ProcessTrees.__init__": {"boot": "boot_id"}},
+    "common.executors.containment.control_groups": {
+        "ControlGroup.kill": {"within": "timeout"},
+        "ControlGroup.launch": {"cancelled": "cancelled_fd"},
+        "ControlGroup.release": {"code": "exit_code"},
+        "ControlGroup.signal": {"number": "signal_number", "spare_main": "skip_main"},
+        "ControlGroups.__init__": {"boot": "boot_id"},
+        "ControlGroups.launch": {"cancelled": "cancelled_fd"},
+        "ControlGroups.release_slot": {"empty": "is_empty"},
+    },
+    "common.executors.containment.limits": {
+        "LimitEnforcer.effective_limits": {"own": "task_limits", "usual": "defaults"}
+    },
+    "common.executors.containment.orphans": {"kill_marked": {"spare": "except_pid"}},
+    "common.executors.containment.process_trees": {
+        "ProcessTree.kill": {"within": "timeout"},
+        "ProcessTree.launch": {"cancelled": "cancelled_fd"},
+        "ProcessTree.release": {"code": "exit_code"},
+        "ProcessTree.signal": {"number": "signal_number", "spare_main": "skip_main"},
+        "ProcessTrees.__init__": {"boot": "boot_id"},
+    },
+    "common.executors.containment.processes": {
+        "ProcessInfo.__init__": {"group": "pgid"},
+        "kill": {"within": "timeout"},
+        "read_child_pids": {"file": "children_fd"},
+        "send_signal": {"number": "signal_number"},
+        "signal_pgid": {"group": "pgid", "number": "signal_number"},
+    },
+    "common.executors.containment.slot": {
+        "CgroupSlot.__init__": {"limitings": "limits"},
+        "CgroupSlot.kill": {"within": "timeout"},
+        "CgroupSlot.set_limits": {"limitings": "limits"},
+        "read_pids": {"procs": "procs_fd"},
+    },
+    "common.executors.containment.stale_groups": {"remove_groups": {"within": "timeout"}},
     "common.executors.containment.terminator": {"Terminator.__init__": {"enclosure": "process_group"}},
+    "common.executors.launch.launcher": {
+        "Launcher.launch": {"cancelled": "cancelled_fd", "events": "events_fd", "group": "cgroup_fd"}
+    },
+    "common.executors.launch.program": {
+        "LaunchedProgram.__init__": {"code": "exit_code", "output": "output_fd", "seconds": "waited_seconds"}
+    },
     "common.executors.process": {"run_process": {"enclosures": "process_groups"}},
     "common.features.schedules.store": {
         "ScheduleOperations.act_on_schedules": {"by": "actor"},
@@ -21,29 +59,68 @@ RENAMED_ARGUMENTS = {
         "WorkflowOperations.put_workflow": {"by": "actor"},
         "WorkflowOperations.retry_together": {"by": "actor"},
     },
+    "common.messaging.dead_letters": {"KafkaDeadLetters.__init__": {"link": "connections"}},
+    "common.messaging.kafka.bus": {
+        "KafkaBus.__init__": {"link": "connections", "session": "session_timeout"},
+        "KafkaControlSender.__init__": {"link": "connections"},
+        "inbox_topic": {"keep": "retention"},
+    },
+    "common.messaging.kafka.dead_letters": {
+        "DeadLetterReader.__init__": {"link": "connections"},
+        "DeadLetterReader.unsettled": {"within": "timeout"},
+    },
+    "common.messaging.kafka.queue": {
+        "KafkaQueue.__init__": {"form": "codec", "link": "connections", "reader": "group", "session": "session_timeout"}
+    },
+    "common.messaging.kafka.traffic": {"traffic": {"link": "connections"}},
+    "common.messaging.redis.bus": {
+        "ExclusiveReader.__init__": {"session": "session_timeout"},
+        "RedisBus.__init__": {"session": "session_timeout"},
+    },
     "common.process.running": {"run": {"boot": "create_boot"}},
-    "common.registries.campaign": {"Campaign.__init__": {"office": "election"}},
+    "common.registries.campaign": {
+        "Campaign.__init__": {"office": "election", "pace": "renewal_interval", "stand_every": "campaign_interval"},
+        "Leadership.__init__": {"until": "valid_until"},
+    },
     "common.registries.memory": {
         "MemberEntry.__init__": {"boot": "boot_id"},
-        "MemoryBroker.__init__": {"offices": "elections"},
+        "MemoryBroker.__init__": {"hints": "listeners", "offices": "elections"},
     },
+    "common.registries.periodic": {"PeriodicThread.join": {"within": "timeout"}},
     "common.registries.watching": {"PollingWatch.__init__": {"look_every": "poll_interval"}},
+    "common.registries.zookeeper.client": {
+        "Node.__new__": {"made": "creation_zxid", "owner": "session_id", "text": "data"},
+        "Session.__new__": {"seconds": "timeout"},
+        "ZooKeeperClient.__init__": {"back": "on_reconnect", "doubt": "on_disconnect", "seconds": "session_timeout"},
+        "ZooKeeperClient.session": {"within": "timeout"},
+    },
     "common.registries.zookeeper.election": {
         "Election.__init__": {"office": "election"},
         "leader_of": {"office": "election"},
     },
-    "common.rpc.transport": {"CallHandler.__init__": {"answer": "handler"}, "connection": {"answer": "handler"}},
+    "common.rpc.client": {"RpcClient.__init__": {"within": "timeout"}, "RpcClient.call": {"again": "repeatable"}},
+    "common.rpc.connections": {
+        "RpcConnection.__init__": {"patience": "io_timeout"},
+        "RpcConnection.call": {"within": "timeout"},
+    },
+    "common.rpc.protocol": {"decode_response": {"who": "address"}},
+    "common.rpc.transport": {
+        "CallHandler.__init__": {"answer": "handler"},
+        "ValueConnection.call": {"within": "timeout"},
+        "wrap_socket": {"answer": "handler", "patience": "io_timeout"},
+    },
     "common.startup.resources": {"Resources.store": {"witness": "observer"}},
     "common.store.assign": {
         "AssignOperations.abandon": {"by": "actor"},
         "AssignOperations.assign": {"by": "actor"},
-        "AssignOperations.defer": {"by": "actor"},
+        "AssignOperations.defer": {"by": "actor", "waiting": "deferrals"},
         "AssignOperations.drain": {"by": "actor"},
         "AssignOperations.evict": {"boot": "boot_id", "by": "actor"},
         "AssignOperations.mark_dispatched": {"by": "actor"},
         "AssignOperations.quarantine": {"by": "actor"},
         "AssignOperations.resume": {"by": "actor"},
         "Assignment.__init__": {"boot": "boot_id", "limit": "max_in_flight"},
+        "Deferral.__init__": {"aside": "delay"},
     },
     "common.store.base": {
         "BaseReader.in_flight_tasks": {"but": "exclude"},
@@ -51,7 +128,7 @@ RENAMED_ARGUMENTS = {
     },
     "common.store.claim": {
         "ClaimOperations.claim": {"boot": "boot_id"},
-        "ClaimOperations.exchange": {"boot": "boot_id", "ends": "results"},
+        "ClaimOperations.report_and_claim": {"boot": "boot_id", "ends": "results"},
     },
     "common.store.keys": {"Keys.election": {"office": "name"}},
     "common.store.leases": {
@@ -69,12 +146,12 @@ RENAMED_ARGUMENTS = {
         "RequeueOperations.requeue": {"by": "actor"},
     },
     "common.store.scans": {
-        "ScanOperations.enqueue": {"by": "actor"},
         "ScanOperations.expire": {"by": "actor"},
         "ScanOperations.promote": {"by": "actor"},
+        "ScanOperations.prune_agent_tasks": {"by": "actor"},
         "ScanOperations.purge": {"by": "actor"},
         "ScanOperations.release_limit_slots": {"by": "actor"},
-        "ScanOperations.tidy": {"by": "actor"},
+        "ScanOperations.restore_queue_entries": {"by": "actor"},
     },
     "common.store.scripts": {"Scripts.call": {"by": "actor"}},
     "common.store.start": {
@@ -89,46 +166,76 @@ RENAMED_ARGUMENTS = {
         "SubmitOperations.submit": {"by": "actor"},
     },
     "common.store.wakeup": {"WakeupSignal.__init__": {"bell": "key"}},
+    "common.transports.kafka.client": {"Topic.__init__": {"keep": "retention", "otherwise": "fallback_name"}},
+    "common.transports.kafka.topic_settings": {"correct_settings": {"largest": "max_message_bytes"}},
+    "common.transports.redis.direct": {
+        "DirectExecutor.__init__": {"keeps": "keeps_connections"},
+        "DirectExecutor.run": {"words": "command"},
+        "run_alone": {"words": "command"},
+    },
     "dts_tools.demo.engine.names": {"ScenarioNames.leader": {"office": "election"}},
     "simulation.machine": {"SimulatedFence.send_boot_id": {"boot": "boot_id"}},
+    "simulation.rpc": {"FakeRpcConnection.call": {"within": "timeout"}},
+    "stage1_mvp.__main__": {"compose": {"client": "connect_redis"}},
     "stage1_mvp.agent.batching": {"Reporter.__init__": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.command": {"run_agent": {"client": "connect_redis"}},
     "stage1_mvp.agent.control": {"CancelListener.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.inbox": {"TaskInbox.__init__": {"boot": "boot_id", "held": "in_flight"}},
     "stage1_mvp.agent.outbox": {
-        "Outbox.add": {"ends": "results"},
-        "Outbox.finish": {"run": "attempt"},
+        "Outbox.add_results": {"ends": "results"},
+        "Outbox.build_finished_attempt": {"run": "attempt"},
         "Outbox.remove_results": {"runs": "attempts"},
+        "Outbox.wait_until_empty": {"seconds": "timeout"},
+        "split_by_size": {"enough": "target_size", "size": "size_of"},
     },
     "stage1_mvp.agent.reporter": {
         "Spooler.__init__": {"runs": "running_attempts"},
         "log_report_outcomes": {"answers": "outcomes", "ends": "results"},
-        "stored": {"answers": "store_outcomes", "ends": "results"},
+        "stored_result_log_entries": {"answers": "store_outcomes", "ends": "results"},
     },
     "stage1_mvp.agent.runner": {"TaskRunner.__init__": {"able": "ready", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
-        "RunningAttempts.drop": {"runs": "attempts"},
+        "RunningAttempt.__init__": {"began": "started_at", "ended": "ended_at"},
         "RunningAttempts.finish": {"run": "attempt"},
+        "RunningAttempts.remove": {"runs": "attempts"},
+        "RunningAttempts.wait_for_attempt": {"seconds": "timeout"},
+        "RunningAttempts.wait_for_free_slots": {"seconds": "timeout"},
+        "RunningAttempts.wait_until_idle": {"seconds": "timeout"},
     },
-    "stage1_mvp.agent.safety.fence": {"KillResult.__init__": {"boot": "boot_id"}},
+    "stage1_mvp.agent.safety.fence": {
+        "KillResult.__init__": {"boot": "boot_id"},
+        "kill_descendants": {"known": "known_children"},
+    },
     "stage1_mvp.agent.safety.fence_link": {
-        "FenceLink.__init__": {"line": "fence_socket"},
+        "FenceLink.__init__": {"children": "children_fd", "ended": "last_kill", "line": "fence_socket"},
+        "FenceLink.on_disconnect": {"act": "callback"},
         "FenceLink.send_boot_id": {"boot": "boot_id"},
     },
     "stage1_mvp.agent.safety.lease": {
-        "LeaseHolder.__init__": {"boot": "boot_id"},
-        "LeaseKeeper.__init__": {"answer_within": "request_timeout"},
-        "LeaseTiming.__init__": {"answer_within": "request_timeout"},
+        "LeaseHolder.__init__": {"boot": "boot_id", "seconds": "duration"},
+        "LeaseKeeper.__init__": {"also": "registered_until", "answer_within": "request_timeout", "lost": "on_lost"},
+        "LeaseTiming.__init__": {
+            "answer_within": "request_timeout",
+            "renew_after": "renew_interval",
+            "seconds": "duration",
+            "take_after": "acquire_retry_interval",
+        },
     },
-    "stage1_mvp.agent.safety.spool": {"Spool.__init__": {"boot": "boot_id"}, "Spool.keep": {"ends": "results"}},
+    "stage1_mvp.agent.safety.spool": {"Spool.__init__": {"boot": "boot_id"}, "Spool.append": {"ends": "results"}},
     "stage1_mvp.agent.safety.work_directory": {
+        "BootRecovery.__init__": {"workplace": "work_directory"},
         "WorkDirectory.__init__": {"boot": "boot_id"},
         "WorkDirectory.open": {"groups": "cgroups"},
     },
     "stage1_mvp.agent.scans": {
         "DependencyScan.__init__": {"bell": "wait_for_wakeup", "by": "actor"},
-        "RecoveryScan.__init__": {"boot": "boot_id"},
+        "RecoveryScan.__init__": {"boot": "boot_id", "inherited": "boot_recovery_done"},
     },
-    "stage1_mvp.agent.thread_pool": {"ThreadPool.run": {"runs": "attempts"}},
+    "stage1_mvp.agent.thread_pool": {
+        "ThreadPool.__init__": {"refused": "on_start_failure"},
+        "ThreadPool.submit": {"runs": "attempts"},
+        "ThreadPool.wait_until_started": {"seconds": "timeout"},
+    },
     "stage2_zk.agent.inbox": {
         "AssignedAttempts.__init__": {"boot": "boot_id"},
         "QueuedAssignments.__init__": {"boot": "boot_id", "held": "in_flight"},
@@ -137,29 +244,99 @@ RENAMED_ARGUMENTS = {
         "AgentRegistration.__init__": {"return_waiting": "release_unstarted"},
         "release_assigned": {"boot": "boot_id"},
     },
-    "stage2_zk.scheduler.assigner": {"Assigner.__init__": {"bell": "wait_for_wakeup", "choices": "placement"}},
+    "stage2_zk.scheduler.assigner": {
+        "Assigner.__init__": {"assigned": "on_assigned", "bell": "wait_for_wakeup", "choices": "placement"}
+    },
+    "stage2_zk.scheduler.explanations": {
+        "explain_choice": {"because": "reason_template", "missing": "missing_strategy"},
+        "rejection_reason": {"one": "agent"},
+    },
     "stage2_zk.scheduler.leader": {
-        "Leader.__init__": {"witness": "observer"},
+        "Leader.__init__": {
+            "managed": "has_task_managers",
+            "marks_late": "delays_dispatched_mark",
+            "narrow": "add_required_labels",
+            "witness": "observer",
+        },
+        "Leader.create_services": {
+            "busy": "machine_load",
+            "live": "live_agents",
+            "settled": "without_pending_results",
+            "spare": "may_have_started",
+        },
         "Leader.sleep_when_idle": {"rest": "idle_interval"},
         "Leader.slow_when_idle": {"rest": "idle_interval"},
         "scheduler_process": {"duties": "leader_services"},
     },
+    "stage2_zk.scheduler.live_agents": {"LiveAgents.__init__": {"unneeded": "unneeded_fields"}},
+    "stage2_zk.scheduler.placement": {
+        "Placement.__init__": {"busy": "machine_load", "narrow": "add_required_labels", "usual": "default_strategy"}
+    },
     "stage2_zk.scheduler.prefetch": {"PrefetchCredits.update_limit": {"held": "in_flight"}},
+    "stage2_zk.scheduler.scans.lost_agents": {"LostAgentScan.__init__": {"settled": "without_pending_results"}},
+    "stage2_zk.scheduler.scans.pinned": {"PinnedTaskScan.__init__": {"patience": "grace_period"}},
+    "stage2_zk.scheduler.scans.rebalance": {
+        "RebalanceScan.__init__": {"narrow": "add_required_labels", "taking_back": "pause_prefetch"}
+    },
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
+    "stage2_zk.scheduler.scans.stuck": {
+        "StuckTaskScan.__init__": {
+            "spare": "may_have_started",
+            "take_back": "requeue_after",
+            "tell_again": "resend_after",
+        }
+    },
     "stage2_zk.scheduler.scheduler": {"Scheduler.__init__": {"duties": "leader_services"}},
     "stage3_kafka.agent.bus": {
         "BusReport.__init__": {"boot": "boot_id"},
         "ControlMessageListener.__init__": {"runs": "running_attempts"},
     },
-    "stage3_kafka.agent.heartbeat": {"AgentState.__init__": {"runs": "running_attempts"}},
+    "stage3_kafka.agent.heartbeat": {
+        "AgentState.__init__": {"runs": "running_attempts"},
+        "HeartbeatSender.__init__": {"every": "interval"},
+    },
     "stage3_kafka.agent.store_check": {"StoreCheck.start": {"boot": "boot_id"}},
-    "stage3_kafka.scheduler.heartbeats": {"HeartbeatReader.age": {"boot": "boot_id"}},
-    "stage3_kafka.scheduler.scans.agent_queues": {"QueueWarmer.__init__": {"orders": "sender"}},
+    "stage3_kafka.scheduler.heartbeats": {
+        "HeartbeatReader.age": {"boot": "boot_id"},
+        "HeartbeatReader.machine_load": {"one": "candidate"},
+    },
+    "stage3_kafka.scheduler.scans.agent_queues": {
+        "QueueJanitor.__init__": {"after": "delete_after"},
+        "QueueWarmer.__init__": {"orders": "sender"},
+    },
     "stage3_kafka.scheduler.scans.commands": {"CommandSender.__init__": {"pulse": "heartbeats"}},
     "stage3_kafka.scheduler.scans.reconciliation": {"ReconciliationScan.__init__": {"pulse": "heartbeats"}},
     "stage3_kafka.scheduler.scans.silent_agents": {"SilentAgentScan.__init__": {"pulse": "heartbeats"}},
-    "stage3_kafka.scheduler.scans.work_stealing": {"WorkStealing.__init__": {"pulse": "heartbeats"}},
+    "stage3_kafka.scheduler.scans.work_stealing": {
+        "WorkStealing.__init__": {"pulse": "heartbeats", "taking_back": "on_steal"}
+    },
     "stage3_kafka.scheduler.services": {"bus_services": {"orders": "sender", "pulse": "heartbeats"}},
+    "stage4_api.api.access": {
+        "AccessControl.__init__": {"refused": "on_refusal"},
+        "create_access_control": {"refused": "on_refusal"},
+    },
+    "stage4_api.api.requests": {
+        "json_body": {"largest": "max_bytes"},
+        "parse_query": {"given": "parameters"},
+        "read_body": {"largest": "max_bytes"},
+    },
+    "stage4_api.api.routes": {
+        "Body.__init__": {"largest": "max_bytes"},
+        "Context.__init__": {
+            "described": "openapi_document",
+            "follower": "watcher",
+            "streams": "waiting_slots",
+            "working": "worker_slots",
+        },
+        "Request.__init__": {"by": "actor"},
+    },
+    "stage4_api.api.server": {"Worker.__init__": {"stop_within": "shutdown_timeout"}},
+    "stage4_api.api.task_watcher": {
+        "TaskWatcher.__init__": {"every": "poll_interval"},
+        "Waiter.__init__": {"is_news": "should_wake"},
+    },
+    "stage4_api.api.tasks": {"log_outcomes": {"what": "action"}},
+    "stage4_api.manager.poller": {"Poller.__init__": {"every": "interval", "first": "first_read_timeout"}},
     "stage4_api.manager.services": {"ProviderRegistration.__init__": {"boot": "boot_id"}},
     "stage5_ops.system.metrics.agent": {
         "AgentMetrics.__init__": {"runs": "running_attempts"},

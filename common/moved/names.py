@@ -102,11 +102,13 @@ RENAMED = {
         "Seen": "ProcessInfo",
         "below": "descendants",
         "carries": "has_variables",
+        "children_in": "read_child_pids",
         "everything": "all_processes",
         "hidden": "is_hidden",
         "look": "read_process",
         "send": "send_signal",
-        "send_group": "signal_group",
+        "send_group": "signal_pgid",
+        "signal_group": "signal_pgid",
     },
     "common.executors.containment.slot": {"Slot": "CgroupSlot", "listed": "read_pids"},
     "common.executors.containment.stale_groups": {
@@ -124,9 +126,10 @@ RENAMED = {
         "LONGEST": "MAX_PATH_LENGTH",
         "PREFIX": "LINK_PREFIX",
         "Shortcut": "ShortPathLink",
+        "remove_dangling": "remove_dangling_links",
     },
     "common.executors.failures": {"Refused": "FailedCommand"},
-    "common.executors.launch.compiled": {"compiled": "compile_and_load"},
+    "common.executors.launch.compiled": {"compiled": "compile_and_load", "loaded": "loaded_library"},
     "common.executors.launch.glibc": {"offered": "is_supported"},
     "common.executors.launch.launcher": {"expected": "expected_launcher", "joined": "join_with_nulls"},
     "common.executors.process": {
@@ -295,6 +298,7 @@ RENAMED = {
         "PATIENCE": "STALL_TIMEOUT",
         "Place": "Position",
         "SETTLED": "TOMBSTONE_HEADER",
+        "settled_beyond": "decode_acked_offsets",
     },
     "common.messaging.kafka.queue": {
         "DEAD": "DEAD_LETTER_SUFFIX",
@@ -371,7 +375,7 @@ RENAMED = {
     "common.registries.expiry": {"Lost": "LostEvent", "margin": "clock_margin"},
     "common.registries.factory": {"registry_of": "create_registry"},
     "common.registries.info": {"MOST": "MAX_INFO_BYTES"},
-    "common.registries.memory": {"Member": "MemberEntry", "Office": "ElectionState"},
+    "common.registries.memory": {"Asked": "LockBroker", "Member": "MemberEntry", "Office": "ElectionState"},
     "common.registries.periodic": {
         "END_WITHIN": "JOIN_TIMEOUT",
         "PAUSE_AFTER_TROUBLE": "PAUSE_AFTER_ERROR",
@@ -397,6 +401,7 @@ RENAMED = {
     "common.registries.zookeeper.registry": {"READ_ANEW": "REREAD_INTERVAL", "REREAD_EVERY": "REREAD_INTERVAL"},
     "common.rpc.client": {
         "Caller": "RpcClient",
+        "Connected": "ProviderConnection",
         "FIRST_DOUBT": "common.rpc.connections:MIN_BACKOFF",
         "IDLE": "common.rpc.connections:MAX_IDLE_CONNECTIONS",
         "LONGEST_DOUBT": "common.rpc.connections:MAX_BACKOFF",
@@ -405,6 +410,7 @@ RENAMED = {
         "TRIES": "MAX_PROVIDERS_PER_CALL",
     },
     "common.rpc.connections": {
+        "Connected": "ProviderConnection",
         "FIRST_DOUBT": "MIN_BACKOFF",
         "IDLE": "MAX_IDLE_CONNECTIONS",
         "LONGEST_DOUBT": "MAX_BACKOFF",
@@ -435,7 +441,7 @@ RENAMED = {
         "arguments_of": "decode_request",
         "as_client": "client_handshake",
         "as_server": "server_handshake",
-        "connection": "common.rpc.transport:connection",
+        "connection": "common.rpc.transport:wrap_socket",
         "leaving": "encode_stopping",
         "question": "encode_request",
         "trouble": "encode_error",
@@ -476,7 +482,8 @@ RENAMED = {
     "common.store": {"BATCH": "SCRIPT_BATCH_SIZE"},
     "common.store.codec": {
         "BRIEF": "PLACEMENT_FIELDS",
-        "brief_of": "decode_brief",
+        "brief_of": "decode_for_placement",
+        "decode_brief": "decode_for_placement",
         "fields_of": "encode_submission",
         "task_of": "decode_task",
     },
@@ -949,15 +956,19 @@ RENAMED = {
         "LOOK_EVERY": "LOST_GRANT_CHECK_INTERVAL",
         "POLL_INTERVAL": "LOST_GRANT_CHECK_INTERVAL",
         "SelfAssign": "stage1_mvp.compatibility:ClaimInbox",
+        "requeue_unknown": "requeue_lost_grants",
     },
     "stage1_mvp.agent.intake": {
         "BATCH": "MAX_MESSAGES_PER_STEP",
         "LOOK_AGAIN": "QUEUE_FULL_RETRY_INTERVAL",
         "TAKE_WITHIN": "RECEIVE_TIMEOUT",
+        "pushed_tasks": "open_submission_queue",
     },
     "stage1_mvp.agent.outbox": {
         "BATCH_CHARACTERS": "MAX_BATCH_CHARACTERS",
         "COMMAND_CHARACTERS": "MAX_COMMAND_CHARACTERS",
+        "batches": "split_by_size",
+        "characters": "chunk_length",
     },
     "stage1_mvp.agent.process": {
         "Boot": "AgentProcess",
@@ -976,6 +987,7 @@ RENAMED = {
         "SLOW": "stage1_mvp.agent.batching:SLOW_REPORT_SECONDS",
         "TIDY_EVERY": "TRUNCATE_INTERVAL",
         "log_answers": "log_report_outcomes",
+        "stored": "stored_result_log_entries",
     },
     "stage1_mvp.agent.runner": {
         "Agent": "stage1_mvp.compatibility:Agent",
@@ -1004,6 +1016,7 @@ RENAMED = {
         "NAME": "MAX_MESSAGE_BYTES",
         "adopt": "become_subreaper",
         "be_called": "set_process_name",
+        "end_descendants": "kill_descendants",
         "hide": "make_undumpable",
     },
     "stage1_mvp.agent.safety.fence_link": {"Tether": "FenceLink", "tie": "start_fence"},
@@ -1028,6 +1041,7 @@ RENAMED = {
         "HeardInbox": "stage3_kafka.compatibility:HeardInbox",
         "MESSAGES": "MAX_MESSAGES_PER_READ",
         "REMEMBERED": "MAX_REMEMBERED_ATTEMPTS",
+        "Start": "RequestStart",
         "Told": "stage2_zk.compatibility:Told",
     },
     "stage2_zk.agent.registration": {
@@ -1070,6 +1084,7 @@ RENAMED = {
         "FULL": "stage2_zk.scheduler.explanations:FULL",
         "LARGEST": "stage2_zk.scheduler.prefetch:MAX_PREFETCH_LIMIT",
         "MAX_EXPLAINED": "MAX_EXPLAINED_TASKS",
+        "Narrow": "AddRequiredLabels",
         "SHORTEST": "stage2_zk.scheduler.prefetch:MIN_MEASUREMENT_INTERVAL",
         "SHOWN": "MAX_LISTED_AGENTS",
         "SHUT_EVERY": "CORDON_POLL_INTERVAL",
@@ -1307,6 +1322,7 @@ RENAMED = {
         "SUBMITTED": "common.features.operations.codecs:SUBMITTED",
         "TASK": "common.features.operations.codecs:TASK",
         "VALUE": "common.features.operations.codecs:VALUE",
+        "methods": "rpc_methods",
     },
     "stage4_api.manager.services": {
         "EVERY": "RECORD_INTERVAL",

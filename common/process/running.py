@@ -16,7 +16,7 @@ from common.domain.errors import BadSetting, Unavailable
 from common.domain.tracing import as_server, caller
 from common.process import logs, memory
 from common.process.events import ForwardingEvent, forward
-from common.process.service import until_tick
+from common.process.service import seconds_until_tick
 from common.process.settings import Settings
 
 SWITCH_INTERVAL = 0.0005
@@ -43,7 +43,7 @@ class Signals:
     stop: threading.Event = field(default_factory=ForwardingEvent)
     hurry: threading.Event = field(default_factory=threading.Event)
 
-    def obey(self) -> None:
+    def install_handlers(self) -> None:
         """Handle signals: the first SIGTERM or SIGINT sets `stop`, the second `hurry`. Call it in the main thread."""
         received: SimpleQueue[int] = SimpleQueue()
 
@@ -108,7 +108,7 @@ def run(create_boot: Callable[[], Lifecycle], signals: Signals) -> None:
             break
         every = SIGNAL_CHECK_INTERVAL if forwarded and forward(current.lost, over) else LOST_CHECK_INTERVAL
         while not (signals.stop.is_set() or current.lost.is_set()):
-            over.wait(until_tick(every, time.monotonic()))
+            over.wait(seconds_until_tick(every, time.monotonic()))
             over.clear()
         if isinstance(current, Drainable) and signals.stop.is_set():
             current.leave(signals.hurry.wait)
@@ -146,7 +146,7 @@ def prepare(settings: Settings, log: logging.Logger, role: str = "", *, log_form
         log.warning("%s", warning)
     sys.setswitchinterval(SWITCH_INTERVAL)
     signals = Signals()
-    signals.obey()
+    signals.install_handlers()
     return signals
 
 

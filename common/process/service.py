@@ -58,14 +58,14 @@ class Service(ABC):
         """Release the files, sockets and threads that end with a crashed process. Only simulated crashes need this."""
 
 
-def until_tick(period: float, now: float) -> float:
+def seconds_until_tick(period: float, now: float) -> float:
     """Return the seconds until the next multiple of `period`. Threads that wake together cost much less. Internal."""
     return period - now % period
 
 
 def next_tick(period: float) -> float:
     """Return the seconds from now until the next multiple of `period`, for a periodic step to return. Internal."""
-    return until_tick(period, time.monotonic())
+    return seconds_until_tick(period, time.monotonic())
 
 
 def interrupt_of(source: object) -> Callable[[], None] | None:
@@ -197,7 +197,7 @@ class _Runner:
         may_sleep_longer = idle_period > 0 and idle_period >= seconds
         if may_sleep_longer and not has_more_work:
             # Sleep until a multiple of the period, so that idle services wake together, which costs less.
-            seconds = until_tick(idle_period, self._clock.monotonic())
+            seconds = seconds_until_tick(idle_period, self._clock.monotonic())
         if seconds <= 0:
             return
         was_woken = self._clock.wait(self._woken, seconds)

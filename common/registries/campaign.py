@@ -37,13 +37,13 @@ class Leadership:
     """A term of leadership: its epoch, and the monotonic time until which leadership is certain."""
 
     epoch: int
-    until: float
+    valid_until: float
 
 
 class Candidacy(Protocol):
     """A candidate's entry in an election, as the server stores it. Called by one thread."""
 
-    def stand(self) -> Leadership | None:
+    def try_to_lead(self) -> Leadership | None:
         """Add or renew the entry. Returns the leadership if it leads, or None. A recreated entry has a new epoch.
 
         Raises Unavailable.
@@ -51,7 +51,7 @@ class Candidacy(Protocol):
         ...
 
     def resign(self) -> None:
-        """Remove the entry and give up the leadership. The next `stand` creates a new entry. Raises Unavailable."""
+        """Remove the entry and give up the leadership. The next `try_to_lead` creates a new entry. Raises Unavailable."""
         ...
 
 
@@ -61,7 +61,7 @@ class _Term(Term):
     lost: LostEvent
 
     def __init__(self, leader: str, leadership: Leadership, clock: Clock, lead: Callable[["_Term"], None]) -> None:
-        super().__init__(leader, leadership.epoch, LostEvent(leadership.until, clock))
+        super().__init__(leader, leadership.epoch, LostEvent(leadership.valid_until, clock))
         self.resigned = False
         self.thread = threading.Thread(
             target=as_server(lead), args=(self,), name=f"term {leadership.epoch}", daemon=True
@@ -69,7 +69,7 @@ class _Term(Term):
 
 
 class Campaign:
-    """Takes part in an election until it is closed. `pace` returns the seconds between two renewals."""
+    """Takes part in an election until it is closed. `renewal_interval` returns the seconds between two renewals."""
 
     def __init__(
         self,
@@ -78,13 +78,13 @@ class Campaign:
         candidacy: Candidacy,
         lead: Callable[[Term], None],
         *,
-        pace: Callable[[], float],
-        stand_every: float = CAMPAIGN_INTERVAL,
+        renewal_interval: Callable[[], float],
+        campaign_interval: float = CAMPAIGN_INTERVAL,
         clock: Clock,
     ) -> None:
         self._election, self._candidate = election, candidate
         self._candidacy, self._lead = candidacy, lead
-        self._pace, self._stand_every, self._clock = pace, stand_every, clock
+        self._pace, self._stand_every, self._clock = renewal_interval, campaign_interval, clock
         self._term: _Term | None = None
         self._pause_until = 0.0
         self.loop = PeriodicThread(f"campaign of {candidate} for {election}", self._step, self._finish, clock)
@@ -95,12 +95,12 @@ class Campaign:
             term.lost.set()
             self.loop.wake()
 
-    def end(self) -> None:
-        self.loop.end()
+    def request_stop(self) -> None:
+        self.loop.request_stop()
         self.mark_leadership_lost()
 
     def close(self) -> None:
-        self.end()
+        self.request_stop()
         if not self._is_led_here():
             self.loop.join()
             self._await_lead()
@@ -111,7 +111,7 @@ class Campaign:
         if self._clock.monotonic() < self._pause_until:
             # The end of `lead` has woken this thread, which must not shorten the pause.
             return PAUSE_AFTER_TERM
-        leadership = self._candidacy.stand()
+        leadership = self._candidacy.try_to_lead()
         if leadership is None or self.loop.is_stopping:
             return self._stand_every
         self._term = term = _Term(self._candidate, leadership, self._clock, self._run)
@@ -132,9 +132,9 @@ class Campaign:
 
     def _go_on(self, term: _Term) -> float:
         if not term.lost.is_set():
-            leadership = self._candidacy.stand()
+            leadership = self._candidacy.try_to_lead()
             if leadership and leadership.epoch == term.epoch:
-                term.lost.trust(leadership.until)
+                term.lost.extend(leadership.valid_until)
                 return self._pace()
             term.lost.set()
         return self._give_up(term)

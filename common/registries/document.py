@@ -28,8 +28,8 @@ class DocumentRegistry(MemoryRegistry):
         """Lock out all other handles, yield the stored object, and store it again. It is empty at first."""
 
     @contextmanager
-    def _asked(self) -> Iterator[float]:
-        with super()._asked():
+    def _lock_broker(self) -> Iterator[float]:
+        with super()._lock_broker():
             try:
                 with self.transaction() as document:
                     now = self._clock.monotonic()

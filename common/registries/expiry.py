@@ -21,7 +21,7 @@ class LostEvent(threading.Event):
         super().__init__()
         self._until, self._clock = until, clock
 
-    def trust(self, until: float) -> None:
+    def extend(self, until: float) -> None:
         """Extend the leadership until this time. Has no effect after it was lost."""
         if not self.is_set():
             self._until = max(self._until, until)

@@ -37,16 +37,16 @@ class ElectionState:
 
 @dataclass(slots=True)
 class MemoryBroker:
-    """The data of a server, guarded by `lock`. The functions in `hints` are called after a change."""
+    """The data of a server, guarded by `lock`. The functions in `listeners` are called after a change."""
 
     lock: threading.Lock = field(default_factory=threading.Lock)
     groups: dict[str, dict[str, MemberEntry]] = field(default_factory=dict)
     elections: dict[str, ElectionState] = field(default_factory=dict)
-    hints: list[Callable[[], None]] = field(default_factory=list)
+    listeners: list[Callable[[], None]] = field(default_factory=list)
 
-    def tell(self) -> None:
+    def notify_listeners(self) -> None:
         with self.lock:
-            hints = list(self.hints)
+            hints = list(self.listeners)
         for hint in hints:
             hint()
 
@@ -60,24 +60,24 @@ class MemoryRegistry(PollingRegistry):
         self.cut_off = False
 
     def leader(self, office: str) -> tuple[str, int] | None:
-        with self._asked() as now:
+        with self._lock_broker() as now:
             last = self._broker.elections.get(office, ElectionState())
             return (last.candidate, last.epoch) if last.until > now else None
 
-    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
-        return _Presence(self._broker, self._asked, self._session, (group, member, boot_id, text))
+    def _create_entry(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
+        return _Presence(self._broker, self._lock_broker, self._session, (group, member, boot_id, text))
 
-    def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
-        return _View(self._broker, self._asked, group, hint)
+    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
+        return _View(self._broker, self._lock_broker, group, hint)
 
-    def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        return _Candidacy(self._broker, self._asked, self._session, (office, candidate))
+    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
+        return _Candidacy(self._broker, self._lock_broker, self._session, (office, candidate))
 
     def _disconnect(self) -> None:
         self.cut_off = True
 
     @contextmanager
-    def _asked(self) -> Iterator[float]:
+    def _lock_broker(self) -> Iterator[float]:
         """Run one request while holding the lock. Yields the broker's time."""
         if self.cut_off:
             raise Unavailable("this handle is disconnected from the registry")
@@ -85,16 +85,18 @@ class MemoryRegistry(PollingRegistry):
             yield self._clock.monotonic()
 
 
-Asked = Callable[[], AbstractContextManager[float]]
+LockBroker = Callable[[], AbstractContextManager[float]]
 
 
 class _Presence:
-    def __init__(self, broker: MemoryBroker, asked: Asked, session: float, who: tuple[str, str, str, bytes]) -> None:
+    def __init__(
+        self, broker: MemoryBroker, asked: LockBroker, session: float, who: tuple[str, str, str, bytes]
+    ) -> None:
         self._broker, self._asked, self._session = broker, asked, session
         self._group, self._member, self._boot_id, self._text = who
         self._registered_before = False
 
-    def prove(self) -> float | None:
+    def renew(self) -> float | None:
         with self._asked() as now:
             members = self._broker.groups.setdefault(self._group, {})
             there = members.get(self._member)
@@ -103,24 +105,24 @@ class _Presence:
             self._registered_before = True
             members[self._member] = MemberEntry(self._boot_id, self._text, now + self._session)
         if there is None or there.until <= now or there.text != self._text:
-            self._broker.tell()
+            self._broker.notify_listeners()
         return now + self._session - clock_margin(self._session)
 
-    def leave(self) -> None:
+    def remove(self) -> None:
         with self._asked():
             members = self._broker.groups.get(self._group, {})
             there = members.get(self._member)
             if there and there.boot_id == self._boot_id:
                 del members[self._member]
-        self._broker.tell()
+        self._broker.notify_listeners()
 
 
 class _View:
-    def __init__(self, broker: MemoryBroker, asked: Asked, group: str, hint: Callable[[], None] | None) -> None:
+    def __init__(self, broker: MemoryBroker, asked: LockBroker, group: str, hint: Callable[[], None] | None) -> None:
         self._broker, self._asked, self._group, self._hint = broker, asked, group, hint
         if hint:
             with broker.lock:
-                broker.hints.append(hint)
+                broker.listeners.append(hint)
 
     def read_members(self) -> Mapping[str, Info]:
         with self._asked() as now:
@@ -130,16 +132,16 @@ class _View:
     def close(self) -> None:
         if self._hint:
             with self._broker.lock:
-                self._broker.hints.remove(self._hint)
+                self._broker.listeners.remove(self._hint)
 
 
 class _Candidacy:
-    def __init__(self, broker: MemoryBroker, asked: Asked, session: float, who: tuple[str, str]) -> None:
+    def __init__(self, broker: MemoryBroker, asked: LockBroker, session: float, who: tuple[str, str]) -> None:
         self._broker, self._asked, self._session = broker, asked, session
         self._election, self._candidate = who
         self._token = unique_token()
 
-    def stand(self) -> Leadership | None:
+    def try_to_lead(self) -> Leadership | None:
         with self._asked() as now:
             last = self._broker.elections.get(self._election, ElectionState())
             ours = last.token == self._token
@@ -157,4 +159,4 @@ class _Candidacy:
             if last.token == self._token:
                 self._broker.elections[self._election] = replace(last, until=0.0)
         self._token = unique_token()
-        self._broker.tell()
+        self._broker.notify_listeners()

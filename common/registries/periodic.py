@@ -37,7 +37,7 @@ class PeriodicThread:
         """Run the next step now. Thread-safe."""
         self._woken.set()
 
-    def end(self) -> None:
+    def request_stop(self) -> None:
         """Start no more steps. Does not block."""
         self._ending.set()
         self._woken.set()
@@ -46,10 +46,10 @@ class PeriodicThread:
         """Don't repeat `finish`, because its entries will expire soon. Does not block."""
         self._abandoned.set()
 
-    def join(self, within: float = JOIN_TIMEOUT) -> bool:
+    def join(self, timeout: float = JOIN_TIMEOUT) -> bool:
         """Wait for the thread to end, and return whether it has. Does not wait if called by the thread itself."""
         if self._thread.ident is not None and threading.current_thread() is not self._thread:
-            self._thread.join(within)
+            self._thread.join(timeout)
         return not self._thread.is_alive()
 
     @property

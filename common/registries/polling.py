@@ -21,9 +21,9 @@ from common.registries.watching import POLL_INTERVAL, GroupView, PollingWatch
 class PollingRegistry(ABC):
     """A Registry that polls a server. Members that are silent for `session` seconds are considered gone."""
 
-    stand_every, poll_interval = CAMPAIGN_INTERVAL, POLL_INTERVAL
+    campaign_interval, poll_interval = CAMPAIGN_INTERVAL, POLL_INTERVAL
     """Seconds between two checks while another candidate leads, and between two polls of a watch."""
-    slower = 1.0
+    lazy_renewal_factor = 1.0
     """How many times less often a registration is checked if its owner needs no proof."""
 
     def __init__(self, session: float, clock: Clock) -> None:
@@ -32,14 +32,16 @@ class PollingRegistry(ABC):
         self._workers: WeakSet[RenewedRegistration | PollingWatch | Campaign] = WeakSet()
 
     def register(self, group: str, member: str, info: Info) -> Registration:
-        presence = self._presence(group, member, str(info.get("boot", "")), infos.encode(member, info))
-        registration = RenewedRegistration(member, presence, self._pace, self._clock, self.slower)
+        presence = self._create_entry(group, member, str(info.get("boot", "")), infos.encode(member, info))
+        registration = RenewedRegistration(
+            member, presence, self._renewal_interval, self._clock, self.lazy_renewal_factor
+        )
         self._track(registration)
         registration.loop.start()
         return registration
 
     def members(self, group: str) -> Mapping[str, Info]:
-        view = self._view(group, None)
+        view = self._create_view(group, None)
         try:
             return view.read_members()
         finally:
@@ -48,16 +50,22 @@ class PollingRegistry(ABC):
     def watch(self, group: str, changed: Callable[[Mapping[str, Info]], None]) -> Closing:
         watching = PollingWatch(group, changed, self._clock, self.poll_interval)
         self._track(watching)
-        watching.begin(self._view(group, watching.loop.wake))
+        watching.start(self._create_view(group, watching.loop.wake))
         return watching
 
     def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closing:
         def wake() -> None:
             campaign.loop.wake()
 
-        candidacy = self._candidacy(office, candidate, wake)
+        candidacy = self._create_candidacy(office, candidate, wake)
         campaign = Campaign(
-            office, candidate, candidacy, lead, pace=self._pace, stand_every=self.stand_every, clock=self._clock
+            office,
+            candidate,
+            candidacy,
+            lead,
+            renewal_interval=self._renewal_interval,
+            campaign_interval=self.campaign_interval,
+            clock=self._clock,
         )
         self._track(campaign)
         campaign.loop.start()
@@ -75,27 +83,27 @@ class PollingRegistry(ABC):
         # End all at once, because each may have to wait. What can't be released now expires with the session.
         for worker in workers:
             worker.loop.abandon()
-            worker.end() if isinstance(worker, Campaign) else worker.loop.end()
+            worker.request_stop() if isinstance(worker, Campaign) else worker.loop.request_stop()
         for worker in workers:
             worker.close()
         self._disconnect()
 
     @abstractmethod
-    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
+    def _create_entry(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
         """Create the entry of a boot with the info `text`. Sends no request yet."""
 
     @abstractmethod
-    def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
+    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
         """Create a view of a group. `hint` is called when its members may have changed."""
 
     @abstractmethod
-    def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
+    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
         """Create a candidate's entry in an election. `hint` is called when the candidates may have changed."""
 
     @abstractmethod
     def _disconnect(self) -> None: ...
 
-    def _pace(self) -> float:
+    def _renewal_interval(self) -> float:
         """Return the seconds between two renewals. Several fit into a session, so a failed one can be repeated."""
         return self._session / 8
 

@@ -13,14 +13,14 @@ log = logging.getLogger("dts.registry")
 class RegistryEntry(Protocol):
     """The entry of a boot in a group on a server. Called by one thread."""
 
-    def prove(self) -> float | None:
+    def renew(self) -> float | None:
         """Renew or restore the entry. Returns until when it is valid, or None if a later boot has registered.
 
         Raises Unavailable.
         """
         ...
 
-    def leave(self) -> None:
+    def remove(self) -> None:
         """Remove the entry, unless it belongs to another boot. Raises Unavailable."""
         ...
 
@@ -33,7 +33,7 @@ class RenewedRegistration:
     ) -> None:
         self._member, self._presence, self._pace, self._slower = member, presence, pace, slower
         self._proved_until = 0.0
-        self.loop = PeriodicThread(f"registration of {member}", self._step, presence.leave, clock)
+        self.loop = PeriodicThread(f"registration of {member}", self._step, presence.remove, clock)
 
     @property
     def proved_until(self) -> float:
@@ -43,13 +43,13 @@ class RenewedRegistration:
         return self._proved_until
 
     def close(self) -> None:
-        self.loop.end()
+        self.loop.request_stop()
         self.loop.join()
 
     def _step(self) -> float:
-        proved = self._presence.prove()
+        proved = self._presence.renew()
         self._proved_until = proved or 0.0
         if proved is None:
             log.warning("a later boot of %s has registered, so this one does not", self._member)
-            self.loop.end()
+            self.loop.request_stop()
         return self._pace() * self._slower

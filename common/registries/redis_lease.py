@@ -34,7 +34,7 @@ class RedisLeaseRegistry(PollingRegistry):
     """The registry in a Redis server. It needs its own client `redis`, which must not be blocking, and closes it."""
 
     # Four renewals in a session are enough for those whose tasks don't depend on it.
-    slower = 2.0
+    lazy_renewal_factor = 2.0
 
     def __init__(self, redis: Redis, keys: Keys, session: float, clock: Clock) -> None:
         super().__init__(session, clock)
@@ -45,15 +45,15 @@ class RedisLeaseRegistry(PollingRegistry):
         candidate, epoch = self._scripts.call("leader", "", [self._keys.election(office)], [])
         return (str(candidate), int(epoch)) if int(epoch) else None
 
-    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
+    def _create_entry(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
         return _Presence(self._lease(member), self._keys.registry(group), boot_id, text)
 
-    def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
+    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
         keys = self._keys.registry(group)
         hints = _Subscriber(self._redis, keys[-1], hint, self._clock) if hint else None
         return _View(self._scripts, keys, hints)
 
-    def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
+    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
         return _Candidacy(self._lease(candidate), [self._keys.election(office)])
 
     def _lease(self, by: str) -> "_Lease":
@@ -70,7 +70,7 @@ class _Lease:
         self._scripts, self._by = scripts, by
         self._session, self._clock = session, clock
 
-    def take(self, script: str, keys: list[str], args: list[str | bytes]) -> tuple[Any, float]:
+    def acquire(self, script: str, keys: list[str], args: list[str | bytes]) -> tuple[Any, float]:
         """Run a script. Returns its answer, and until when the lease is certainly valid."""
         sent = self._clock.monotonic()
         answer = self._scripts.call(script, self._by, keys, [int(self._session * 1000), *args])
@@ -86,13 +86,13 @@ class _Presence:
         self._boot_id, self._text = boot_id, text
         self._registered_before = False
 
-    def prove(self) -> float | None:
+    def renew(self) -> float | None:
         mode = "again" if self._registered_before else "new"
-        answer, until = self._lease.take("register", self._keys, [self._boot_id, self._text, mode])
+        answer, until = self._lease.acquire("register", self._keys, [self._boot_id, self._text, mode])
         self._registered_before = True
         return None if answer == Answer.FENCED else until
 
-    def leave(self) -> None:
+    def remove(self) -> None:
         self._lease.release("unregister", self._keys, self._boot_id)
 
 
@@ -124,7 +124,7 @@ class _Subscriber:
         self._loop.start()
 
     def close(self) -> None:
-        self._loop.end()
+        self._loop.request_stop()
         # Repeated, because the step may not have begun to wait yet.
         for _ in range(26):
             self._subscription.interrupt()
@@ -143,8 +143,8 @@ class _Candidacy:
         self._lease, self._keys = lease, keys
         self._token = unique_token()
 
-    def stand(self) -> Leadership | None:
-        epoch, until = self._lease.take("campaign", self._keys, [self._token])
+    def try_to_lead(self) -> Leadership | None:
+        epoch, until = self._lease.acquire("campaign", self._keys, [self._token])
         return Leadership(int(epoch), until) if int(epoch) else None
 
     def resign(self) -> None:

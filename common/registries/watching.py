@@ -35,13 +35,13 @@ class PollingWatch:
         self._last: Mapping[str, Info] | None = None
         self.loop = PeriodicThread(f"watch of {group}", self._step, self._finish, clock)
 
-    def begin(self, view: GroupView) -> None:
+    def start(self, view: GroupView) -> None:
         """Start to poll. From now on the view may call `loop.wake`."""
         self._view: GroupView = view
         self.loop.start()
 
     def close(self) -> None:
-        self.loop.end()
+        self.loop.request_stop()
         self.loop.join()
 
     def _step(self) -> float:

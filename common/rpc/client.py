@@ -10,7 +10,7 @@ from typing import Any
 from common.clock import Clock
 from common.contracts import Info, Registry
 from common.domain.errors import Unanswered, Unavailable
-from common.rpc.connections import Connected, ConnectionPool, TryAnotherProvider
+from common.rpc.connections import ConnectionPool, ProviderConnection, TryAnotherProvider
 from common.rpc.providers import provider_addresses, provider_group
 
 MAX_PROVIDERS_PER_CALL = 3
@@ -68,31 +68,31 @@ class RpcClient:
     def __init__(
         self,
         providers: Callable[[], Sequence[str]],
-        dial: Callable[[str], Connected],
-        within: float,
+        dial: Callable[[str], ProviderConnection],
+        timeout: float,
         clock: Clock,
         *,
         encrypted: bool = False,
     ) -> None:
         self._encrypted = encrypted
-        self._providers, self._dial, self._within, self._clock = providers, dial, within, clock
-        self._pool = ConnectionPool(dial, within, clock)
+        self._providers, self._dial, self._timeout, self._clock = providers, dial, timeout, clock
+        self._pool = ConnectionPool(dial, timeout, clock)
 
-    def call(self, method: str, arguments: dict[str, Any], *, again: bool, private: bool = False) -> Any:
+    def call(self, method: str, arguments: dict[str, Any], *, repeatable: bool, private: bool = False) -> Any:
         """Call a method and return its value. Blocks for up to a few times the time limit of a call.
 
-        `again`: whether the call can be repeated safely. If so, another provider is tried when an answer is lost.
+        `repeatable`: whether the call can be repeated safely. If so, another provider is tried when an answer is lost.
         `private`: whether it may carry a secret. Unless `encrypted`, providers on this machine are then preferred.
         Raises the provider's error, Unavailable if no provider can be reached, or Unanswered.
         """
         last_error: Unavailable | None = None
-        for address in self._pool.best_first(self._providers(), near_first=private and not self._encrypted)[
+        for address in self._pool.rank_providers(self._providers(), prefer_local=private and not self._encrypted)[
             :MAX_PROVIDERS_PER_CALL
         ]:
             try:
                 return self._pool.call(address, method, arguments)
             except TryAnotherProvider as elsewhere:
-                if isinstance(elsewhere.error, Unanswered) and not again:
+                if isinstance(elsewhere.error, Unanswered) and not repeatable:
                     raise elsewhere.error from elsewhere
                 # An earlier provider may have run the call, so this stays Unanswered even if the next one is
                 # unavailable.

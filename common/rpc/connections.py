@@ -13,7 +13,7 @@ from common.domain.errors import Rejected, Unanswered, Unavailable
 from common.domain.tracing import caller
 from common.rpc.privacy import EXPOSED_ARGUMENT, SECRET_ARGUMENT, is_on_this_machine, is_private
 from common.rpc.protocol import ProviderStopping, decode_response, dial, encode_request
-from common.rpc.transport import ProtocolError, connection
+from common.rpc.transport import ProtocolError, wrap_socket
 
 MAX_IDLE_CONNECTIONS = 64
 """How many idle connections to keep per provider."""
@@ -23,14 +23,14 @@ MIN_BACKOFF, MAX_BACKOFF = 0.5, 15.0
 log = logging.getLogger("dts.rpc")
 
 
-class Connected(Protocol):
+class ProviderConnection(Protocol):
     """A connection to a provider, such as RpcConnection."""
 
     @property
     def address(self) -> str: ...
     @property
     def usable(self) -> bool: ...
-    def call(self, method: str, arguments: dict[str, Any], within: float) -> Any: ...
+    def call(self, method: str, arguments: dict[str, Any], timeout: float) -> Any: ...
     def close(self) -> None: ...
 
 
@@ -45,7 +45,7 @@ class RpcConnection:
         address: str,
         secret: str,
         service: str,
-        patience: float,
+        io_timeout: float,
         tls: ssl.SSLContext | None = None,
         *,
         private_networks: tuple[str, ...] = (),
@@ -53,7 +53,7 @@ class RpcConnection:
         self.address = address
         sock = dial(address, secret, service, tls)
         self._private = is_private(sock, private_networks)
-        self._connection = connection(sock, patience)
+        self._connection = wrap_socket(sock, io_timeout)
 
     @property
     def usable(self) -> bool:
@@ -63,8 +63,8 @@ class RpcConnection:
         except (EOFError, OSError):
             return False
 
-    def call(self, method: str, arguments: dict[str, Any], within: float) -> Any:
-        """Call a method and return its value. `within` is the time limit in seconds.
+    def call(self, method: str, arguments: dict[str, Any], timeout: float) -> Any:
+        """Call a method and return its value. `timeout` is the time limit in seconds.
 
         Raises the provider's error, or Unanswered if there was no valid answer.
         """
@@ -76,9 +76,9 @@ class RpcConnection:
             )
         body = encode_request({**arguments, EXPOSED_ARGUMENT: True} if caller.get().exposed else arguments)
         try:
-            response = self._connection.ask(method, body, within)
+            response = self._connection.call(method, body, timeout)
         except TimeoutError as error:
-            raise Unanswered(f"{self.address} has not answered {method} within {within:g} s") from error
+            raise Unanswered(f"{self.address} has not answered {method} within {timeout:g} s") from error
         except (EOFError, OSError) as error:
             raise Unanswered(f"{self.address} closed the connection before it answered {method}") from error
         except ProtocolError as error:
@@ -94,7 +94,7 @@ class RpcConnection:
 
 @dataclass(slots=True)
 class _Provider:
-    idle: list[Connected] = field(default_factory=list)
+    idle: list[ProviderConnection] = field(default_factory=list)
     busy: int = 0
     """The number of running calls."""
     doubted_until: float = 0.0
@@ -112,8 +112,8 @@ class TryAnotherProvider(Exception):
 class ConnectionPool:
     """Internal. Idle connections and recent failures of each provider. Thread-safe."""
 
-    def __init__(self, dial: Callable[[str], Connected], within: float, clock: Clock) -> None:
-        self._dial, self._within, self._clock = dial, within, clock
+    def __init__(self, dial: Callable[[str], ProviderConnection], timeout: float, clock: Clock) -> None:
+        self._dial, self._within, self._clock = dial, timeout, clock
         self._lock = threading.Lock()
         self._known: defaultdict[str, _Provider] = defaultdict(_Provider)
         self._rotation = 0
@@ -128,7 +128,7 @@ class ConnectionPool:
         with self._lock:
             return sorted(addresses, key=lambda address: not self._known[address].idle)
 
-    def best_first(self, addresses: Sequence[str], *, near_first: bool) -> list[str]:
+    def rank_providers(self, addresses: Sequence[str], *, prefer_local: bool) -> list[str]:
         """Sort providers by their running calls. Equal ones take turns, and those that failed recently come last."""
         now = self._clock.monotonic()
         with self._lock:
@@ -141,7 +141,7 @@ class ConnectionPool:
             ]:
                 for line in self._known.pop(address).idle:
                     line.close()
-        far = {address for address in known if not is_on_this_machine(address)} if near_first else ()
+        far = {address for address in known if not is_on_this_machine(address)} if prefer_local else ()
         return sorted(known, key=lambda one: (known[one].doubted_until > now, one in far, known[one].busy))
 
     def close(self) -> None:
@@ -168,7 +168,7 @@ class ConnectionPool:
             with self._lock:
                 self._known[address].busy -= 1
 
-    def _call_provider(self, line: Connected, method: str, arguments: dict[str, Any]) -> Any:
+    def _call_provider(self, line: ProviderConnection, method: str, arguments: dict[str, Any]) -> Any:
         healthy = False
         try:
             value = line.call(method, arguments, self._within)
@@ -187,7 +187,7 @@ class ConnectionPool:
         finally:
             self._release_connection(line) if healthy else line.close()
 
-    def _borrow_connection(self, address: str) -> Connected:
+    def _borrow_connection(self, address: str) -> ProviderConnection:
         while True:
             with self._lock:
                 idle = self._known[address].idle
@@ -198,14 +198,14 @@ class ConnectionPool:
                 return line
             line.close()
 
-    def _release_connection(self, line: Connected) -> None:
+    def _release_connection(self, line: ProviderConnection) -> None:
         with self._lock:
             provider = self._known[line.address]
             provider.doubt, provider.doubted_until = MIN_BACKOFF, 0.0
             provider.answered_at = self._clock.monotonic()
         self._keep(line)
 
-    def _keep(self, line: Connected) -> None:
+    def _keep(self, line: ProviderConnection) -> None:
         with self._lock:
             provider = self._known[line.address]
             keep = not self._closed and len(provider.idle) < MAX_IDLE_CONNECTIONS
@@ -220,7 +220,7 @@ class ConnectionPool:
             first = provider.doubt == MIN_BACKOFF
             provider.doubted_until = self._clock.monotonic() + provider.doubt
             provider.doubt = min(2 * provider.doubt, MAX_BACKOFF)
-            stale: list[Connected] = []
+            stale: list[ProviderConnection] = []
             # A provider that answers other calls is only slow, and new connections would add to its load.
             if self._clock.monotonic() - provider.answered_at >= self._within:
                 stale = provider.idle

@@ -237,12 +237,12 @@ def _with_ids(answer: dict[str, Any]) -> dict[str, Any]:
     return answer | {PHRASE_IDS_FIELD: ids} if ids else answer
 
 
-def decode_response(body: bytes, who: str) -> Any:
-    """Return the value of a response from `who`. Raises the error in it, ProviderStopping or InvalidResponse."""
+def decode_response(body: bytes, address: str) -> Any:
+    """Return the value of a response from `address`. Raises the error in it, ProviderStopping or InvalidResponse."""
     try:
         read = from_json(body)
     except ValueError as error:
-        raise InvalidResponse(f"{who} sent an invalid answer: {error}") from error
+        raise InvalidResponse(f"{address} sent an invalid answer: {error}") from error
     if isinstance(read, dict) and PHRASE_IDS_FIELD in read:
         read = with_phrases(read, decode_phrases(read[PHRASE_IDS_FIELD]))
     if isinstance(read, dict) and "value" in read:
@@ -250,8 +250,8 @@ def decode_response(body: bytes, who: str) -> Any:
     if isinstance(read, dict) and isinstance(read.get("error"), str):
         text = str(read.get("text", ""))
         if read["error"] == ProviderStopping.__name__:
-            raise ProviderStopping(f"{who} is stopping")
+            raise ProviderStopping(f"{address} is stopping")
         if text.startswith(UNKNOWN_METHOD):
             raise errors.UnknownMethod(text)
         raise _BY_NAME.get(read["error"], Unanswered)(text)
-    raise InvalidResponse(f"{who} sent an invalid answer: neither a value nor an error")
+    raise InvalidResponse(f"{address} sent an invalid answer: neither a value nor an error")

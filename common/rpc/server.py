@@ -34,7 +34,7 @@ from common.rpc.protocol import (
     encode_stopping,
     server_handshake,
 )
-from common.rpc.transport import ThreadPerConnection, connection
+from common.rpc.transport import ThreadPerConnection, wrap_socket
 from dts_client.dialer import detect_lost_link
 
 ACCEPT_TIMEOUT = 30.0
@@ -106,7 +106,7 @@ class RpcServer(Service):
     def after_crash(self) -> None:
         self._server.close()
 
-    def serve(self, accepted: socket.socket) -> None:
+    def serve_connection(self, accepted: socket.socket) -> None:
         """Authenticate a connection, and answer its calls until it ends."""
         sock = accepted
         try:
@@ -120,7 +120,7 @@ class RpcServer(Service):
                 self._server.clients.add(sock)
             server_handshake(sock, self._secret, self._service)
             exposed = not is_private(sock, self._private_networks)
-            connection(sock, READ_TIMEOUT, partial(self.answer, exposed=exposed)).serve_all()
+            wrap_socket(sock, READ_TIMEOUT, partial(self.answer, exposed=exposed)).serve_all()
         except HandshakeFailed as error:
             log.warning("a connection was refused: %s", error)
         except Exception as error:  # noqa: BLE001
@@ -189,7 +189,7 @@ class _Server(ThreadPerConnection):
     """Accepts the connections of an RpcServer, up to MAX_CONNECTIONS at once."""
 
     def __init__(self, owner: RpcServer, host: str, port: int) -> None:
-        super().__init__(owner.serve, host, port)
+        super().__init__(owner.serve_connection, host, port)
         self._interrupted, self._interrupter = socket.socketpair()
 
     def interrupt(self) -> None:

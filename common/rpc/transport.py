@@ -41,15 +41,15 @@ class ProtocolError(Exception):
 class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no types
     """One side of the connection. One thread may use it at a time. Its root answers calls, or is None."""
 
-    def ask(self, method: str, body: bytes, within: float) -> bytes:
+    def call(self, method: str, body: bytes, timeout: float) -> bytes:
         """Call the other side's `method`.
 
-        Raises EOFError if the connection broke, TimeoutError after `within` seconds, and ProtocolError. Then the call
+        Raises EOFError if the connection broke, TimeoutError after `timeout` seconds, and ProtocolError. Then the call
         may have run, and the connection must be closed.
         """
         result = self.async_request(CALL_REQUEST_TYPE, method, body)
         # The result's own time limit would follow the wall clock, which can jump.
-        if not self.serve(within):
+        if not self.serve(timeout):
             raise TimeoutError
         if not (result.ready and isinstance(answer := result.value, bytes)):
             raise ProtocolError("the message is not a valid answer to this call")
@@ -100,13 +100,13 @@ class CallHandler:
         """Do nothing: a connection has no state."""
 
 
-def connection(sock: socket.socket, patience: float, handler: Handler | None = None) -> ValueConnection:
-    """Create a connection from a socket. It is closed if a message is interrupted for `patience` seconds."""
+def wrap_socket(sock: socket.socket, io_timeout: float, handler: Handler | None = None) -> ValueConnection:
+    """Create a connection from a socket. It is closed if a message is interrupted for `io_timeout` seconds."""
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     root = CallHandler(handler or _refuse)
     # With `bind_threads`, which the variable RPYC_BIND_THREADS would switch on, messages have another format.
     config = {"logger": None, "bind_threads": False}
-    return ValueConnection(root, _BoundedChannel(_TimeoutStream(sock, patience)), config)
+    return ValueConnection(root, _BoundedChannel(_TimeoutStream(sock, io_timeout)), config)
 
 
 def _refuse(_: str, __: bytes) -> bytes:
@@ -124,10 +124,10 @@ class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
     socket is non-blocking, because Python otherwise checks before each use whether it is ready.
     """
 
-    def __init__(self, sock: socket.socket, patience: float) -> None:
+    def __init__(self, sock: socket.socket, io_timeout: float) -> None:
         super().__init__(sock)
         sock.setblocking(False)
-        self._timeout = patience
+        self._timeout = io_timeout
         self._ahead = b""
         """Data that was read together with the previous message."""
 

@@ -40,7 +40,7 @@ class RegisteredProcess:
                 boot_id=resources.boot_id,
             )
             self._announcer.used = resources.used_features
-            services = [resources.waker.tasks.wakes(self._announcer, 0, alone=8), resources.waker, *services]
+            services = [resources.waker.tasks.wakes(self._announcer, 0, standalone_sleep=8), resources.waker, *services]
         self.resources, self.host = resources, ServiceHost(services, resources.clock, resources.health)
 
     def announcing(self, features: Iterable[str]) -> Self:

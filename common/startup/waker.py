@@ -12,7 +12,7 @@ from weakref import ref
 
 from common.clock import Clock
 from common.domain.status import IN_PROGRESS
-from common.process.service import Service, until_tick
+from common.process.service import Service, seconds_until_tick
 from common.store.keys import Keys
 from common.transports.redis.key_watch import KeyWatch
 
@@ -29,22 +29,24 @@ HEAD_START_SECONDS = 0.1
 class Work:
     """One kind of work in the store, and the services that wait for it. Thread-safe.
 
-    There is work while one of `keys` exists, around each time (ms) in the sorted sets `due`, and after a change of any
-    of these or of `changes`. Only hints report changes. Services are awake for `margin` seconds around such moments.
+    There is work while one of `keys` exists, around each time (ms) in the sorted sets `due_keys`, and after a change of any
+    of these or of `change_keys`. Only hints report changes. Services are awake for `margin` seconds around such moments.
     """
 
     def __init__(self, waker: "Waker", keys: Sequence[str], due: Sequence[str], margin: float) -> None:
-        self._waker, self.keys, self.due, self.margin = waker, [*keys], [*due], margin
-        self.changes: list[str] = []
+        self._waker, self.keys, self.due_keys, self.margin = waker, [*keys], [*due], margin
+        self.change_keys: list[str] = []
         self._quiet, self.awake_until = False, 0.0
         self._lock = threading.Lock()
         self.services: list[ref[Service]] = []
         """Weak references, because each term of a leader has new services."""
 
-    def wakes(self, service: Service, idle_sleep: float = MAX_IDLE_SLEEP, *, alone: float = MAX_IDLE_SLEEP) -> Service:
+    def wakes(
+        self, service: Service, idle_sleep: float = MAX_IDLE_SLEEP, *, standalone_sleep: float = MAX_IDLE_SLEEP
+    ) -> Service:
         """Let the service rest for `idle_sleep` seconds at a time while there is no such work, and return it.
 
-        `alone` replaces `idle_sleep` in a server that is alone with its own store, because it monitors no other servers.
+        `standalone_sleep` replaces `idle_sleep` in a server that is alone with its own store, because it monitors no other servers.
         Several kinds of work can wake one service; the last call decides when it rests.
         """
         waker = self._waker
@@ -52,9 +54,9 @@ class Work:
         def idle_rest() -> float:
             if not self._quiet:
                 return 0
-            return alone if waker.alone and waker.store.has_hints else idle_sleep
+            return standalone_sleep if waker.is_standalone and waker.store.has_notifications else idle_sleep
 
-        if idle_sleep or waker.alone:
+        if idle_sleep or waker.is_standalone:
             service.wakeup = service.wakeup or threading.Event()
             service.idle_rest = idle_rest
             with self._lock:
@@ -82,8 +84,8 @@ class Work:
         with self._lock:
             self._quiet = self.awake_until <= checked_at
 
-    def watched(self) -> set[str]:
-        return {*self.keys, *self.due, *self.changes}
+    def watched_keys(self) -> set[str]:
+        return {*self.keys, *self.due_keys, *self.change_keys}
 
 
 class Waker(Service):
@@ -93,7 +95,7 @@ class Waker(Service):
 
     def __init__(self, store: KeyWatch, keys: Keys, clock: Clock) -> None:
         self.store, self.clock, self.interrupt = store, clock, store.interrupt
-        self.alone = False
+        self.is_standalone = False
         """Whether this is a server that is alone with its own store. Set it before any service is added."""
         self._works: list[Work] = []
         self.tasks = self.work(keys.pending, *sorted(map(keys.index, IN_PROGRESS)))
@@ -111,22 +113,22 @@ class Waker(Service):
             work.wake(AWAKE_MARGIN)
 
     def step(self) -> float:
-        had_hints = self.store.has_hints
+        had_hints = self.store.has_notifications
         try:
             next_check = self._check()
-            changed = self.store.wait_for_changes(within=max(0.0, next_check - self.clock.monotonic()))
+            changed = self.store.wait_for_changes(timeout=max(0.0, next_check - self.clock.monotonic()))
         except Exception:
             self.wake_all()
             raise
-        if had_hints and not self.store.has_hints:
+        if had_hints and not self.store.has_notifications:
             self.wake_all()
         tasks_were_quiet = self.tasks.is_idle()
-        woken = [service for work in self._works if changed & work.watched() for service in work.mark_active()]
+        woken = [service for work in self._works if changed & work.watched_keys() for service in work.mark_active()]
         if tasks_were_quiet and not self.tasks.is_idle():
             _wake([service for service in woken if service.interrupt])
             self.clock.wait(threading.Event(), HEAD_START_SECONDS)
         _wake(woken)
-        return 0 if self.store.has_hints else POLL_INTERVAL_WITHOUT_NOTIFICATIONS
+        return 0 if self.store.has_notifications else POLL_INTERVAL_WITHOUT_NOTIFICATIONS
 
     def close(self) -> None:
         self.store.close()
@@ -139,14 +141,14 @@ class Waker(Service):
         works = [work for work in self._works if work.services]
         unsure = [work for work in works if work.awake_until <= now]
         # Ask for hints first, so that no change falls between the check and the wait.
-        self.store.watch({key for work in unsure for key in work.watched()})
-        hints, times = self.store.has_hints, [now + until_tick(POLL_INTERVAL, now)]
+        self.store.watch({key for work in unsure for key in work.watched_keys()})
+        hints, times = self.store.has_notifications, [now + seconds_until_tick(POLL_INTERVAL, now)]
         # Without hints, an earlier time could be added unnoticed. So any time counts as work.
-        signs = {work: work.keys if hints else work.keys + work.due for work in unsure}
+        signs = {work: work.keys if hints else work.keys + work.due_keys for work in unsure}
         some = self.store.any_exists([key for keys in signs.values() for key in keys])
-        left = self.store.seconds_until([key for work in unsure for key in work.due if hints])
+        left = self.store.seconds_until_due([key for work in unsure for key in work.due_keys if hints])
         for work in unsure:
-            rest = min((left[key] for key in work.due if key in left), default=math.inf) - work.margin
+            rest = min((left[key] for key in work.due_keys if key in left), default=math.inf) - work.margin
             if some and self.store.any_exists(signs[work]):
                 work.wake(AWAKE_MARGIN)
             elif rest <= 0:

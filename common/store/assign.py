@@ -15,7 +15,7 @@ from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import Task
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import BaseWriter, ScriptInput, decode_answers, encode_epoch
-from common.store.codec import PLACEMENT_FIELDS, decode_brief
+from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
 from common.store.reasons import encode_placement_reason_id, encode_wait_reason
 from common.text.phrases import encode_phrases, values_of
 from common.transports.redis.client import redis_errors
@@ -45,12 +45,12 @@ class Deferral:
 
     task_id: str
     why: str
-    aside: float = 0.0
-    digest: str = ""
+    delay: float = 0.0
+    requirements_digest: str = ""
     """Internal. If it is set, the leader parks the task instead, with all others that have this digest."""
 
 
-class Wake(NamedTuple):
+class WakeRequest(NamedTuple):
     """A request to move tasks from a line of parked tasks back to the queue. Internal."""
 
     wait_queue: str
@@ -60,20 +60,20 @@ class Wake(NamedTuple):
     """Why no agent fits the tasks of the line; empty if an agent fits."""
 
 
-class Woken(NamedTuple):
+class WakeResult(NamedTuple):
     """The result of a Wake. Internal."""
 
     answer: Answer
-    joined: int
+    enqueued: int
     """How many tasks have joined the queue."""
-    behind: int
+    still_parked: int
     """How many more tasks the line has, behind the wanted ones."""
 
 
 class AssignOperations(BaseWriter):
     """The operations of the leading scheduler, and of operators who drain agents. Internal."""
 
-    def ready(self, limit: int = SCRIPT_BATCH_SIZE, *, among: Sequence[str] = ()) -> list[Task]:
+    def ready_tasks(self, limit: int = SCRIPT_BATCH_SIZE, *, among: Sequence[str] = ()) -> list[Task]:
         """Return up to `max_in_flight` ready tasks in the order of the queue, without their content.
 
         The queue is only a hint: `assign` checks whether the tasks still wait. A task with invalid data is returned
@@ -88,7 +88,7 @@ class AssignOperations(BaseWriter):
         tasks = []
         for task_id, *values in answers:
             texts = [value or "" for value in values]
-            tasks.append(decode_brief(task_id, texts or no_fields))
+            tasks.append(decode_for_placement(task_id, texts or no_fields))
         return tasks
 
     def assign(self, assignments: Sequence[Assignment], actor: str, epoch: int) -> list[tuple[Answer, int]]:
@@ -100,7 +100,7 @@ class AssignOperations(BaseWriter):
         def encode(assignment: Assignment) -> ScriptInput:
             task_id = assignment.task_id
             agent = assignment.agent
-            keys = [*self.keys.own(task_id), self.keys.agent(agent), self.keys.in_flight_tasks(agent)]
+            keys = [*self.keys.task_and_history(task_id), self.keys.agent(agent), self.keys.in_flight_tasks(agent)]
             why_id = encode_placement_reason_id(assignment.why)
             return keys, [task_id, agent, assignment.boot_id, assignment.max_in_flight, assignment.why, why_id]
 
@@ -113,20 +113,20 @@ class AssignOperations(BaseWriter):
         )
         return [(ANSWERS[answer], int(attempt)) for answer, attempt in answers]
 
-    def defer(self, waiting: Sequence[Deferral], actor: str, epoch: int) -> Answer:
+    def defer(self, deferrals: Sequence[Deferral], actor: str, epoch: int) -> Answer:
         """Store why these ready tasks wait. Only the leader calls this. Returns OK or FENCED.
 
-        A task with `aside` leaves the queue for that many seconds, and `promote` puts it back afterwards.
+        A task with `delay` leaves the queue for that many seconds, and `promote` puts it back afterwards.
         """
         keys = [self.keys.epoch, self.keys.pending, self.keys.delayed, self.keys.unplaceable]
         args: list[str | int] = [encode_epoch(epoch)]
-        for deferral in waiting:
+        for deferral in deferrals:
             keys.append(self.keys.task(deferral.task_id))
             why_ids = encode_phrases(values_of(deferral.why))
-            args += [deferral.task_id, int(deferral.aside * 1000), deferral.why, why_ids]
+            args += [deferral.task_id, int(deferral.delay * 1000), deferral.why, why_ids]
         return Answer(self._scripts.call("defer", actor, keys, args))
 
-    def park(self, waiting: Sequence[Deferral], actor: str, epoch: int) -> tuple[Answer, list[str]]:
+    def park(self, deferrals: Sequence[Deferral], actor: str, epoch: int) -> tuple[Answer, list[str]]:
         """Move ready tasks from the queue to the lines of their digests, until `wake`. Only the leader calls this.
 
         Returns OK or FENCED, and those lines. A digest has several lines if large runs of stage 5 take turns. Internal.
@@ -134,10 +134,14 @@ class AssignOperations(BaseWriter):
         encode_reason = cache(encode_wait_reason)
 
         def encode(deferral: Deferral) -> ScriptInput:
-            return [self.keys.task(deferral.task_id)], [deferral.task_id, deferral.digest, encode_reason(deferral.why)]
+            return [self.keys.task(deferral.task_id)], [
+                deferral.task_id,
+                deferral.requirements_digest,
+                encode_reason(deferral.why),
+            ]
 
         shared = [self.keys.epoch, self.keys.pending]
-        replies = self._call_in_batches("park", actor, shared, [encode_epoch(epoch)], map(encode, waiting))
+        replies = self._call_in_batches("park", actor, shared, [encode_epoch(epoch)], map(encode, deferrals))
         if [Answer.FENCED] in replies:
             return Answer.FENCED, []
         all_lines = set()
@@ -145,24 +149,26 @@ class AssignOperations(BaseWriter):
             all_lines.update(lines)
         return Answer.OK, sorted(all_lines)
 
-    def wake(self, wakes: Sequence[Wake], actor: str, epoch: int) -> list[Woken]:
+    def wake(self, wakes: Sequence[WakeRequest], actor: str, epoch: int) -> list[WakeResult]:
         """Put the first parked tasks of these lines into the queue, if they are not there yet. Only for the leader."""
         items = ((list[str](), [line, wanted, encode_wait_reason(why)]) for line, wanted, why in wakes)
         answers = self._call_in_batches("wake", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
-        return [Woken(Answer(answer), joined, behind) for answer, joined, behind in answers]
+        return [WakeResult(Answer(answer), joined, behind) for answer, joined, behind in answers]
 
     def abandon(self, tasks: Sequence[tuple[str, str]], actor: str, epoch: int) -> list[Answer]:
         """Fail tasks that only a lost agent could run: PENDING -> FAILED. Only the leader calls this.
 
         `tasks` are pairs of a task id and the id of that agent.
         """
-        items = ((self.keys.own(task_id), [task_id, agent]) for task_id, agent in tasks)
+        items = ((self.keys.task_and_history(task_id), [task_id, agent]) for task_id, agent in tasks)
         shared = [self.keys.epoch, self.keys.pending, self.keys.delayed]
         return decode_answers(self._call_in_batches("abandon", actor, shared, [encode_epoch(epoch)], items))
 
     def mark_dispatched(self, attempts: Sequence[Attempt], actor: str, epoch: int) -> list[Answer]:
         """Record that the orders for these attempts were sent: SCHEDULED -> DISPATCHED. Only the leader calls this."""
-        items = ((self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]) for attempt in attempts)
+        items = (
+            (self.keys.task_and_history(attempt.task_id), [attempt.task_id, attempt.attempt]) for attempt in attempts
+        )
         return decode_answers(
             self._call_in_batches("dispatched", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
         )

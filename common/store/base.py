@@ -95,7 +95,7 @@ class BaseReader:
         """Return the tasks in the given order. If many tasks share a large value, only the first ones include it."""
         return [decode_hash(fields) for fields in self._read_hashes(task_ids)]
 
-    def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
+    def get_many_or_errors(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
         """Like `get_many`, but return a CorruptTask in place of each task with invalid data."""
         found: list[Task | CorruptTask | None] = []
         for fields in self._read_hashes(task_ids):
@@ -128,7 +128,7 @@ class BaseReader:
         detailed = {task.task_id: task for task in decode_valid_tasks(hashes)}
         return [detailed.get(task.task_id, task) for task in tasks]
 
-    def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
+    def ids_with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
         """Return the ids of the given tasks that have a cancel request.
 
         Other fields are not read, and may be invalid.
@@ -158,7 +158,7 @@ class BaseReader:
 
         Call this before a read whose answer confirms a change to the caller.
         """
-        await_replicas(self._redis, self.keys.all)
+        await_replicas(self._redis, self.keys.all_tasks)
 
     def _read_summaries(self, task_ids: Sequence[str]) -> list[Hash]:
         """Read the hashes of tasks for a list: long values are cut to MAX_SUMMARY_BYTES bytes."""
@@ -236,7 +236,7 @@ class BaseWriter(BaseReader):
         """How many tasks an outermost run may have. Internal."""
         return self._limits.run_budget
 
-    def _queues(self) -> list[str]:
+    def _queue_keys(self) -> list[str]:
         """Return the keys that a script needs to move tasks between the delayed and the ready ones."""
         return [self.keys.delayed, self.keys.pending, self.keys.pending_wakeup, self.keys.task_prefix]
 

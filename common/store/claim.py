@@ -37,7 +37,7 @@ class ClaimOperations(StartOperations):
         reply = self._scripts.call("claim", agent, keys, args, after=wait_command)
         return self._decode_claimed_tasks(reply, agent, boot_id)
 
-    def exchange(
+    def report_and_claim(
         self, results: Sequence[FinishedAttempt], agent: str, boot_id: str, limit: int
     ) -> tuple[list[tuple[Answer, Status | None]], list[Task] | None]:
         """Do `report` and then `claim` in one script (stage 1). Returns the answers of both. Use a blocking client."""
@@ -104,7 +104,7 @@ class ClaimOperations(StartOperations):
         if answer == Answer.FENCED:
             return None
         hashes = list(map(pairs_to_dict, flat_hashes))
-        self.add_ended(hashes)
+        self.add_dependency_results(hashes)
         hashes_with_ids = [(fields["taskId"], fields) for fields in hashes]
         tasks = self._decode_or_fail_tasks(hashes_with_ids, agent, boot_id)
         return [task for task in tasks if task]

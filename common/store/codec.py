@@ -184,7 +184,7 @@ _FEATURES_START = len(_BRIEF_STATE)
 _SPEC_START = len(PLACEMENT_FIELDS) - len(_BRIEF_SPEC)
 
 
-def decode_brief(task_id: str, values: Sequence[str]) -> Task:
+def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
     """Create a task without content from its PLACEMENT_FIELDS fields. If they are invalid, default values are used.
 
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.

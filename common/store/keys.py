@@ -101,7 +101,7 @@ class Keys:
         self.namespace = namespace
         self.indexes = [self.index(status) for status in Status]
         """The status indexes in the order of `Status`. They are the first keys of every script."""
-        self.all = f"{namespace}tasks:all"
+        self.all_tasks = f"{namespace}tasks:all"
         self.dead = f"{namespace}tasks:dead"
         self.figures = f"{namespace}figures"
         self.unplaceable = f"{namespace}tasks:unplaceable"
@@ -111,8 +111,8 @@ class Keys:
         self.status_queue = f"{namespace}queue:status"
         self.logs_queue = f"{namespace}queue:logs"
         self.heartbeats = f"{namespace}heartbeats"
-        self.applied = f"{namespace}reports:applied"
-        self.refused = f"{namespace}reports:refused"
+        self.applied_updates = f"{namespace}reports:applied"
+        self.refused_updates = f"{namespace}reports:refused"
         self.pending = f"{namespace}queue:pending"
         self.retry_reserved = f"{namespace}retry:reserved"
         self.delayed = f"{namespace}queue:delayed"
@@ -151,7 +151,7 @@ class Keys:
 
         Only the archiver deletes tasks then.
         """
-        self.hold = f"{namespace}restore:hold"
+        self.restore_hold = f"{namespace}restore:hold"
         self.past_holds = f"{namespace}restore:holds"
         self.clock = f"{namespace}clock"
         self.deletions = f"{namespace}clock:deletions"
@@ -170,7 +170,7 @@ class Keys:
     def history(self, task_id: str) -> str:
         return f"{self.task_prefix}{task_id}:history"
 
-    def own(self, task_id: str) -> list[str]:
+    def task_and_history(self, task_id: str) -> list[str]:
         """Return the keys that each change of a task writes: its hash and its history."""
         task = f"{self.task_prefix}{task_id}"
         return [task, f"{task}:history"]
@@ -209,7 +209,7 @@ class Keys:
         return f"{self.namespace}tasks:{status}"
 
     def of_project(self, project: str, index: str) -> str:
-        """Return the key of a project's part of `all`, `workflows`, `figures` or the index of a status. Internal."""
+        """Return the key of a project's part of `all_tasks`, `workflows`, `figures` or the index of a status. Internal."""
         return f"{self.namespace}project:{project}:{index.removeprefix(self.namespace)}"
 
     def joined(self, name: str) -> str:
@@ -239,7 +239,7 @@ class Keys:
     def election(self, name: str) -> str:
         return f"{self.namespace}office:{name}"
 
-    def reader(self, queue: str) -> str:
+    def reader_lock(self, queue: str) -> str:
         return f"{queue}:reader"
 
     def moving(self, queue: str, consumer: str) -> str:

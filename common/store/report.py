@@ -78,9 +78,9 @@ class ReportOperations(BaseWriter):
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             if numbers:
                 newest: dict[Any, str] = {agent: f"{boot_id} {number}" for agent, (boot_id, number) in numbers.items()}
-                pipe.hset(self.keys.applied, mapping=newest)
+                pipe.hset(self.keys.applied_updates, mapping=newest)
             for answer, count in refused.items():
-                pipe.hincrby(self.keys.refused, answer, count)
+                pipe.hincrby(self.keys.refused_updates, answer, count)
             pipe.execute()
 
     def _encode_report_header(self) -> ScriptInput:
@@ -109,7 +109,7 @@ class ReportOperations(BaseWriter):
         if 0 < finished.seconds < 2 * MAX_TIMEOUT:
             duration_ms = milliseconds(finished.seconds)
         keys = [
-            *self.keys.own(task.task_id),
+            *self.keys.task_and_history(task.task_id),
             self.keys.log(task.task_id, task.attempt),
             self.keys.in_flight_tasks(task.agent),
         ]

@@ -28,7 +28,7 @@ class RequeueOperations(BaseWriter):
 
         def encode(task: Task) -> ScriptInput:
             return (
-                [*self.keys.own(task.task_id), keys.agent(task.agent), keys.in_flight_tasks(task.agent)],
+                [*self.keys.task_and_history(task.task_id), keys.agent(task.agent), keys.in_flight_tasks(task.agent)],
                 [task.task_id, task.attempt, task.status, task.boot, reason],
             )
 

@@ -32,7 +32,7 @@ class ScanOperations(ClockOperations):
         A task whose needed tasks have ended is also made ready here, or is skipped. Returns how many tasks were due, or
         `limit` if there is more to do.
         """
-        keys = [*self._queues(), self.keys.expiring, self.keys.ended]
+        keys = [*self._queue_keys(), self.keys.expiring, self.keys.ended]
         return int(self._scripts.call("promote", actor, keys, [limit]))
 
     def expire(self, actor: str, limit: int = SCRIPT_BATCH_SIZE) -> tuple[int, int]:
@@ -44,16 +44,16 @@ class ScanOperations(ClockOperations):
         failed, checked = self._scripts.call("expire", actor, keys, [limit])
         return int(failed), int(checked)
 
-    def enqueue(self, actor: str, first: int = 0, limit: int = SCRIPT_BATCH_SIZE) -> tuple[int, int]:
+    def restore_queue_entries(self, actor: str, first: int = 0, limit: int = SCRIPT_BATCH_SIZE) -> tuple[int, int]:
         """Put PENDING tasks that are in no queue back into their queue.
 
         Checks `limit` tasks of the PENDING index, from rank `first` on. Returns how many tasks were put back, and how
         many were checked.
         """
-        put_back, checked = self._scripts.call("enqueue", actor, self._queues(), [first, limit])
+        put_back, checked = self._scripts.call("enqueue", actor, self._queue_keys(), [first, limit])
         return int(put_back), int(checked)
 
-    def tidy(self, agent: str, task_ids: Sequence[str], actor: str) -> int:
+    def prune_agent_tasks(self, agent: str, task_ids: Sequence[str], actor: str) -> int:
         """Remove each given task from the agent's list unless it is assigned to that agent. Returns how many were
         removed.
         """
@@ -76,7 +76,7 @@ class ScanOperations(ClockOperations):
         old backup can be inspected. With an archive, this deletes nothing, because the archiver removes the tasks.
         """
         with redis_errors():
-            if self._limits.archived or self._redis.exists(self.keys.hold, self.keys.archive_id):
+            if self._limits.archived or self._redis.exists(self.keys.restore_hold, self.keys.archive_id):
                 return 0
         now = int(self.retention_time())
         before = int((now - self._limits.retention) * 1000)
@@ -102,7 +102,7 @@ class ScanOperations(ClockOperations):
     def _unlink(self, actor: str, keys: Sequence[str], args: Sequence[str | int]) -> int:
         if not keys:
             return 0
-        return int(self._scripts.call("purge", actor, [self.keys.all, self.keys.expiring, *keys], args))
+        return int(self._scripts.call("purge", actor, [self.keys.all_tasks, self.keys.expiring, *keys], args))
 
     def _list_keys_to_delete(self, task_ids: list[str]) -> Iterator[_KeysToDelete]:
         """Yield the keys of each task, in parts of about MAX_KEYS_PER_CALL keys at most.
@@ -119,7 +119,7 @@ class ScanOperations(ClockOperations):
                 logs = self._log_keys(task_id, first, first + MAX_KEYS_PER_CALL)
                 yield _KeysToDelete(task_id, [self.keys.task(task_id), *logs], is_last=False)
                 first += MAX_KEYS_PER_CALL
-            keys = [*self.keys.own(task_id), *self._log_keys(task_id, first, attempts + 1)]
+            keys = [*self.keys.task_and_history(task_id), *self._log_keys(task_id, first, attempts + 1)]
             if request_id := fields.get("requestId"):
                 keys.append(self.keys.request(request_id))
             yield _KeysToDelete(task_id, keys, is_last=True)

@@ -105,7 +105,7 @@ class StartOperations(ReportOperations):
             last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-SCRIPT_BATCH_SIZE:])
             max_bytes = 0 if last_batch_was_full else MAX_VALUE_BYTES_PER_REPLY
             grants += self._ask_gate(batch, agent, boot_id, max_bytes)
-        self.add_ended(grant.fields for grant in grants)
+        self.add_dependency_results(grant.fields for grant in grants)
         return self._complete_grants(attempts, grants, agent, boot_id)
 
     def _complete_grants(
@@ -146,7 +146,7 @@ class StartOperations(ReportOperations):
         return [self.keys.agent(agent), self.keys.in_flight_tasks(agent)], [agent, boot_id, max_bytes]
 
     def _encode_start(self, attempt: Attempt) -> ScriptInput:
-        return self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]
+        return self.keys.task_and_history(attempt.task_id), [attempt.task_id, attempt.attempt]
 
     def _decode_or_fail_tasks(
         self, hashes: Iterable[tuple[str, dict[str, str]]], agent: str, boot_id: str
@@ -173,7 +173,7 @@ class StartOperations(ReportOperations):
             self.report(corrupt, agent)
         return tasks
 
-    def add_ended(self, hashes: Iterable[dict[str, str]]) -> None:
+    def add_dependency_results(self, hashes: Iterable[dict[str, str]]) -> None:
         """Add the results of needed tasks, and shared values, to the hashes of tasks that are about to start.
 
         This changes only the given dicts, which get the field ENDED, and not the store.
@@ -208,7 +208,7 @@ class StartOperations(ReportOperations):
 
         def encode(task: Task | Attempt, seconds: float) -> ScriptInput:
             args = [task.task_id, task.attempt, task.agent, task.boot, milliseconds(seconds)]
-            return self.keys.own(task.task_id), args
+            return self.keys.task_and_history(task.task_id), args
 
         items = (encode(task, seconds) for task, seconds in attempts)
         return decode_answers(self._call_in_batches("begun", actor, [], [], items))

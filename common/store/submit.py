@@ -67,7 +67,7 @@ class SubmitOperations(BaseWriter):
                     task_id = submission.task_id or next(new_ids)
                     yield encode(submission, task_id)
 
-        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
+        shared = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         bounds = [self._limits.pending, int(quotas), self.run_budget]
         submitted = []
         for answer, task_id, *refusal in self._call_in_batches("submit", actor, shared, bounds, encode_all()):
@@ -97,7 +97,7 @@ class SubmitOperations(BaseWriter):
 
         A waiting task is CANCELLED at once. For a running task, the answer REQUESTED means that its agent will stop it.
         """
-        items = ((self.keys.own(task_id), [task_id]) for task_id in task_ids)
+        items = ((self.keys.task_and_history(task_id), [task_id]) for task_id in task_ids)
         # Only a task's hash names its agent, so the script gets the prefixes of the agents' keys and channels.
         shared = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
         return decode_answers(self._call_in_batches("cancel", actor, shared, [self.keys.control_prefix], items))
@@ -117,7 +117,7 @@ class SubmitOperations(BaseWriter):
             max_waiting = self._limits.pending
 
         def call_script(ids: Sequence[str]) -> list[str]:
-            items = ((self.keys.own(task_id), [task_id]) for task_id in ids)
+            items = ((self.keys.task_and_history(task_id), [task_id]) for task_id in ids)
             return self._call_in_batches("retry", actor, shared, [int(is_trusted), max_waiting], items)
 
         return self._run_retry(task_ids, call_script)

@@ -59,13 +59,13 @@ class GuardedStrategy:
             raise StrategyFailed(f"it chose {chosen.agent}, which is not among the candidates with room")
         self.because = getattr(self._strategy, "because", "")
         try:
-            self.because.format_map(placeholders(chosen))
+            self.because.format_map(placeholder_values(chosen))
         except Exception as error:
-            known = ", ".join(placeholders(chosen))
+            known = ", ".join(placeholder_values(chosen))
             raise StrategyFailed(f"its `because` must be a text with only these placeholders: {known}") from error
         return chosen
 
 
-def placeholders(chosen: Candidate) -> dict[str, object]:
+def placeholder_values(chosen: Candidate) -> dict[str, object]:
     """Return the values for the placeholders in a strategy's `because`."""
     return {name: getattr(chosen, name) for name in ("agent", "held", "slots", "weight", "load")}

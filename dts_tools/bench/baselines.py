@@ -67,7 +67,7 @@ class StoreBaseline:
 
     def _submit(self, submissions: Sequence[tuple[list[str], list[str | int]]]) -> None:
         keys, bound = self.keys, Limits().pending
-        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
+        shared = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         for part in batches(submissions, SCRIPT_BATCH_SIZE):
             its_own = [key for own, _ in part for key in own]
             self._scripts.call(

@@ -49,6 +49,6 @@ class AgentListCheck:
             HOLDINGS, key, f"contains {', '.join(strays[:5])}{', …' if strays[5:] else ''}, which it does not have"
         )
         if self._repair:
-            self._tally.repaired(finding, f"{self._store.tidy(agent, strays, BY)} taken out of {key}")
+            self._tally.repaired(finding, f"{self._store.prune_agent_tasks(agent, strays, BY)} taken out of {key}")
         else:
             self._tally.add(finding)

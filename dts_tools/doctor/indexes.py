@@ -34,7 +34,7 @@ def check_indexes(facts: TaskData, keys: Keys) -> Iterator[Finding]:
 
 
 def _in_indexes(facts: TaskData, status: Status, keys: Keys) -> Iterator[Finding]:
-    own, indexes = {keys.index(status), keys.all}, set(keys.indexes)
+    own, indexes = {keys.index(status), keys.all_tasks}, set(keys.indexes)
     if project := facts.indexed_under:
         own |= {keys.of_project(project, index) for index in own}
         indexes |= {keys.of_project(project, index) for index in indexes}

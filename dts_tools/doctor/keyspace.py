@@ -66,7 +66,7 @@ def _bus(keys: Keys) -> dict[str, str]:
     types: dict[str, str] = {}
     for queue in (keys.status_queue, keys.logs_queue):
         types |= dict.fromkeys([queue, keys.dead_letters(queue), keys.moving(queue, MANAGER_CONSUMER)], "list")
-        types |= {keys.in_flight_messages(queue, MANAGER_CONSUMER): "hash", keys.reader(queue): "string"}
+        types |= {keys.in_flight_messages(queue, MANAGER_CONSUMER): "hash", keys.reader_lock(queue): "string"}
     return types
 
 
@@ -108,7 +108,7 @@ class KeySpace:
             _key_pattern(keys.namespace, name): plugins[name] for name in with_id
         }
         self.types = {
-            **dict.fromkeys([keys.all, *map(keys.index, Status), keys.pending, keys.delayed], "zset"),
+            **dict.fromkeys([keys.all_tasks, *map(keys.index, Status), keys.pending, keys.delayed], "zset"),
             **dict.fromkeys([keys.dead, queue, keys.dead_letters(queue), keys.pending_wakeup], "list"),
             **dict.fromkeys([keys.ended, keys.needs_wakeup, keys.schedules_wakeup, keys.notable], "list"),
             **dict.fromkeys([keys.known_agents, keys.drained, keys.used_features], "set"),
@@ -121,7 +121,14 @@ class KeySpace:
             keys.wait_queue_reasons: "hash",
             keys.retry_reserved: "hash",
             **dict.fromkeys(
-                [keys.heartbeats, keys.applied, keys.refused, keys.schedule_outcomes, keys.seen_agents, keys.figures],
+                [
+                    keys.heartbeats,
+                    keys.applied_updates,
+                    keys.refused_updates,
+                    keys.schedule_outcomes,
+                    keys.seen_agents,
+                    keys.figures,
+                ],
                 "hash",
             ),
             keys.joined_agents: "hash",
@@ -133,7 +140,7 @@ class KeySpace:
             keys.announced_features: "hash",
             keys.clock: "hash",
             keys.deletions: "zset",
-            keys.hold: "hash",
+            keys.restore_hold: "hash",
             keys.past_holds: "list",
             keys.audit: "stream",
             **_bus(keys),

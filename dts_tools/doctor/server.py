@@ -107,8 +107,8 @@ def _contents(redis: Redis, keys: Keys) -> CheckResult:
     """Count what is stored. An empty store breaks no rule, but is also what a failed restore leaves."""
     try:
         with redis_errors():
-            tasks, schedules, workflows = map(redis.zcard, (keys.all, keys.schedules, keys.workflows))
-            newest: Any = redis.zrange(keys.all, -1, -1, withscores=True)
+            tasks, schedules, workflows = map(redis.zcard, (keys.all_tasks, keys.schedules, keys.workflows))
+            newest: Any = redis.zrange(keys.all_tasks, -1, -1, withscores=True)
             archived = redis.exists(keys.archive_id)
     except (Unavailable, CorruptTask, ResponseError) as error:
         return unknown("contents", str(error))

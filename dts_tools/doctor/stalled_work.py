@@ -67,7 +67,7 @@ class StalledWorkCheck:
 
     def _awaited(self, facts: TaskData) -> Finding | None:
         """Return a warning if the task has `onAgentLost: wait`, and may still run."""
-        (task,) = TaskReader(self._redis, self._keys).each([facts.task_id])
+        (task,) = TaskReader(self._redis, self._keys).get_many_or_errors([facts.task_id])
         if not isinstance(task, Task) or not task.wait_until:
             return None
         with redis_errors():

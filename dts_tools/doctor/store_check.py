@@ -100,7 +100,7 @@ class StoreCheck:
 
     def _walk_keys(self) -> None:
         with redis_errors():
-            expected = self._redis.zcard(self._keys.all)
+            expected = self._redis.zcard(self._keys.all_tasks)
         self._task_check.stride = 1 if self._options.everything else max(1, ceil(expected / SAMPLE))
         for found in scan_keys(self._redis, self._space.pattern):
             keys = [self._space.read(name) for name in found]

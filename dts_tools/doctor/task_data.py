@@ -70,7 +70,7 @@ class TaskInspector:
         """Return the facts about these tasks, in the given order."""
         keys = self._keys
         own = [key for task_id in task_ids for key in (keys.task(task_id), keys.history(task_id))]
-        shared = [keys.all, keys.pending, keys.delayed, keys.agent(""), keys.cancelling, keys.expiring]
+        shared = [keys.all_tasks, keys.pending, keys.delayed, keys.agent(""), keys.cancelling, keys.expiring]
         answers = self._scripts.call("inspect", BY, [*shared, *own], task_ids)
         return [
             TaskData(task_id, kind, Fields(*fields), frozenset(places), frozenset(expiring), project)
@@ -89,7 +89,7 @@ class TaskInspector:
             args += [facts.task_id, fields.status, fields.updated_at, fields.request_id]
             args += [_ms(fields.created_at), _ms(fields.updated_at)]
         queues = [keys.pending, keys.delayed, keys.pending_wakeup]
-        shared = [keys.all, *queues, keys.agent(""), keys.cancelling, keys.expiring, keys.known_agents]
+        shared = [keys.all_tasks, *queues, keys.agent(""), keys.cancelling, keys.expiring, keys.known_agents]
         answers = self._scripts.call("repair", BY, [*shared, *own], args)
         return ["; ".join(done) for done in answers]
 

@@ -237,13 +237,13 @@ class Home:
 
     def remove(self, *, keep_data: bool) -> None:
         """Delete all files of a cluster, and the home if it is empty then."""
-        from common.executors.directory import remove_dangling
+        from common.executors.directory import remove_dangling_links
 
         for folder in (self.run,) if keep_data else (self.data, self.run):
             if folder.exists():
                 _make_writable(folder)
                 shutil.rmtree(folder)
-        remove_dangling()
+        remove_dangling_links()
         with contextlib.suppress(OSError):
             self.path.rmdir()
 

@@ -55,7 +55,7 @@ GUARDS: Mapping[str, Guard] = {
     "spool": Guard(
         stage=1,
         prevents="spool",
-        edits=[Edit("stage1_mvp/agent", "self._spool.keep(list(results.values()))", "pass")],
+        edits=[Edit("stage1_mvp/agent", "self._spool.append(list(results.values()))", "pass")],
         tasks=[TaskKind(0.5)],
         faults=[Fault(0.3, "down", "redis", 3.0), Fault(2.0, "kill", "agent-1", 0.5)],
     ),

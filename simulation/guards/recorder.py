@@ -22,7 +22,7 @@ def tasks_of(violation: str, plan: Plan) -> dict[str, str]:
     """Return a letter for each task that a violation of this plan names, or whose history it cites."""
     run_cluster(cluster := Cluster(plan))
     call, keys = cluster.servers["redis"].call, cluster.keys
-    histories = {task: call("LRANGE", keys.history(task), 0, -1) for task in call("ZRANGE", keys.all, 0, -1)}
+    histories = {task: call("LRANGE", keys.history(task), 0, -1) for task in call("ZRANGE", keys.all_tasks, 0, -1)}
     found = [task for task in histories if _mentions(violation, task)]
     for line in map(str.strip, violation.splitlines()):
         # Tasks of one batch have equal entries. One of them is enough.

@@ -25,7 +25,7 @@ class Backend(Protocol):
         """Return the current duration of the lease, and the time limits and pauses of its renewal."""
         ...
 
-    def needed(self, task: Task) -> list[NeededResult]:
+    def needed_results(self, task: Task) -> list[NeededResult]:
         """Return the result of each task that `task` needs. Raises Unavailable."""
         ...
 
@@ -40,15 +40,15 @@ class RedisBackend:
 
         seconds = resources.settings.lease
         keys = resources.keys
-        self._timing = LeaseTiming(seconds, request_timeout=max(0.2, seconds / 10), renew_after=seconds / 5)
+        self._timing = LeaseTiming(seconds, request_timeout=max(0.2, seconds / 10), renew_interval=seconds / 5)
         self.leases = Leases(resources.redis(), keys)
         # No repeats: the LeaseKeeper must know how long a request can take, and tries again itself.
         renewal_client = resources.redis(repeats=0, answer_within=self._timing.request_timeout)
         self.renewals = Leases(renewal_client, keys)
-        self._needed = NeededResults(resources.redis(), keys)
+        self._needed_results = NeededResults(resources.redis(), keys)
 
     def timing(self) -> LeaseTiming:
         return self._timing
 
-    def needed(self, task: Task) -> list[NeededResult]:
-        return self._needed.of(task)
+    def needed_results(self, task: Task) -> list[NeededResult]:
+        return self._needed_results.of(task)

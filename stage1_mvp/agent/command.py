@@ -98,8 +98,8 @@ def start_agent(
 
 
 def run_agent(
-    compose: Compose, settings: Settings, client: Callable[..., Redis], signals: Signals, fence_link: FenceLink
+    compose: Compose, settings: Settings, connect_redis: Callable[..., Redis], signals: Signals, fence_link: FenceLink
 ) -> None:
     """Run boots of an agent until `signals.stop` is set. If a boot loses its lease, the next boot starts."""
-    running.run(lambda: compose(settings, client, signals, fence_link), signals)
+    running.run(lambda: compose(settings, connect_redis, signals, fence_link), signals)
     log.info("stopped", extra={"agent": settings.agent})

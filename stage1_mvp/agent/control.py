@@ -48,5 +48,5 @@ class CancelListener(Service):
     def _cancel_if_requested(self, task_ids: list[str]) -> None:
         if not task_ids:
             return
-        for task_id in self._store.with_cancel_request(task_ids):
+        for task_id in self._store.ids_with_cancel_request(task_ids):
             self._running_attempts.cancel(task_id)

@@ -62,13 +62,13 @@ class TaskInbox:
         self._in_flight = in_flight
         self._clock = clock
         self._reporter = reporter
-        self._check_at = 0.0
+        self._next_lost_grant_check = 0.0
         self._queue_empty = False
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
-        if self._clock.monotonic() >= self._check_at:
-            self._requeue_lost_grants()
-            self._check_at = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
+        if self._clock.monotonic() >= self._next_lost_grant_check:
+            self._recover_lost_grants()
+            self._next_lost_grant_check = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
         if self._queue_empty:
             # Sleep for a moment, so that the tasks that were just claimed get the processor first.
             self._clock.wait(threading.Event(), YIELD_SECONDS)
@@ -78,27 +78,27 @@ class TaskInbox:
             granted = self._claim(limit, timeout)
         except Exception:
             # Redis may have granted tasks although no answer arrived, so the next call searches for them.
-            self._check_at = 0.0
+            self._next_lost_grant_check = 0.0
             self._queue_empty = False
             raise
         # `_claim` has updated `_queue_empty`. While tasks wait, another claim follows soon, and can carry results.
-        self._let_results_wait(waiting=not self._queue_empty)
+        self._set_piggybacking(enabled=not self._queue_empty)
         return granted
 
     def _claim(self, limit: int, timeout: float) -> list[Task]:
         """Claim up to `limit` tasks. If possible, the same request reports the waiting results."""
-        if self._reporter and self._reporter.claim_follows:
-            tasks = self._reporter.deliver_by(lambda results: self._report_and_claim(results, limit))
+        if self._reporter and self._reporter.piggybacking:
+            tasks = self._reporter.piggyback_results(lambda results: self._report_and_claim(results, limit))
             if tasks is not None:
                 return tasks
         # This claim carries no results and may block, so report them separately first.
-        self._let_results_wait(waiting=False)
-        wait = timeout if self._queue_empty else 0
-        granted = self._store.claim(self._agent, self._boot_id, limit, wait=wait)
+        self._set_piggybacking(enabled=False)
+        block_seconds = timeout if self._queue_empty else 0
+        granted = self._store.claim(self._agent, self._boot_id, limit, wait=block_seconds)
         return self._accept_grant(granted, limit)
 
     def _report_and_claim(self, results: Sequence[FinishedAttempt], limit: int) -> list[Task]:
-        outcomes, granted = self._store.exchange(results, self._agent, self._boot_id, limit)
+        outcomes, granted = self._store.report_and_claim(results, self._agent, self._boot_id, limit)
         log_report_outcomes(results, outcomes)
         return self._accept_grant(granted, limit)
 
@@ -114,14 +114,14 @@ class TaskInbox:
         in_flight = self._in_flight()
         return [task for task in granted if Attempt.of(task) not in in_flight]
 
-    def _let_results_wait(self, *, waiting: bool) -> None:
-        """With `waiting`, let results wait for the next claim. Without it, report the results that have waited."""
-        if self._reporter and self._reporter.claim_follows != waiting:
-            self._reporter.claim_follows = waiting
-            if not waiting:
-                self._reporter.deliver()
+    def _set_piggybacking(self, *, enabled: bool) -> None:
+        """With `enabled`, let results wait for the next claim. Without it, report the results that have waited."""
+        if self._reporter and self._reporter.piggybacking != enabled:
+            self._reporter.piggybacking = enabled
+            if not enabled:
+                self._reporter.report_results()
 
-    def _requeue_lost_grants(self) -> None:
+    def _recover_lost_grants(self) -> None:
         """Requeue tasks that are RUNNING here according to the store, but that the agent does not have."""
         # Read the agent's attempts first and the store afterwards, so that a task that ends in between still counts as
         # held. No claim is under way, because this is the thread that claims. If the agent still holds an earlier
@@ -129,10 +129,10 @@ class TaskInbox:
         in_flight_ids = {attempt.task_id for attempt in self._in_flight()}
         tasks = self._store.in_flight_tasks(self._agent, limit=100_000, exclude=in_flight_ids)
         running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot_id]
-        requeue_unknown(self._store, running, self._agent)
+        requeue_lost_grants(self._store, running, self._agent)
 
 
-def requeue_unknown(store: "CoreStore", tasks: Sequence[Task], agent: str) -> None:
+def requeue_lost_grants(store: "CoreStore", tasks: Sequence[Task], agent: str) -> None:
     """Requeue tasks that Redis gave to this agent in an answer that never arrived.
 
     Each task gets a new attempt, because the granted attempt may have run already: when Redis crashes, it loses the

@@ -115,7 +115,7 @@ class Intake(Service):
             log.warning("the task queue has room again")
 
 
-def pushed_tasks(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:
+def open_submission_queue(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:
     """Return the queue into which people push tasks.
 
     `redis` must be a blocking client. Messages that a consumer has not acknowledged are delivered again to the next

@@ -50,7 +50,7 @@ class LiveTails:
             chunks += tail.waiting
         return chunks
 
-    def remove(self, chunks: Sequence[LogChunk]) -> None:
+    def mark_reported(self, chunks: Sequence[LogChunk]) -> None:
         """Note that these chunks have been reported."""
         reported_ids = set(map(id, chunks))
         for tail in self._tails.values():

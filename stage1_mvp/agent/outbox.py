@@ -37,7 +37,7 @@ class Outbox:
         self._chunks: list[LogChunk] = []
         self._results: dict[RunningAttempt, FinishedAttempt] = {}
 
-    def read(self, running: Iterable[RunningAttempt]) -> list[LogChunk]:
+    def collect_output(self, running: Iterable[RunningAttempt]) -> list[LogChunk]:
         """Read new output and progress of these attempts. Returns all that is not reported yet.
 
         The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
@@ -49,7 +49,7 @@ class Outbox:
             for attempt in running:
                 if attempt.result is None:
                     self._read_progress(attempt)
-                # Once an attempt has ended, `finish` sends the rest of its output with the result. Check that again,
+                # Once an attempt has ended, `build_finished_attempt` sends the rest of its output with the result. Check that again,
                 # because the attempt may have ended while its progress was read.
                 if attempt.result is None:
                     self._read_output(attempt, last_chunk_index.get(id(attempt.task)))
@@ -67,7 +67,7 @@ class Outbox:
             return
         if last_chunk_index is not None:
             last_chunk = self._chunks[last_chunk_index]
-            if characters(last_chunk) <= SHORT_OUTPUT_CHARACTERS:
+            if chunk_length(last_chunk) <= SHORT_OUTPUT_CHARACTERS:
                 self._chunks[last_chunk_index] = LogChunk(attempt.task, last_chunk.offset, last_chunk.text + text)
                 return
         self._chunks.append(LogChunk(attempt.task, offset, text))
@@ -81,7 +81,7 @@ class Outbox:
                 attempt: chunk for attempt, chunk in self._progress.items() if id(chunk) not in reported_ids
             }
 
-    def finish(self, attempt: RunningAttempt, result: Result) -> FinishedAttempt:
+    def build_finished_attempt(self, attempt: RunningAttempt, result: Result) -> FinishedAttempt:
         """Return the report of an ended attempt: its result, and all its output that is not reported yet."""
         with self._lock:
             offset, text = attempt.output.finish()
@@ -100,7 +100,7 @@ class Outbox:
             result = result.with_output(excerpt, attempt.output.total)
         progress = self._progress_files.finish(attempt.task)
         return FinishedAttempt(
-            attempt.task, result, LogChunk(attempt.task, offset, text), attempt.seconds, progress=progress
+            attempt.task, result, LogChunk(attempt.task, offset, text), attempt.elapsed_seconds, progress=progress
         )
 
     def _take_chunks_of(self, attempt: RunningAttempt) -> list[LogChunk]:
@@ -112,7 +112,7 @@ class Outbox:
             self._chunks = [chunk for chunk in self._chunks if chunk.task is not attempt.task]
         return taken
 
-    def add(self, results: Mapping[RunningAttempt, FinishedAttempt]) -> None:
+    def add_results(self, results: Mapping[RunningAttempt, FinishedAttempt]) -> None:
         """Add results that are ready to be reported."""
         with self._lock:
             self._results |= results
@@ -130,12 +130,14 @@ class Outbox:
         """Return the same results in batches. Those with much output come last, because they can take long."""
         results = self.results()
         short = [
-            (attempt, finished) for attempt, finished in results if characters(finished.log) <= SHORT_OUTPUT_CHARACTERS
+            (attempt, finished)
+            for attempt, finished in results
+            if chunk_length(finished.log) <= SHORT_OUTPUT_CHARACTERS
         ]
         long = [
-            (attempt, finished) for attempt, finished in results if characters(finished.log) > SHORT_OUTPUT_CHARACTERS
+            (attempt, finished) for attempt, finished in results if chunk_length(finished.log) > SHORT_OUTPUT_CHARACTERS
         ]
-        return [*batches(short, _output_length), *batches(long, _output_length)]
+        return [*split_by_size(short, _output_length), *split_by_size(long, _output_length)]
 
     def remove_results(self, attempts: Iterable[RunningAttempt]) -> None:
         """Remove the results of these attempts after they have been reported."""
@@ -145,13 +147,13 @@ class Outbox:
             if not self._results:
                 self._changed.notify_all()
 
-    def wait_until_empty(self, seconds: float = 0.0) -> bool:
-        """Wait up to `seconds` until all results are reported. Returns whether they are."""
+    def wait_until_empty(self, timeout: float = 0.0) -> bool:
+        """Wait up to `timeout` until all results are reported. Returns whether they are."""
         with self._lock:
-            return not self._results or self._changed.wait_for(lambda: not self._results, seconds)
+            return not self._results or self._changed.wait_for(lambda: not self._results, timeout)
 
 
-def characters(chunk: LogChunk) -> int:
+def chunk_length(chunk: LogChunk) -> int:
     """Return the length of a chunk of output, in characters."""
     if chunk.tail:
         return len(chunk.tail.text)
@@ -160,17 +162,19 @@ def characters(chunk: LogChunk) -> int:
 
 def _output_length(ended: tuple[RunningAttempt, FinishedAttempt]) -> int:
     _, finished = ended
-    return characters(finished.log)
+    return chunk_length(finished.log)
 
 
-def batches(items: Iterable[T], size: Callable[[T], int], enough: int = MAX_BATCH_CHARACTERS) -> Iterator[list[T]]:
-    """Split the items into lists. A list ends as soon as the sizes of its items add up to `enough` or more."""
+def split_by_size(
+    items: Iterable[T], size_of: Callable[[T], int], target_size: int = MAX_BATCH_CHARACTERS
+) -> Iterator[list[T]]:
+    """Split the items into lists. A list ends as soon as the sizes of its items add up to `target_size` or more."""
     batch: list[T] = []
     total = 0
     for item in items:
         batch.append(item)
-        total += size(item)
-        if total >= enough:
+        total += size_of(item)
+        if total >= target_size:
             yield batch
             batch = []
             total = 0

@@ -79,32 +79,34 @@ class AgentProcess:
         work_dir = settings.work_dir or settings.home / "work"
         if users and users.work_dir:
             work_dir = users.work_dir
-        self.workplace = WorkDirectory(work_dir / resources.member, resources.boot_id)
+        self.work_directory = WorkDirectory(work_dir / resources.member, resources.boot_id)
         self.spool = Spool(settings.home / "spool" / resources.member, resources.boot_id)
         self.process_groups = AutoProcessGroups(
             resources.boot_id,
-            fence_link.fence,
+            fence_link.fence_pid,
             TaskLimits(settings.task_memory, settings.task_processes),
             groups=settings.cgroups == "auto",
-            adopted=fence_link.children,
-            subreaper=fence_link.subreaper,
+            adopted=fence_link.children_fd,
+            subreaper=fence_link.is_subreaper,
         )
         self.needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
         """Provides the files of the tasks that a task needs. Only stage 5 sets it; see ExecutorContext."""
         context = self._create_executor_context()
-        self.progress = context.progress
+        self.progress_files = context.progress
         executors = load_executors(settings.executors, context)
         self._watchdog = Watchdog(self.running_attempts, custom_types(executors), settings.grace)
         if users:
             executors = dict(users.around(executors, context))
-        installed = executors.values()
-        self._call_executors = [executor for executor in installed if isinstance(executor, CallExecutor)]
-        self._script_executors = [executor for executor in installed if isinstance(executor, PythonScriptExecutor)]
+        installed_executors = executors.values()
+        self._call_executors = [executor for executor in installed_executors if isinstance(executor, CallExecutor)]
+        self._script_executors = [
+            executor for executor in installed_executors if isinstance(executor, PythonScriptExecutor)
+        ]
         self.executors = traced(executors, resources.member, resources.close_later)
         self.info = registered_info(resources, list(self.executors), fence_link)
         self.readiness = Readiness(self._backend.leases, resources.member, resources.boot_id, settings.slots)
         self.readiness.checks.append(self._check_users_and_directory)
-        self.fields = list(FIELDS)
+        self.supported_task_fields = list(FIELDS)
         """The fields of tasks that this agent understands.
 
         Stage 5 changes this attribute and the following ones before it calls `create_lease_keeper`.
@@ -116,7 +118,7 @@ class AgentProcess:
         self.before_exit: Callable[[], None] = lambda: None
         """Called just before this process exits because its fence has died."""
         if users:
-            self.fields.append(USER)
+            self.supported_task_fields.append(USER)
             self.lease_fields["users"] = ",".join(users.names)
             if users.names:
                 self.info = {**self.info, "users": users.names}
@@ -126,7 +128,7 @@ class AgentProcess:
     def _create_executor_context(self) -> ExecutorContext:
         settings = self.resources.settings
         return ExecutorContext(
-            work_dir=self.workplace.path,
+            work_dir=self.work_directory.path,
             passthrough=settings.env_passthrough,
             grace=settings.grace,
             python=settings.python or sys.executable,
@@ -142,7 +144,7 @@ class AgentProcess:
             ),
             boot=self.resources.boot_id,
             enclosures=self.process_groups,
-            needed=self._backend.needed,
+            needed=self._backend.needed_results,
             needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
         )
 
@@ -152,7 +154,7 @@ class AgentProcess:
             problem = self._users.check()
             if problem:
                 return problem
-        return self.workplace.check()
+        return self.work_directory.check()
 
     def create_lease_keeper(
         self, registered_until: Callable[[], float] = lambda: 0.0, on_deadline: Callable[[float], None] | None = None
@@ -169,26 +171,28 @@ class AgentProcess:
         if resources.settings.untrusted != "run" and "untrusted" not in self.lease_fields:
             raise BadSetting("DTS_UNTRUSTED needs an agent of stage 5; this one runs all tasks. Start one, or unset it")
         info = dict(lease_info(resources, list(self.executors), self.fence_link))
-        info["fields"] = ",".join(self.fields)
+        info["fields"] = ",".join(self.supported_task_fields)
         # A ChainMap is a live view, so a later change of `lease_fields` is part of the next request for the lease.
-        holder = LeaseHolder(resources.member, resources.boot_id, ChainMap(self.lease_fields, info), timing.seconds)
-        self._lease = LeaseKeeper(
+        lease_holder = LeaseHolder(
+            resources.member, resources.boot_id, ChainMap(self.lease_fields, info), timing.duration
+        )
+        self._lease_keeper = LeaseKeeper(
             self._backend.renewals,
-            holder,
+            lease_holder,
             resources.clock,
             request_timeout=timing.request_timeout,
-            lost=self.end_tasks,
+            on_lost=self.end_tasks,
             on_deadline=on_deadline or self.fence_link.send_deadline,
-            also=registered_until,
+            registered_until=registered_until,
             timing=self._backend.timing,
         )
-        self._lease.survivor = self.survivor
-        self._lease.was_killed = self.fence_link.is_disconnected
-        return self._lease
+        self._lease_keeper.survivor = self.survivor
+        self._lease_keeper.was_killed = self.fence_link.is_disconnected
+        return self._lease_keeper
 
     def lease_deadline(self) -> float:
         """Return the monotonic time until which the lease lets tasks run."""
-        return self._lease.deadline()
+        return self._lease_keeper.deadline()
 
     def create_task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""
@@ -200,22 +204,22 @@ class AgentProcess:
 
     def create_reporting_services(self, report: Report) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""
-        outbox = Outbox(self.progress)
+        outbox = Outbox(self.progress_files)
         spooler = Spooler(self.running_attempts, self.spool, outbox)
         reporter = Reporter(
             self.running_attempts, report, outbox, spooler, clock=self.resources.clock, hurry=self.signals.hurry
         )
-        self.running_attempts.deliver = reporter.deliver
+        self.running_attempts.report_results = reporter.report_results
         self.reporter = reporter
         return spooler, reporter
 
-    def serve(self, *services: Service) -> "AgentProcess":
+    def with_services(self, *services: Service) -> "AgentProcess":
         """Set the services that this boot runs. They are started in this order and stopped in reverse order."""
         all_services = [*services, self.readiness]
-        if self._watchdog.types:
+        if self._watchdog.watched_types:
             # It is needed only for custom executors. As the first service, it still runs while the last tasks end.
             all_services.insert(0, self._watchdog)
-        self.host = ServiceHost(all_services, self.resources.clock, self.resources.health)
+        self.service_host = ServiceHost(all_services, self.resources.clock, self.resources.health)
         return self
 
     def begin(self, pause: Callable[[float], bool]) -> bool:
@@ -232,42 +236,42 @@ class AgentProcess:
         # This raises if another installation uses the same ZooKeeper path or Kafka topics.
         if not self.resources.check_neighbours(pause):
             return False
-        if not self._lease.acquire(wait):
+        if not self._lease_keeper.acquire(wait):
             return False
         self.process_groups.open()
-        self.workplace.open(self.process_groups.bases)
+        self.work_directory.open(self.process_groups.bases)
         if self._users:
             self._users.open()
         for executor in self._call_executors:
             executor.open()
-        self.host.start()
+        self.service_host.start()
         return True
 
     def end(self) -> None:
-        self.host.stop()
+        self.service_host.stop()
         self._close_warm_interpreters()
         self.process_groups.close()
-        self.workplace.remove()
+        self.work_directory.remove()
         if self._users:
             self._users.remove()
         self.resources.close()
 
     def abandon(self) -> None:
-        self.host.abandon()
+        self.service_host.abandon()
         self._close_warm_interpreters()
-        self.workplace.leave()
+        self.work_directory.unlock()
         self.resources.close()
 
     def end_tasks(self) -> None:
         """End all tasks of this boot, because from now on other agents may start them."""
         # The tasks get no time to clean up.
-        self.running_attempts.end_all(Reason.FENCED)
+        self.running_attempts.cancel_all(Reason.FENCED)
         self.lost.set()
-        if self.running_attempts.wait_idle(0):
+        if self.running_attempts.wait_until_idle(0):
             # Notify the fence first, because searching all processes can take long on a busy machine.
             self.fence_link.report_idle()
-        kill_marked({"DTS_BOOT": self.resources.boot_id}, spare=os.getpid())
-        if self.running_attempts.wait_idle(self.resources.settings.lease):
+        kill_marked({"DTS_BOOT": self.resources.boot_id}, except_pid=os.getpid())
+        if self.running_attempts.wait_until_idle(self.resources.settings.lease):
             # No task can start any more: `running_attempts` cancels every attempt that is added from now on.
             self.fence_link.report_idle()
 
@@ -321,9 +325,9 @@ def lease_info(resources: Resources, types: Sequence[str], fence_link: FenceLink
         "labels": json.dumps(resources.settings.labels),
         "fields": ",".join(FIELDS),
     }
-    if fence_link.ended:
-        info["before"] = fence_link.ended.boot_id
-        info["proof"] = json.dumps(fence_link.ended.proof.record())
+    if fence_link.last_kill:
+        info["before"] = fence_link.last_kill.boot_id
+        info["proof"] = json.dumps(fence_link.last_kill.proof.record())
     return info
 
 

@@ -26,8 +26,8 @@ class Readiness(Service):
 
     An agent that is not ready takes no tasks, and schedulers assign none to it.
 
-    Add the `checks` of a stage before the service starts. The event `checked` is set when they have run. From stage 2
-    on, the agent then registers, and the further check `registered` passes when it has done so. While the agent is not
+    Add the `checks` of a stage before the service starts. The event `first_check_done` is set when they have run. From stage 2
+    on, the agent then registers, and the further check `check_registration` passes when it has done so. While the agent is not
     ready, each step calls `release_waiting_tasks`, which gives back the tasks that wait for this agent.
     """
 
@@ -39,13 +39,13 @@ class Readiness(Service):
         self._boot_id = boot_id
         self._slots = slots
         self.checks: list[Check] = []
-        self.registered: Check = lambda: ""
-        self.sending: Check = lambda: ""
+        self.check_registration: Check = lambda: ""
+        self.check_sending: Check = lambda: ""
         """From stage 3 on, checks that the agent can send. If not, it keeps its tasks, because it can't return them."""
         self.release_waiting_tasks: Callable[[], None] = lambda: None
         self.ready = threading.Event()
         """Set while all `checks` pass."""
-        self.checked = threading.Event()
+        self.first_check_done = threading.Event()
         """Set once the first result of `checks` is in the lease."""
         self._stored_reason = ""
         self._logged_reason: str | None = None
@@ -61,16 +61,16 @@ class Readiness(Service):
             return PENDING_CHECK_INTERVAL
         else:
             self.ready.set()
-            reason = self.registered()
+            reason = self.check_registration()
         # This reason comes first, because it keeps the leader from evicting the agent.
-        cant_send = self.sending()
+        cant_send = self.check_sending()
         reason = cant_send or reason
         self._log_change(reason)
         # Store the reason at every step, because a lease that has expired is taken again without the reason.
         if reason or self._stored_reason:
             self._leases.set_unready(self._agent, self._boot_id, reason or "")
             self._stored_reason = reason or ""
-        self.checked.set()
+        self.first_check_done.set()
         if reason and not cant_send:
             self.release_waiting_tasks()
         if reason is None:

@@ -22,7 +22,7 @@ from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
 from common.process.service import SLEEP_UNTIL_WOKEN, Service
-from stage1_mvp.agent.outbox import MAX_COMMAND_CHARACTERS, Outbox, batches, characters
+from stage1_mvp.agent.outbox import MAX_COMMAND_CHARACTERS, Outbox, chunk_length, split_by_size
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 from stage1_mvp.agent.safety.spool import Spool
 
@@ -55,12 +55,12 @@ class Spooler(Service):
         self._lock = threading.Lock()
         self.wakeup = threading.Event()
 
-    def write(self) -> None:
+    def write_results(self) -> None:
         """Write the results of ended attempts to disk, and add them to the outbox. Thread-safe."""
         with self._lock:
-            self._spool_results(self._running_attempts.take_ended())
+            self._spool_results(self._running_attempts.take_ended_attempts())
         # Other threads may have left their results to this one while it held the lock.
-        self.offer()
+        self.try_write_results()
 
     def _spool_results(self, ended: Sequence[tuple[RunningAttempt, Result]]) -> None:
         """Append results to the spool, and empty it when all earlier ones are stored. The caller holds the lock."""
@@ -68,18 +68,18 @@ class Spooler(Service):
         # Only the thread that holds the lock adds results. So if the outbox is empty now, all results in the file are
         # stored.
         if self._outbox.wait_until_empty(timeout):
-            self._spool.settle()
+            self._spool.mark_all_stored()
         if not ended:
-            self._spool.tidy()
+            self._spool.truncate_if_all_stored()
             return
         failpoint("task-ended")
-        results = {attempt: self._outbox.finish(attempt, result) for attempt, result in ended}
-        self._spool.keep(list(results.values()))
+        results = {attempt: self._outbox.build_finished_attempt(attempt, result) for attempt, result in ended}
+        self._spool.append(list(results.values()))
         # (3) The results are on disk. If the agent dies here, its next boot reports them.
-        self._outbox.add(results)
+        self._outbox.add_results(results)
 
-    def offer(self) -> None:
-        """Like `write`, but return at once if another thread is writing.
+    def try_write_results(self) -> None:
+        """Like `write_results`, but return at once if another thread is writing.
 
         That thread then writes the new results too.
         """
@@ -88,19 +88,19 @@ class Spooler(Service):
             if not acquired:
                 return
             try:
-                self._spool_results(self._running_attempts.take_ended())
+                self._spool_results(self._running_attempts.take_ended_attempts())
             finally:
                 self._lock.release()
 
     def step(self) -> float:
-        # Check this before `write`, so that `write` empties the file before the service sleeps.
-        quiet = self._running_attempts.may_sleep(self.wakeup)
-        self.write()
-        return SLEEP_UNTIL_WOKEN if quiet else TRUNCATE_INTERVAL
+        # Check this before `write_results`, so that `write_results` empties the file before the service sleeps.
+        may_sleep = self._running_attempts.may_sleep(self.wakeup)
+        self.write_results()
+        return SLEEP_UNTIL_WOKEN if may_sleep else TRUNCATE_INTERVAL
 
     def close(self) -> None:
         with self._lock:
-            self._spool_results(self._running_attempts.take_ended())
+            self._spool_results(self._running_attempts.take_ended_attempts())
             self._spool.close()
 
     def after_crash(self) -> None:
@@ -131,7 +131,7 @@ class ResultSender:
         failpoint("end-reported")
         attempts = [attempt for attempt, _ in results]
         self._outbox.remove_results(attempts)
-        self._running_attempts.drop(attempts)
+        self._running_attempts.remove(attempts)
         return reply
 
 
@@ -152,7 +152,7 @@ class StoreReport:
 
     def logs(self, chunks: Sequence[LogChunk]) -> None:
         pieces = chain.from_iterable(chunk.pieces(MAX_COMMAND_CHARACTERS) for chunk in chunks)
-        for batch in batches(pieces, characters, MAX_COMMAND_CHARACTERS):
+        for batch in split_by_size(pieces, chunk_length, MAX_COMMAND_CHARACTERS):
             self._store.log(batch, self._agent)
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
@@ -160,7 +160,7 @@ class StoreReport:
         long_logs = []
         short_results = []
         for finished in ends:
-            if characters(finished.log) > MAX_COMMAND_CHARACTERS:
+            if chunk_length(finished.log) > MAX_COMMAND_CHARACTERS:
                 long_logs.append(finished.log)
                 short_results.append(finished.without_log())
             else:
@@ -174,7 +174,7 @@ class StoreReport:
 def log_report_outcomes(results: Sequence[FinishedAttempt], outcomes: Sequence[tuple[Answer, Status | None]]) -> None:
     """Log the store's answer to each of these results."""
     if log.isEnabledFor(logging.INFO):
-        log_by_outcome(log, "reported", stored(results, outcomes))
+        log_by_outcome(log, "reported", stored_result_log_entries(results, outcomes))
     for finished, (answer, status) in zip(results, outcomes, strict=True):
         if answer not in (Answer.OK, Answer.SAME):
             # Another attempt has begun, or the task was cancelled. This result does not count.
@@ -182,7 +182,7 @@ def log_report_outcomes(results: Sequence[FinishedAttempt], outcomes: Sequence[t
             log.warning("report refused: %s, the task is %s", answer, status, extra=log_fields)
 
 
-def stored(
+def stored_result_log_entries(
     results: Iterable[FinishedAttempt], store_outcomes: Iterable[tuple[Answer, Status | None]]
 ) -> list[tuple[str, str, int]]:
     """Return (outcome, task id, attempt) of each stored result, for log_by_outcome."""

@@ -57,7 +57,7 @@ class TaskRunner(Service):
         self._watchdog = watchdog
         self._threads = ThreadPool(self._run_attempt, self._fail_without_thread)
         self.interrupt = interrupt_of(inbox)
-        running_attempts.wait_begun = self._threads.wait_taken
+        running_attempts.wait_until_started = self._threads.wait_until_started
 
     def step(self) -> float:
         free_slots = self._running_attempts.wait_for_free_slots(self._settings.slots, RECEIVE_TIMEOUT)
@@ -78,7 +78,7 @@ class TaskRunner(Service):
         attempts = self._running_attempts.add(tasks)
         if attempts:
             failpoint("task-accepted")
-        self._threads.run(attempts)
+        self._threads.submit(attempts)
         return 0
 
     def _run_attempt(self, attempt: RunningAttempt) -> None:
@@ -108,10 +108,11 @@ class TaskRunner(Service):
         all_ended = self._drain()
         if not all_ended:
             log.warning(
-                "ending %d running tasks; they will run again, unless maxLost forbids it", self._running_attempts.busy()
+                "ending %d running tasks; they will run again, unless maxLost forbids it",
+                self._running_attempts.busy_slots(),
             )
-            self._running_attempts.end_all(Reason.AGENT_STOPPED)
-        self._running_attempts.wait_idle()
+            self._running_attempts.cancel_all(Reason.AGENT_STOPPED)
+        self._running_attempts.wait_until_idle()
         self._threads.close()
 
     def after_crash(self) -> None:
@@ -119,14 +120,14 @@ class TaskRunner(Service):
 
     def _drain(self) -> bool:
         """Wait for the running tasks. Returns whether all have ended."""
-        if self._running_attempts.busy():
-            log.info("stopping: waiting for %d running tasks", self._running_attempts.busy())
+        if self._running_attempts.busy_slots():
+            log.info("stopping: waiting for %d running tasks", self._running_attempts.busy_slots())
         waited = 0.0
         while waited < self._settings.drain and not self._signals.hurry.is_set():
-            if self._running_attempts.wait_idle(0.1):
+            if self._running_attempts.wait_until_idle(0.1):
                 return True
             waited += 0.1
-        return self._running_attempts.wait_idle(0)
+        return self._running_attempts.wait_until_idle(0)
 
 
 def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellation, output: Output) -> Result:

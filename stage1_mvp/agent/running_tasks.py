@@ -26,7 +26,7 @@ have to wake them each time.
 MORE_SLOTS_TIMEOUT = 0.001
 """How long a busy agent waits for more free slots before it takes tasks, in seconds."""
 SHORT_ATTEMPTS_TIMEOUT = 0.005
-"""The longest extra wait of `wait_for_free_slots` after `expect_short`, in seconds. A request to a server takes about as
+"""The longest extra wait of `wait_for_free_slots` after `expect_short_attempts`, in seconds. A request to a server takes about as
 long.
 """
 
@@ -87,25 +87,25 @@ class RunningAttempt:
     cancelled: CancelToken = field(default_factory=CancelToken)
     result: Result | None = None
     start_reported: bool = False
-    began: float = field(default_factory=time.monotonic)
-    ended: float = 0.0
+    started_at: float = field(default_factory=time.monotonic)
+    ended_at: float = 0.0
 
     @property
-    def seconds(self) -> float:
+    def elapsed_seconds(self) -> float:
         """For how many seconds the attempt has run so far, or ran until it ended."""
-        until = self.ended or time.monotonic()
-        return until - self.began
+        until = self.ended_at or time.monotonic()
+        return until - self.started_at
 
 
 class RunningAttempts:
     """All attempts of one boot that run, or whose result is not stored yet. Thread-safe."""
 
     def __init__(self) -> None:
-        self.deliver: Callable[[], None] = lambda: None
+        self.report_results: Callable[[], None] = lambda: None
         """Reports the results of ended attempts. The thread that ran an attempt calls this function itself, because
         waking another thread takes longer.
         """
-        self.wait_begun: Callable[[float], None] = lambda _: None
+        self.wait_until_started: Callable[[float], None] = lambda _: None
         """Waits until all attempts that were added have begun. Its argument is the longest wait, in seconds."""
         self.on_added: Callable[[list[RunningAttempt]], None] = lambda _: None
         """Called with new attempts before they begin. An attempt that this function cancels does not run."""
@@ -121,7 +121,7 @@ class RunningAttempts:
         self._executing = 0
         self._slots = 0
         self._free_soon = 0
-        """How many slots `expect_short` expects to be free again soon."""
+        """How many slots `expect_short_attempts` expects to be free again soon."""
         self._wanted_slots = 0
         """How many free slots the thread in `wait_for_free_slots` waits for; 0 if no thread waits."""
         self._end_reason: Reason | None = None
@@ -131,7 +131,7 @@ class RunningAttempts:
         """The events of the services that sleep until the next attempt is added."""
 
     def add(self, tasks: Iterable[Task]) -> list[RunningAttempt]:
-        """Add attempts that start now. After `end_all` they are cancelled at once."""
+        """Add attempts that start now. After `cancel_all` they are cancelled at once."""
         attempts = [
             RunningAttempt(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding))
             for task in tasks
@@ -139,7 +139,7 @@ class RunningAttempts:
         with self._lock:
             # These are the first attempts of an idle agent, so wake the services that sleep.
             if attempts and not self._in_flight:
-                self._added_at = attempts[0].began
+                self._added_at = attempts[0].started_at
                 self._attempt_added.notify_all()
                 while self._sleepers:
                     self._sleepers.pop().set()
@@ -155,7 +155,7 @@ class RunningAttempts:
         """Set the result of an attempt, free its slot, and deliver the result."""
         result = self.on_ended(attempt, result)
         with self._lock:
-            attempt.ended = time.monotonic()
+            attempt.ended_at = time.monotonic()
             attempt.result = result
             self._executing -= 1
             self._ended.append((attempt, result))
@@ -163,9 +163,9 @@ class RunningAttempts:
             if self._executing == 0:
                 self._idle.notify_all()
         attempt.cancelled.close()
-        self.deliver()
+        self.report_results()
 
-    def drop(self, attempts: Iterable[RunningAttempt]) -> None:
+    def remove(self, attempts: Iterable[RunningAttempt]) -> None:
         """Forget attempts whose result is stored."""
         with self._lock:
             for attempt in attempts:
@@ -177,10 +177,10 @@ class RunningAttempts:
         with self._lock:
             return list(self._in_flight.values())
 
-    def wait_for_attempt(self, seconds: float) -> bool:
-        """Wait up to `seconds` until the agent holds an attempt. Returns whether it holds any."""
+    def wait_for_attempt(self, timeout: float) -> bool:
+        """Wait up to `timeout` until the agent holds an attempt. Returns whether it holds any."""
         with self._lock:
-            return bool(self._attempt_added.wait_for(lambda: self._in_flight, seconds))
+            return bool(self._attempt_added.wait_for(lambda: self._in_flight, timeout))
 
     def may_sleep(self, wakeup: threading.Event | None = None) -> bool:
         """Return whether the agent has been without attempts for a while. If so, the next new attempt sets `wakeup`."""
@@ -200,7 +200,7 @@ class RunningAttempts:
         with self._lock:
             return set(self._in_flight)
 
-    def busy(self) -> int:
+    def busy_slots(self) -> int:
         """Return how many slots are busy."""
         with self._lock:
             return self._executing
@@ -213,7 +213,7 @@ class RunningAttempts:
                     log.info("cancelling", extra={"task_id": task_id, "attempt": running.task.attempt})
                 running.cancelled.set(Reason.CANCELLED)
 
-    def end_all(self, reason: Reason) -> None:
+    def cancel_all(self, reason: Reason) -> None:
         """Cancel all attempts, including those that are added later."""
         with self._lock:
             self._end_reason = reason
@@ -221,34 +221,34 @@ class RunningAttempts:
             attempt.cancelled.set(reason)
 
     def stop_reporting(self) -> None:
-        """Make `take_ended` return no more results.
+        """Make `take_ended_attempts` return no more results.
 
         Call it when this process is about to die. The next boot then reports what has happened to the attempts.
         """
         with self._lock:
             self._reporting_stopped = True
 
-    def wait_for_free_slots(self, slots: int, seconds: float) -> int:
-        """Return how many more tasks may start. Waits up to `seconds` for the first free slot.
+    def wait_for_free_slots(self, slots: int, timeout: float) -> int:
+        """Return how many more tasks may start. Waits up to `timeout` for the first free slot.
 
-        While results can't be stored, the agent holds at most 2 × `slots` attempts. After `end_all`, this returns 0.
+        While results can't be stored, the agent holds at most 2 × `slots` attempts. After `cancel_all`, this returns 0.
         """
         with self._lock:
             self._slots = slots
-            # `expect_short` was called: let those attempts end, so that one request can fill all their slots.
+            # `expect_short_attempts` was called: let those attempts end, so that one request can fill all their slots.
             if self._free_soon:
                 self._wait_until_free(self._free_soon, SHORT_ATTEMPTS_TIMEOUT)
                 self._free_soon = 0
             free_slots = self._free_slots()
             if free_slots > slots // 4:
                 return free_slots
-            self._wait_until_free(1, seconds)
+            self._wait_until_free(1, timeout)
             # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more free
             # slots.
             self._wait_until_free(slots // 4, MORE_SLOTS_TIMEOUT)
             return self._free_slots()
 
-    def expect_short(self) -> None:
+    def expect_short_attempts(self) -> None:
         """Internal. Announce that the attempts that are added next will probably be short.
 
         The next `wait_for_free_slots` then waits up to SHORT_ATTEMPTS_TIMEOUT seconds for those attempts to end.
@@ -256,20 +256,20 @@ class RunningAttempts:
         with self._lock:
             self._free_soon = self._free_slots()
 
-    def has_capacity_for(self, more: int) -> bool:
-        """Internal. Return whether `more` further attempts may start even if no result is stored until then."""
-        return len(self._in_flight) + more <= 2 * self._slots
+    def has_capacity_for(self, count: int) -> bool:
+        """Internal. Return whether `count` further attempts may start even if no result is stored until then."""
+        return len(self._in_flight) + count <= 2 * self._slots
 
-    def wait_idle(self, seconds: float | None = None) -> bool:
-        """Wait until no attempt runs, for up to `seconds` or without a limit. Returns whether no attempt runs."""
+    def wait_until_idle(self, timeout: float | None = None) -> bool:
+        """Wait until no attempt runs, for up to `timeout` or without a limit. Returns whether no attempt runs."""
         with self._lock:
-            return self._idle.wait_for(lambda: self._executing == 0, seconds)
+            return self._idle.wait_for(lambda: self._executing == 0, timeout)
 
     def has_ended_attempts(self) -> bool:
-        """Return whether `take_ended` would return any attempts."""
+        """Return whether `take_ended_attempts` would return any attempts."""
         return bool(self._ended) and not self._reporting_stopped
 
-    def take_ended(self) -> list[tuple[RunningAttempt, Result]]:
+    def take_ended_attempts(self) -> list[tuple[RunningAttempt, Result]]:
         """Return the attempts that have ended since the last call."""
         with self._lock:
             if self._reporting_stopped:
@@ -286,9 +286,9 @@ class RunningAttempts:
         in_flight_capacity = 2 * self._slots - len(self._in_flight)
         return max(0, min(unused_slots, in_flight_capacity))
 
-    def _wait_until_free(self, wanted: int, seconds: float) -> None:
+    def _wait_until_free(self, wanted: int, timeout: float) -> None:
         self._wanted_slots = wanted
-        self._slots_freed.wait_for(lambda: self._free_slots() >= wanted, seconds)
+        self._slots_freed.wait_for(lambda: self._free_slots() >= wanted, timeout)
         self._wanted_slots = 0
 
     def _notify_if_enough_free_slots(self) -> None:

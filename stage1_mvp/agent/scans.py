@@ -28,25 +28,25 @@ WAKEUP_TIMEOUT = 1.0
 class RecoveryScan(Service):
     """Requeues the tasks of earlier boots of this agent, whose leases are over.
 
-    The scan waits until `inherited` is set. By then, the results that the earlier boots left on disk are reported.
+    The scan waits until `boot_recovery_done` is set. By then, the results that the earlier boots left on disk are reported.
     """
 
     name = "recover"
 
-    def __init__(self, store: CoreStore, agent: str, boot_id: str, inherited: threading.Event) -> None:
+    def __init__(self, store: CoreStore, agent: str, boot_id: str, boot_recovery_done: threading.Event) -> None:
         self._store = store
         self._agent = agent
         self._boot_id = boot_id
-        self._inherited = inherited
+        self._boot_recovery_done = boot_recovery_done
 
     def step(self) -> float:
-        if not self._inherited.is_set():
+        if not self._boot_recovery_done.is_set():
             return 0.05
         # This boot holds the lease, so the leases of this agent's earlier boots have ended.
         lost_tasks = [task for task in self._store.in_flight_tasks(self._agent) if task.boot != self._boot_id]
         for task in lost_tasks:
             # End the task's processes before its next attempt can start.
-            kill_marked(marker_variables(task), spare=os.getpid())
+            kill_marked(marker_variables(task), except_pid=os.getpid())
         outcomes = self._store.requeue(lost_tasks, Reason.AGENT_LOST, self._agent)
         for task, (answer, new_status) in zip(lost_tasks, outcomes, strict=True):
             if answer is Answer.OK:
@@ -86,7 +86,7 @@ class PromotionScan(Service):
     def _sweep(self) -> None:
         """Put PENDING tasks that are in no queue back. `_rank` is where to continue in the index of PENDING tasks."""
         # Check a part of the index each time, so that a million waiting tasks cost no more than a few.
-        requeued, checked = self._store.enqueue(self._agent, self._rank)
+        requeued, checked = self._store.restore_queue_entries(self._agent, self._rank)
         reached_end = checked != SCRIPT_BATCH_SIZE
         if reached_end:
             self._rank = 0

@@ -10,15 +10,15 @@ from stage1_mvp.agent.running_tasks import RunningAttempt
 class ThreadPool:
     """A thread pool. `work` is called for each run, and must not raise.
 
-    Threads are started when they are needed, and are reused. `refused` is called with each run for which the machine
+    Threads are started when they are needed, and are reused. `on_start_failure` is called with each run for which the machine
     can't start a thread. Thread-safe.
     """
 
     def __init__(
-        self, work: Callable[[RunningAttempt], None], refused: Callable[[RunningAttempt, RuntimeError], None]
+        self, work: Callable[[RunningAttempt], None], on_start_failure: Callable[[RunningAttempt, RuntimeError], None]
     ) -> None:
         self._work = work
-        self._refused = refused
+        self._on_start_failure = on_start_failure
         self._lock = threading.Lock()
         self._ready: deque[RunningAttempt] = deque()
         self._all_taken = threading.Condition(self._lock)
@@ -29,7 +29,7 @@ class ThreadPool:
         """Whether a thread was notified and has not woken up yet."""
         self._closed = False
 
-    def run(self, attempts: Sequence[RunningAttempt]) -> None:
+    def submit(self, attempts: Sequence[RunningAttempt]) -> None:
         """Start these runs, each in its own thread. Does not block."""
         with self._lock:
             # Each run that waits in `_ready` has an idle thread reserved. Runs beyond the spare threads get new ones.
@@ -40,13 +40,13 @@ class ThreadPool:
             try:
                 threading.Thread(target=self._work_until_closed, args=[attempt], name="slot", daemon=True).start()
             except RuntimeError as error:
-                self._refused(attempt, error)
+                self._on_start_failure(attempt, error)
 
-    def wait_taken(self, seconds: float) -> None:
-        """Wait up to `seconds` until each run has a thread that works on it."""
+    def wait_until_started(self, timeout: float) -> None:
+        """Wait up to `timeout` until each run has a thread that works on it."""
         if self._ready:
             with self._lock:
-                self._all_taken.wait_for(lambda: not self._ready, seconds)
+                self._all_taken.wait_for(lambda: not self._ready, timeout)
 
     def close(self) -> None:
         """End the threads. A busy thread finishes its run first."""

@@ -20,14 +20,14 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.store.codec import decode_task
-from stage1_mvp.agent.inbox import LOST_GRANT_CHECK_INTERVAL, requeue_unknown
+from stage1_mvp.agent.inbox import LOST_GRANT_CHECK_INTERVAL, requeue_lost_grants
 
 if TYPE_CHECKING:
     from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.inbox")
 
-Start = Callable[[Sequence[Attempt], str, str], Sequence[tuple[Answer, dict[str, Any]]]]
+RequestStart = Callable[[Sequence[Attempt], str, str], Sequence[tuple[Answer, dict[str, Any]]]]
 """A function that asks whether a boot of an agent may start these attempts.
 
 It asks the store, or a task-manager by RPC (task_service.Gate).
@@ -180,13 +180,13 @@ class AssignedInbox:
     def __init__(
         self,
         assigned: AssignedAttempts,
-        start: Start,
+        start: RequestStart,
         report: Report,
         *,
         decode: Callable[[dict[str, Any]], Task] = decode_task,
     ) -> None:
         self._assigned = assigned
-        self._start = start
+        self._request_start = start
         self._report = report
         self._decode = decode
         self.interrupt = assigned.interrupt
@@ -196,7 +196,7 @@ class AssignedInbox:
         if not requested:
             return []
         try:
-            answers = self._start(requested, self._assigned.agent, self._assigned.boot)
+            answers = self._request_start(requested, self._assigned.agent, self._assigned.boot)
             failpoint("start-granted")
         except Exception:
             # Ask again later. If the attempts were granted and only the answer was lost, the next call grants them
@@ -290,4 +290,4 @@ class QueuedAssignments(AssignedAttempts):
         unknown = [task for task in tasks if Attempt.of(task) not in known]
         started = [task for task in unknown if task.status is Status.RUNNING or self.was_started(Attempt.of(task))]
         self.add((task.task_id, task.attempt) for task in unknown if task not in started)
-        requeue_unknown(self._store, started, self.agent)
+        requeue_lost_grants(self._store, started, self.agent)

@@ -77,7 +77,7 @@ class AgentRegistration(Service):
     def close(self) -> None:
         self._leave()
 
-    def follow(self, readiness: Readiness, clock: Clock) -> None:
+    def link_readiness(self, readiness: Readiness, clock: Clock) -> None:
         """Connect this service with the agent's Readiness.
 
         The agent then registers only after its first checks, and counts as ready only after it has registered.
@@ -87,8 +87,8 @@ class AgentRegistration(Service):
 
         def check_registration() -> str | None:
             """Return '' once the agent has registered, None while it still has time, and otherwise the problem."""
-            # `proved_until` is 0 without a registration. Only the first one matters here, so success is remembered.
-            self._was_registered = self._was_registered or self.proved_until() > 0
+            # `live_until` is 0 without a registration. Only the first one matters here, so success is remembered.
+            self._was_registered = self._was_registered or self.live_until() > 0
             if self._was_registered:
                 return ""
             if clock.monotonic() < deadline():
@@ -97,11 +97,11 @@ class AgentRegistration(Service):
                 return phrase("no-messages", "can't read its messages; check DTS_KAFKA and the agent's log")
             return phrase("unregistered", "can't register; check DTS_ZOOKEEPER and the agent's log")
 
-        self._preconditions.append(readiness.checked)
-        readiness.registered = check_registration
+        self._preconditions.append(readiness.first_check_done)
+        readiness.check_registration = check_registration
         readiness.release_waiting_tasks = self._release_unstarted
 
-    def proved_until(self) -> float:
+    def live_until(self) -> float:
         """Return the monotonic time until which schedulers certainly see this boot as live."""
         if not self._registration:
             return 0.0

@@ -40,15 +40,15 @@ class Assigner(Service):
         placement: Placement,
         wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
-        assigned: Callable[[], None] = lambda: None,
+        on_assigned: Callable[[], None] = lambda: None,
         activity: Work | None = None,
     ) -> None:
-        """`assigned` is called whenever agents may have got tasks. `activity.stir` is called when the bell rings."""
+        """`on_assigned` is called whenever agents may have got tasks. `activity.stir` is called when the bell rings."""
         self._store = store
         self._dispatches = dispatches
         self._term = term
         self._placement = placement
-        self._on_assigned = assigned
+        self._on_assigned = on_assigned
         self.batches = ReadyBatches(
             store, term, placement, wait_for_wakeup=wait_for_wakeup, clock=clock, activity=activity
         )
@@ -56,62 +56,62 @@ class Assigner(Service):
         """Attempts that are stored, but not sent to their agents yet."""
 
     def step(self) -> float:
-        self._send()  # in case the last step could not send its assignments
+        self._send_dispatches()  # in case the last step could not send its assignments
         return self.batches.offer_next(self._assign, interruptible=bool(self.interrupt))
 
-    def _assign(self, ready: Sequence[Task]) -> list[Answer]:
+    def _assign(self, ready_tasks: Sequence[Task]) -> list[Answer]:
         """Choose agents for these tasks, store the choice, then send it. Returns the answers of the store."""
-        chosen, waiting = self._placement.choose(ready)
-        self.batches.store_reasons(waiting)
-        if not chosen:
+        assignments, deferrals = self._placement.choose_agents(ready_tasks)
+        self.batches.store_deferrals(deferrals)
+        if not assignments:
             return []
-        answers = self._store_assignments(chosen)
+        answers = self._store_assignments(assignments)
         # If the leader dies here, the store has the assignments, and the next leader's StuckTaskScan sends them.
-        self._send()
+        self._send_dispatches()
         return answers
 
-    def _store_assignments(self, chosen: Sequence[Assignment]) -> list[Answer]:
+    def _store_assignments(self, assignments: Sequence[Assignment]) -> list[Answer]:
         """Make the tasks SCHEDULED. The store refuses that if a leader with a newer epoch exists."""
         failpoint("agent-chosen")
         try:
-            stored = self._store.assign(chosen, self._term.leader, self._term.epoch)
+            outcomes = self._store.assign(assignments, self._term.leader, self._term.epoch)
         finally:
             # Also after an error, because the store may have made the change and only its answer may be lost.
             self._on_assigned()
         failpoint("assignment-stored")
-        answers = [answer for answer, _ in stored]
-        self._placement.record_refusals(chosen, answers)
+        answers = [answer for answer, _ in outcomes]
+        self._placement.record_refusals(assignments, answers)
         if Answer.FENCED in answers:
             # Either this term or an agent's lease has ended. A command without tasks checks the epoch alone.
             self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])
         self._unsent = [
             Attempt(assignment.task_id, attempt, assignment.agent, assignment.boot_id)
-            for assignment, (answer, attempt) in zip(chosen, stored, strict=True)
+            for assignment, (answer, attempt) in zip(assignments, outcomes, strict=True)
             if answer.done
         ]
-        self._log(logging.DEBUG, "assigned", self._unsent)
+        self._log_attempts(logging.DEBUG, "assigned", self._unsent)
         return answers
 
-    def _send(self) -> None:
+    def _send_dispatches(self) -> None:
         """Send each agent one message with its new attempts."""
         if not self._unsent:
             return
         attempts = sorted(self._unsent, key=_agent_and_boot_id)
         dispatches = []
-        for (agent, boot_id), its_attempts in groupby(attempts, key=_agent_and_boot_id):
-            tasks = [(attempt.task_id, attempt.attempt) for attempt in its_attempts]
+        for (agent, boot_id), agent_attempts in groupby(attempts, key=_agent_and_boot_id):
+            tasks = [(attempt.task_id, attempt.attempt) for attempt in agent_attempts]
             dispatches.append(Dispatch(agent, boot_id, tasks))
         self._dispatches.publish(dispatches)
         failpoint("assignment-sent")
-        for agent, its_attempts in groupby(attempts, key=lambda attempt: attempt.agent):
-            self._log(logging.INFO, "dispatched", its_attempts, agent=agent)
+        for agent, agent_attempts in groupby(attempts, key=lambda attempt: attempt.agent):
+            self._log_attempts(logging.INFO, "dispatched", agent_attempts, agent=agent)
         self._unsent = []
         failpoint("assignment-logged")
-        self.batches.mark_later(attempts)
+        self.batches.mark_dispatched_later(attempts)
 
-    def _log(self, level: int, event: str, attempts: Iterable[Attempt], **more: str) -> None:
+    def _log_attempts(self, level: int, event: str, attempts: Iterable[Attempt], **extra_fields: str) -> None:
         if log.isEnabledFor(level):
-            log.log(level, event, extra=task_fields(attempts, epoch=self._term.epoch, **more))
+            log.log(level, event, extra=task_fields(attempts, epoch=self._term.epoch, **extra_fields))
 
 
 def _agent_and_boot_id(attempt: Attempt) -> tuple[str, str]:

@@ -23,7 +23,7 @@ from common.features.stage5.trust import NOT_TRUSTED
 from common.features.upgrades.agents import fields_used, lacking_limit, lacks_only_uv
 from common.features.upgrades.versions import HTTP, SANDBOX
 from common.store.reasons import load_phrase
-from common.strategies.guard import StrategyFailed, placeholders
+from common.strategies.guard import StrategyFailed, placeholder_values
 from common.strategies.pool import (
     awaited_machine,
     fits_if_accepted,
@@ -39,20 +39,25 @@ MAX_LISTED_AGENTS = 5
 
 
 def explain_choice(
-    strategy: str, because: str, candidate: Candidate, fitting: Sequence[Candidate], *, missing: str = ""
+    strategy: str,
+    reason_template: str,
+    candidate: Candidate,
+    fitting: Sequence[Candidate],
+    *,
+    missing_strategy: str = "",
 ) -> str:
     """Explain why the strategy chose this agent, and list the load of the agents that fit the task.
 
-    If the task asks for a strategy that does not exist, `missing` is the name of that strategy.
+    If the task asks for a strategy that does not exist, `missing_strategy` is the name of that strategy.
     """
     loads = {agent.agent: _format_load(agent) for agent in islice(fitting, MAX_LISTED_AGENTS)}
     chosen_load = loads.get(candidate.agent) or _format_load(candidate)
-    # `because` is the strategy's template, with placeholders like {load} for the values of the chosen agent.
-    fields = placeholders(candidate)
-    values = [fields[name] for name in values_of(because)]
-    reason = Phrase(because.format_map(fields), id_of(because), *values)
-    if missing:
-        reason = phrase("no-strategy", "there is no strategy {}; {}", missing, reason)
+    # `reason_template` is the strategy's template, with placeholders like {load} for the values of the chosen agent.
+    fields = placeholder_values(candidate)
+    values = [fields[name] for name in values_of(reason_template)]
+    reason = Phrase(reason_template.format_map(fields), id_of(reason_template), *values)
+    if missing_strategy:
+        reason = phrase("no-strategy", "there is no strategy {}; {}", missing_strategy, reason)
     decision: dict[str, Any] = {
         "strategy": strategy,
         "because": reason,
@@ -113,22 +118,22 @@ def _describe_open_offer(task: Task, agents: Iterable[Candidate]) -> str:
     return ""
 
 
-def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
+def rejection_reason(task: Task, agent: Candidate) -> tuple[str, str]:
     """Return why this agent can't run the task: a short reason, by which agents are counted, and a full reason."""
     kind = task.spec.type
-    if one.types and kind not in one.types:
+    if agent.types and kind not in agent.types:
         return phrase("agents.type", "run no {}", kind), phrase("agent.type", "runs no {}", kind)
     for name, value in task.spec.labels.items():
-        if one.labels.get(name) != value:
+        if agent.labels.get(name) != value:
             short = _have_no(name, value)
-            if name in one.labels:
-                return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
+            if name in agent.labels:
+                return short, phrase("agent.other-label", "has {}={}", name, agent.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
-    if task.project != one.ownership.owner:
-        refusal = _why_no_guest(one, task)
+    if task.project != agent.ownership.owner:
+        refusal = _why_no_guest(agent, task)
         if refusal:
             return refusal
-    return _why_unsupported(one, task) or _why_no_capacity(one, task.project)
+    return _why_unsupported(agent, task) or _why_no_capacity(agent, task.project)
 
 
 def _why_unsupported(agent: Candidate, task: Task) -> tuple[str, str] | None:

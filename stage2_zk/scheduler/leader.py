@@ -19,12 +19,12 @@ from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from common.strategies.lookup import check_strategy, load_strategies
 from common.transports.redis.key_watch import KeyWatch
-from stage1_mvp.agent.intake import Intake, pushed_tasks
+from stage1_mvp.agent.intake import Intake, open_submission_queue
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.foreign_epoch import ForeignEpoch
 from stage2_zk.scheduler.live_agents import LiveAgents
-from stage2_zk.scheduler.placement import Narrow, Placement
+from stage2_zk.scheduler.placement import AddRequiredLabels, Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
 from stage2_zk.scheduler.scans.due import DueTaskScans
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
@@ -47,16 +47,16 @@ class Leader:
         dispatches: Dispatches,
         observer: ScriptObserver | None = None,
         *,
-        managed: bool = True,
-        narrow: Callable[[TaskStore], Narrow] | None = None,
-        marks_late: bool = False,
+        has_task_managers: bool = True,
+        add_required_labels: Callable[[TaskStore], AddRequiredLabels] | None = None,
+        delays_dispatched_mark: bool = False,
     ) -> None:
         """`dispatches` sends orders to agents. For `observer` see TaskStore.
 
-        `managed` means that task-managers store the results, and not the agents themselves. `narrow` is called with the
-        store, and returns the `narrow` argument of Placement. For `marks_late` see ReadyBatches.
+        `has_task_managers` means that task-managers store the results, and not the agents themselves. `add_required_labels` is called with the
+        store, and returns the `add_required_labels` argument of Placement. For `delays_dispatched_mark` see ReadyBatches.
         """
-        self._marks_late = marks_late
+        self._delays_dispatched_mark = delays_dispatched_mark
         self.batch_delay: Callable[[Sequence[Task]], float] | None = None
         """Internal. See ReadyBatches."""
         self.start_capacity: Callable[[], int] | None = None
@@ -65,7 +65,7 @@ class Leader:
         """Internal. See ReadyBatches."""
         self.server_delay: Callable[[], float] = lambda: 0.0
         """Internal. See OverdueTaskScan."""
-        self._unneeded_fields = STORED_BY_AGENT if managed else frozenset()
+        self._unneeded_fields = STORED_BY_AGENT if has_task_managers else frozenset()
         # Report a mistake in the settings now, and not only when this scheduler is elected.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
         self.resources = resources
@@ -80,16 +80,16 @@ class Leader:
         self._schedules_wakeup = WakeupSignal(
             resources.redis(blocking=True), resources.keys, resources.keys.schedules_wakeup
         )
-        self._slot_hints = resources.close_later(KeyWatch(self.store.redis, resources.clock))
+        self._key_watch = resources.close_later(KeyWatch(self.store.redis, resources.clock))
         self._placement: Placement | None = None
-        self._narrow = narrow(self.store) if narrow else None
+        self._add_required_labels = add_required_labels(self.store) if add_required_labels else None
         keys = resources.keys
         waker = resources.waker
         # Three kinds of work wake the services: tasks that are ready or with an agent, tasks that no agent can run,
         # and tasks whose time has come.
         self.activity = waker.tasks
-        self._unplaceable = waker.work(keys.agent_wait_queues, keys.unplaceable)
-        self._due = waker.work(
+        self._unplaceable_work = waker.work(keys.agent_wait_queues, keys.unplaceable)
+        self._due_work = waker.work(
             *self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring, keys.limit_wait_queues], margin=0.2
         )
 
@@ -116,16 +116,16 @@ class Leader:
     def create_services(
         self,
         term: Term,
-        live: LiveAgents,
-        busy: Callable[[Candidate], float] = lambda _: 0.0,
-        spare: Callable[[Task], bool] = lambda _: False,
-        settled: Callable[[Sequence[Task]], list[Task]] = list,
+        live_agents: LiveAgents,
+        machine_load: Callable[[Candidate], float] = lambda _: 0.0,
+        may_have_started: Callable[[Task], bool] = lambda _: False,
+        without_pending_results: Callable[[Sequence[Task]], list[Task]] = list,
         *,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> list[Service]:
         """Return the services of one term.
 
-        `busy` is passed to Placement, `spare` to StuckTaskScan, and `settled` to LostAgentScan. For `may_blame` see
+        `machine_load` is passed to Placement, `may_have_started` to StuckTaskScan, and `without_pending_results` to LostAgentScan. For `may_blame` see
         OverdueTaskScan.
         """
         resources = self.resources
@@ -135,19 +135,27 @@ class Leader:
         # Create new strategies for each term, because a strategy may keep data about its term.
         strategies = load_strategies(settings.strategies)
         placement = Placement(
-            store, live.agents, strategies, settings.strategy, resources.clock, busy=busy, narrow=self._narrow
+            store,
+            live_agents.agents,
+            strategies,
+            settings.strategy,
+            resources.clock,
+            machine_load=machine_load,
+            add_required_labels=self._add_required_labels,
         )
         self._placement = placement
         # Drop the connection of the last term, because another Redis may answer now.
-        self._slot_hints.close()
-        placement.slots = SlotWatch(store.keys, resources.clock, self._slot_hints)
-        lost = LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)
-        overdue = OverdueTaskScan(
+        self._key_watch.close()
+        placement.slot_watch = SlotWatch(store.keys, resources.clock, self._key_watch)
+        lost_agent_scan = LostAgentScan(
+            store, resources.registry, term, agents=live_agents.agents, without_pending_results=without_pending_results
+        )
+        overdue_scan = OverdueTaskScan(
             store, term, grace=settings.grace, server_delay=self.server_delay, may_blame=may_blame
         )
-        dependencies = DependencyScan(store, term.leader, self._wait_for_needs)
-        due = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
-        schedules = ScheduleScan(store, term, resources.clock, self._schedules_wakeup.wait)
+        dependency_scan = DependencyScan(store, term.leader, self._wait_for_dependencies)
+        due_scans = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
+        schedule_scan = ScheduleScan(store, term, resources.clock, self._schedules_wakeup.wait)
         assigner = Assigner(
             store,
             dispatches,
@@ -157,50 +165,59 @@ class Leader:
             clock=resources.clock,
             activity=self.activity,
         )
-        assigner.batches.marks_late = self._marks_late
+        assigner.batches.delays_dispatched_mark = self._delays_dispatched_mark
         assigner.batches.batch_delay = self.batch_delay
         assigner.batches.start_capacity = self.start_capacity
         assigner.batches.on_throttled = self.on_throttled
-        parked = ParkedTaskScan(
-            store, term, assigner.batches.parking, agents=live.agents, clock=resources.clock, narrow=self._narrow
+        parked_scan = ParkedTaskScan(
+            store,
+            term,
+            assigner.batches.parking,
+            agents=live_agents.agents,
+            clock=resources.clock,
+            add_required_labels=self._add_required_labels,
         )
-        dependencies.interrupt = self._dependencies_wakeup.interrupt
-        schedules.interrupt = self._schedules_wakeup.interrupt
+        dependency_scan.interrupt = self._dependencies_wakeup.interrupt
+        schedule_scan.interrupt = self._schedules_wakeup.interrupt
         assigner.interrupt = self._pending_wakeup.interrupt
-        intake = Intake(pushed_tasks(resources, self._intake_client, "leader"), store, term.leader, resources.ids)
+        intake = Intake(
+            open_submission_queue(resources, self._intake_client, "leader"), store, term.leader, resources.ids
+        )
         # The numbers are seconds between two steps while a service has no work. For 0 see `slow_when_idle`. `alone` applies
         # instead in a server that is the only user of its store.
         return [
             self.slow_when_idle(RedisFailoverScan(self._leases, term), 2),
-            self.activity.wakes(live, 4, alone=4),
-            self.activity.wakes(lost, alone=8),
-            self.sleep_when_idle(StuckTaskScan(store, dispatches, term, spare=spare, may_blame=may_blame)),
-            self.activity.wakes(overdue, alone=8),
-            self.slow_when_idle(CrashLoopScan(store, term, agents=live.agents, clock=resources.clock), 0),
-            self._unplaceable.wakes(parked),
-            self._unplaceable.wakes(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock)),
-            self.slow_when_idle(dependencies, 0),
-            self._due.wakes(due, 4, alone=8),
-            resources.waker.schedules.wakes(schedules, 0),
-            self.activity.wakes(PurgeScan(store, term.leader), 0, alone=16),
+            self.activity.wakes(live_agents, 4, standalone_sleep=4),
+            self.activity.wakes(lost_agent_scan, standalone_sleep=8),
+            self.sleep_when_idle(
+                StuckTaskScan(store, dispatches, term, may_have_started=may_have_started, may_blame=may_blame)
+            ),
+            self.activity.wakes(overdue_scan, standalone_sleep=8),
+            self.slow_when_idle(CrashLoopScan(store, term, agents=live_agents.agents, clock=resources.clock), 0),
+            self._unplaceable_work.wakes(parked_scan),
+            self._unplaceable_work.wakes(PinnedTaskScan(store, term, agents=live_agents.agents, clock=resources.clock)),
+            self.slow_when_idle(dependency_scan, 0),
+            self._due_work.wakes(due_scans, 4, standalone_sleep=8),
+            resources.waker.schedules.wakes(schedule_scan, 0),
+            self.activity.wakes(PurgeScan(store, term.leader), 0, standalone_sleep=16),
             self.slow_when_idle(intake, 0),
             self.slow_when_idle(assigner, 0),
         ]
 
-    def _wait_for_needs(self, seconds: float) -> bool:
+    def _wait_for_dependencies(self, seconds: float) -> bool:
         """Wait for `bell:needs`, and return whether it rang. It also rings when the first delayed task is added."""
         was_woken = self._dependencies_wakeup.wait(seconds)
         if was_woken:
-            self._due.wake()
+            self._due_work.wake()
         return was_woken
 
 
 def scheduler_process(
-    resources: Resources, leader_services: Callable[[Term], Sequence[Service]], *always: Service
+    resources: Resources, leader_services: Callable[[Term], Sequence[Service]], *permanent_services: Service
 ) -> RegisteredProcess:
     """Return one boot of a scheduler.
 
-    `leader_services` creates the services of one term. The services in `always` also run while the scheduler does not lead.
+    `leader_services` creates the services of one term. The services in `permanent_services` also run while the scheduler does not lead.
     """
     store = resources.store()
 
@@ -211,4 +228,4 @@ def scheduler_process(
         return leader_services(term)
 
     scheduler = Scheduler(resources.registry, resources.member, services, resources.clock, resources.health)
-    return RegisteredProcess(resources, "scheduler", [*always, scheduler], "runs for election")
+    return RegisteredProcess(resources, "scheduler", [*permanent_services, scheduler], "runs for election")

@@ -50,10 +50,10 @@ class LiveAgents(Service):
         registry: Registry,
         leases: Leases,
         clock: Clock,
-        unneeded: Set[str] = frozenset(),
+        unneeded_fields: Set[str] = frozenset(),
         ownerships: Callable[[], Mapping[str, Ownership]] = dict,
     ) -> None:
-        """`unneeded` are fields of tasks that agents of this stage don't have to understand.
+        """`unneeded_fields` are fields of tasks that agents of this stage don't have to understand.
 
         `ownerships` returns which projects of stage 5 may use each agent.
         """
@@ -61,7 +61,7 @@ class LiveAgents(Service):
         self._registry = registry
         self._leases = leases
         self._clock = clock
-        self._unneeded = unneeded
+        self._unneeded_fields = unneeded_fields
         self.wakeup: threading.Event = threading.Event()
         self._registered: Mapping[str, Info] = {}
         self._agents: Sequence[Candidate] = []
@@ -117,7 +117,7 @@ class LiveAgents(Service):
             return None
         agent.ownership = record.ownership or agent.ownership
         agent.takes_guests = takes_guests(lease)
-        agent.lacks = (fields_lacking(lease) - self._unneeded) | kinds_refused(lease)
+        agent.lacks = (fields_lacking(lease) - self._unneeded_fields) | kinds_refused(lease)
         agent.users = frozenset(filter(None, lease.get("users", "").split(",")))
         agent.unready = lease.get("unready", "")
         agent.shut = UNREADY if agent.unready else ""

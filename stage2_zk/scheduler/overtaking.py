@@ -1,7 +1,7 @@
 """Overtaking: finds tasks for agents with room while the front of the queue waits for full agents. Internal.
 
 Without it, a backlog for one machine would keep all other machines idle. Most of a long backlog is parked, so that the
-queue stays short enough to search: those tasks leave the queue until `Parking.wake` puts them back.
+queue stays short enough to search: those tasks leave the queue until `Parking.unpark` puts them back.
 
 A line is a project's tasks with equal requirements, in the order of the queue. These lines exist only in memory.
 """
@@ -34,7 +34,7 @@ class Overtaking:
 
     def __init__(self, store: TaskStore, placement: Placement, clock: Clock, parking: Parking | None = None) -> None:
         self._placement = placement
-        # A function from a project to its lines. The cache keeps them between calls, until `forget`.
+        # A function from a project to its lines. The cache keeps them between calls, until `clear_cache`.
         self._lines_of = cache(partial(_Lines, store, placement, clock, parking))
         self.is_searching = False
         """Whether the last call of `next_tasks` has left a part of the queue unread."""
@@ -49,7 +49,7 @@ class Overtaking:
         self.is_searching = any(self._lines_of(project).has_unsorted() for project in projects)
         return found
 
-    def for_lent_agents(self, front: Sequence[Task]) -> Sequence[Task]:
+    def replace_blocked_tasks(self, front: Sequence[Task]) -> Sequence[Task]:
         """Return `front`, with the tasks of each blocked project replaced by later tasks of that project.
 
         A project is blocked if all its tasks in `front` wait for full agents. Without this, the backlog of another
@@ -60,7 +60,7 @@ class Overtaking:
             return front
         for project in sorted(projects & self._placement.projects_sharing_capacity()):
             its_tasks = [task for task in front if task.project == project]
-            requirements = self._placement.requirements(its_tasks).values()
+            requirements = self._placement.requirements_by_task(its_tasks).values()
             is_blocked = not any(map(self._placement.has_capacity, requirements))
             if is_blocked:
                 startable = self._lines_of(project).next_tasks(len(its_tasks))
@@ -68,7 +68,7 @@ class Overtaking:
                 front = _replace_tasks(front, project, later_tasks)
         return front
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Drop the lines, because the queue is short again."""
         self._lines_of.cache_clear()
 
@@ -92,7 +92,7 @@ class _Lines:
     ) -> None:
         self._parking = parking
         self._woken = 0
-        """The value of `Parking.woken` when the queue was last read."""
+        """The value of `Parking.unparked_count` when the queue was last read."""
         self._store = store
         self._placement = placement
         self._clock = clock
@@ -103,16 +103,16 @@ class _Lines:
         """The same for the tasks that are in no line yet."""
         self._read_at = 0.0
 
-    def next_tasks(self, most: int) -> list[Task]:
+    def next_tasks(self, limit: int) -> list[Task]:
         """Return the first ready tasks for which an agent has room. Raises Unavailable."""
         self._update_lines()
         # Collect the front of each line that can start. The keys sort by position, so the earliest tasks are chosen.
         line_of = {}
         for requirements, line in self._lines.items():
             if self._placement.has_capacity(requirements):
-                for task_id, position in islice(line.items(), most):
+                for task_id, position in islice(line.items(), limit):
                     line_of[position, task_id] = line
-        first = {task_id: line_of[position, task_id] for position, task_id in nsmallest(most, line_of)}
+        first = {task_id: line_of[position, task_id] for position, task_id in nsmallest(limit, line_of)}
         ready = self._read_ready(list(first))
         no_longer_ready = first.keys() - {task.task_id for task in ready}
         for task_id in no_longer_ready:
@@ -124,7 +124,7 @@ class _Lines:
         return bool(self._unsorted)
 
     def _update_lines(self) -> None:
-        woken = self._parking.woken if self._parking else 0
+        woken = self._parking.unparked_count if self._parking else 0
         read_at = self._read_at
         if woken != self._woken:
             # Woken tasks may come before those that are known, so the queue is read sooner.
@@ -159,7 +159,7 @@ class _Lines:
         tasks = {task.task_id: task for task in self._read_ready(list(positions))}
         has_capacity = cache(self._placement.has_capacity)
         surplus = defaultdict(list)
-        for task_id, requirements in self._placement.requirements(list(tasks.values())).items():
+        for task_id, requirements in self._placement.requirements_by_task(list(tasks.values())).items():
             line = self._lines.setdefault(requirements, {})
             last_position = next(reversed(line.values()), 0)
             if positions[task_id] < last_position:
@@ -180,7 +180,7 @@ class _Lines:
         """Return those of these tasks that are still in the queue."""
         if not task_ids:
             return []
-        ready = self._store.ready(len(task_ids), among=task_ids)
-        if ready and self._placement.mixed:
+        ready = self._store.ready_tasks(len(task_ids), among=task_ids)
+        if ready and self._placement.needs_task_details:
             return self._store.read_details(ready)
         return ready

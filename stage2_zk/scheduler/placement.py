@@ -47,7 +47,7 @@ PREFETCH_PAUSE = 1.5
 """For how many seconds an agent gets no tasks in advance after waiting tasks were taken back from it."""
 MAX_EXPLAINED_TASKS = 20
 """If all agents are full, or there is no agent, that reason is stored for this many tasks at the front of the queue."""
-Narrow = Callable[[Sequence[Task]], Mapping[str, tuple[Task, str]]]
+AddRequiredLabels = Callable[[Sequence[Task]], Mapping[str, tuple[Task, str]]]
 """A function that finds the tasks which need more labels than they have themselves.
 
 Its result maps the id of each such task to a copy of the task with all needed labels, and to the reason.
@@ -62,34 +62,34 @@ class Placement:
         store: TaskReader,
         agents: Callable[[], Sequence[Candidate]],
         strategies: Mapping[str, Strategy],
-        usual: str,
+        default_strategy: str,
         clock: Clock,
         *,
-        busy: Callable[[Candidate], float] = lambda _: 0.0,
-        narrow: Narrow | None = None,
+        machine_load: Callable[[Candidate], float] = lambda _: 0.0,
+        add_required_labels: AddRequiredLabels | None = None,
     ) -> None:
-        """`usual` names the default strategy. `busy` returns the load of an agent's machine, or 0 if it is unknown."""
-        self._narrow: Narrow = narrow or (lambda _: {})
+        """`default_strategy` names the default strategy. `machine_load` returns the load of an agent's machine, or 0 if it is unknown."""
+        self._add_required_labels: AddRequiredLabels = add_required_labels or (lambda _: {})
         self._store = store
         self._agents = agents
         self._clock = clock
-        self._busy = busy
+        self._machine_load = machine_load
         self._strategies = guard_custom_strategies(strategies)
-        self._default_strategy = usual
+        self._default_strategy = default_strategy
         self._pool = AgentPool()
         self._credits = PrefetchCredits()
         # The pool's own views are too few for a rollout, whose tasks each ask for another agent.
         self._fitting = lru_cache(10_000)(self._pool.fitting)
         self._serving = lru_cache(1000)(self._find_serving_agents)
         self._reasons: dict[tuple[Requirements, str], str] = {}
-        """Why no agent fits, by the requirements and the note of `narrow`."""
+        """Why no agent fits, by the requirements and the note of `add_required_labels`."""
         self._full_reasons: dict[Requirements, str] = {}
         self._live: Sequence[Candidate] = ()
         self._unready: Mapping[str, str] = {}
         self._cached_for: tuple[int, Mapping[str, str]] = (0, {})
-        self.mixed = False
-        """Whether some agents don't understand all fields of tasks. If so, `choose` needs tasks with those fields."""
-        self.slots = SlotWatch(store.keys, clock)
+        self.needs_task_details = False
+        """Whether some agents don't understand all fields of tasks. If so, `choose_agents` needs tasks with those fields."""
+        self.slot_watch = SlotWatch(store.keys, clock)
         self._next_cordon_poll_at = 0.0
         self._aside: dict[str, float] = {}
         """For how many seconds each task whose strategy fails was last set aside."""
@@ -107,11 +107,11 @@ class Placement:
         """Update the pool: the live agents, which of them are drained, and how many tasks they have."""
         self.refresh_agents()
         now = self._clock.monotonic()
-        counted = self.slots.to_count(list(self._pool))
+        counted = self.slot_watch.agents_to_recount(list(self._pool))
         counts = self._store.count_in_flight([agent.agent for agent in counted])
         for agent, in_flight in zip(counted, counts, strict=True):
             prefetch_limit = self._update_prefetch_limit(agent, in_flight, now)
-            self._pool.note(agent.agent, in_flight, prefetch_limit, self._busy(agent))
+            self._pool.note(agent.agent, in_flight, prefetch_limit, self._machine_load(agent))
 
     def refresh_agents(self) -> bool:
         """Like `refresh`, without counting tasks. Returns whether the agents have changed."""
@@ -133,12 +133,12 @@ class Placement:
         self._full_reasons.clear()
         return True
 
-    def choose(self, tasks: Sequence[Task]) -> tuple[list[Assignment], list[Deferral]]:
+    def choose_agents(self, tasks: Sequence[Task]) -> tuple[list[Assignment], list[Deferral]]:
         """Return assignments for as many tasks as possible, and the reasons why others wait."""
         assignments: list[Assignment] = []
         deferrals: list[Deferral] = []
         without_slot: list[Task] = []
-        narrowed = self._narrow(tasks)
+        narrowed = self._add_required_labels(tasks)
         for ready in tasks:
             task, note = narrowed.get(ready.task_id) or (ready, "")
             candidates = self._pool.candidates(task)
@@ -156,13 +156,13 @@ class Placement:
             else:
                 why = self._why_unplaceable(task, note)
                 # No agent fits. The digest makes the leader park the task, with all that have the same requirements.
-                deferrals.append(Deferral(task.task_id, why, INITIAL_BACKOFF, digest_of(ready)))
+                deferrals.append(Deferral(task.task_id, why, INITIAL_BACKOFF, requirements_digest(ready)))
         if not assignments:
             deferrals += self._explain_no_capacity(without_slot[:MAX_EXPLAINED_TASKS])
         return assignments, deferrals
 
     def record_refusals(self, chosen: Sequence[Assignment], answers: Sequence[Answer]) -> None:
-        """Note which assignments of the last `choose` the store has refused, for example because of a limit."""
+        """Note which assignments of the last `choose_agents` the store has refused, for example because of a limit."""
         for assignment, answer in zip(chosen, answers, strict=True):
             if answer is Answer.OK:
                 continue
@@ -177,10 +177,10 @@ class Placement:
         """
         return sum(agent.room for agent in self._pool if agent.room > agent.window // 2)
 
-    def requirements(self, tasks: Sequence[Task]) -> dict[str, Requirements]:
+    def requirements_by_task(self, tasks: Sequence[Task]) -> dict[str, Requirements]:
         """Return what each task asks of its agent, by the task's id."""
         # The narrowed copies come last, so they replace their originals in the result.
-        narrowed = [task for task, _ in self._narrow(tasks).values()]
+        narrowed = [task for task, _ in self._add_required_labels(tasks).values()]
         return {task.task_id: requirements_of(task) for task in (*tasks, *narrowed)}
 
     def has_capacity(self, requirements: Requirements) -> bool:
@@ -196,9 +196,9 @@ class Placement:
         *_, project = requirements
         return sum(max(0, free_capacity(agent, project)) for agent in agents)
 
-    def obstacles(self, tasks: Sequence[Task]) -> dict[str, str]:
+    def unplaceable_reasons(self, tasks: Sequence[Task]) -> dict[str, str]:
         """Return why no agent can run a task even with a free slot, by the task's id. Other tasks are left out."""
-        narrowed = self._narrow(tasks)
+        narrowed = self._add_required_labels(tasks)
         reasons = {}
         for waiting in tasks:
             task, note = narrowed.get(waiting.task_id) or (waiting, "")
@@ -219,7 +219,7 @@ class Placement:
         self._live = live
         self._pool.update(live)
         # These fields are known without reading whole tasks (codec.BRIEF).
-        self.mixed = any(agent.lacks.difference(STAGE_5_FIELDS, KINDS, CANT_LIMIT) for agent in live)
+        self.needs_task_details = any(agent.lacks.difference(STAGE_5_FIELDS, KINDS, CANT_LIMIT) for agent in live)
         unready = {agent.agent: agent.unready for agent in live if agent.unready}
         if unready != self._unready:
             self._unready = unready
@@ -287,10 +287,10 @@ class Placement:
         if strategy_name != task.spec.strategy:
             missing = task.spec.strategy
         because = getattr(strategy, "because", "")
-        why = explain_choice(strategy_name, because, candidate, candidates.members, missing=missing)
+        why = explain_choice(strategy_name, because, candidate, candidates.members, missing_strategy=missing)
         self._pool.chose(candidate)
         self._credits.record_assignment(candidate)
-        self.slots.count_again(candidate)
+        self.slot_watch.invalidate_count(candidate)
         self._aside.pop(task.task_id, None)
         # The store checks this limit again, in case the pool's count is out of date.
         limit = candidate.held + free_capacity(candidate, task.project)
@@ -307,7 +307,7 @@ class Placement:
         return seconds
 
 
-def digest_of(task: Task) -> str:
+def requirements_digest(task: Task) -> str:
     """Return a hash of everything that decides which agents fit a task. Secrets count, because they can add labels."""
     type_, labels, fields, user, project = requirements_of(task)
     criteria = (type_, labels, sorted(fields), user, project, task.spec.secrets, task.spec.secret_files)

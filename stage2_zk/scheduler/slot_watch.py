@@ -23,10 +23,10 @@ class SlotWatch:
     Hints can be lost, so the agents also take turns in being counted without one.
     """
 
-    def __init__(self, keys: Keys, clock: Clock, hints: KeyWatch | None = None) -> None:
+    def __init__(self, keys: Keys, clock: Clock, key_watch: KeyWatch | None = None) -> None:
         self._keys = keys
         self._clock = clock
-        self._hints = hints
+        self._key_watch = key_watch
         self._agents: Sequence[Candidate] = ()
         self._watched: set[str] = set()
         """The keys that have not changed since Redis was asked for their hints."""
@@ -35,52 +35,52 @@ class SlotWatch:
         self._round_start = 0
         self._next_round_at = 0.0
 
-    def to_count(self, agents: Sequence[Candidate]) -> Sequence[Candidate]:
+    def agents_to_recount(self, agents: Sequence[Candidate]) -> Sequence[Candidate]:
         """Return those of these agents whose tasks the caller must count now."""
         self._agents = agents
         if len(agents) <= MAX_AGENTS_WITHOUT_WATCH:
             return agents
-        changed = self._take_changed_agents(self._hints) if self._hints else []
+        changed = self._take_changed_agents(self._key_watch) if self._key_watch else []
         # An agent's window, the number of tasks that it may get in advance, shrinks even if none of its tasks ends.
         prefetching = [agent for agent in agents if agent.window]
         return list(dict.fromkeys([*changed, *prefetching, *self._next_round()]))
 
-    def count_again(self, agent: Candidate) -> None:
+    def invalidate_count(self, agent: Candidate) -> None:
         """Note that the agent was chosen for a task. If the store refuses the assignment, no hint follows."""
         self._counted.pop(self._keys.in_flight_tasks(agent.agent), None)
 
     def wait(self, seconds: float) -> None:
         """Wait until the queue or the tasks of an agent may have changed. Returns at once if Redis gives no hints."""
-        if not self._hints:
+        if not self._key_watch:
             return
         keys = {self._keys.pending, *(self._keys.in_flight_tasks(agent.agent) for agent in self._agents)}
         if keys <= self._watched:
-            self._read_hints(self._hints, seconds)
+            self._read_hints(self._key_watch, seconds)
         else:
             # Hints report only later changes, so the caller must first look once more.
-            self._watch(self._hints, keys)
+            self._watch(self._key_watch, keys)
 
-    def _take_changed_agents(self, hints: KeyWatch) -> list[Candidate]:
+    def _take_changed_agents(self, key_watch: KeyWatch) -> list[Candidate]:
         """Return the agents whose counts are out of date, and note them as counted. Without hints, return none."""
-        self._read_hints(hints, 0)
+        self._read_hints(key_watch, 0)
         counted = set(self._counted.values())
         changed = {self._keys.in_flight_tasks(agent.agent): agent for agent in self._agents if agent not in counted}
         self._counted |= changed
-        self._watch(hints, set(changed))
-        if not hints.has_hints:
+        self._watch(key_watch, set(changed))
+        if not key_watch.has_notifications:
             return []
         return list(changed.values())
 
-    def _watch(self, hints: KeyWatch, keys: set[str]) -> None:
-        hints.watch(keys - self._watched)
+    def _watch(self, key_watch: KeyWatch, keys: set[str]) -> None:
+        key_watch.watch(keys - self._watched)
         self._watched |= keys
-        self._read_hints(hints, 0)
+        self._read_hints(key_watch, 0)
 
-    def _read_hints(self, hints: KeyWatch, seconds: float) -> None:
-        for key in hints.wait_for_changes(seconds):
+    def _read_hints(self, key_watch: KeyWatch, seconds: float) -> None:
+        for key in key_watch.wait_for_changes(seconds):
             self._watched.discard(key)
             self._counted.pop(key, None)
-        if not hints.has_hints:
+        if not key_watch.has_notifications:
             self._watched.clear()
             self._counted.clear()
 

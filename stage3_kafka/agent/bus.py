@@ -132,17 +132,17 @@ class BusReport:
         self._agent = agent
         self._boot_id = boot_id
         self._lock = threading.Lock()
-        self._number = 0
+        self._last_update_number = 0
         self._running: set[tuple[str, int]] = set()
         """The attempts whose start was sent, and whose result was not."""
         self._check = check or SendCheck(SystemClock())
-        self.keep: Callable[[Sequence[FinishedAttempt], int], None] = lambda *_: None
+        self.on_results_sent: Callable[[Sequence[FinishedAttempt], int], None] = lambda *_: None
         """Internal. Called with the results that were sent, and the number of the last update."""
 
     @property
-    def sent(self) -> int:
+    def last_update_number(self) -> int:
         """The number of the last status update, which may still be on its way."""
-        return self._number
+        return self._last_update_number
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
         with self._check.sending("starts"):
@@ -162,7 +162,7 @@ class BusReport:
             self.logs(long_output)
             self._send([self._with_start(finished) for finished in results])
         if results:
-            self.keep(results, self._number)
+            self.on_results_sent(results, self._last_update_number)
         self._running.difference_update([(finished.task.task_id, finished.task.attempt) for finished in results])
 
     def send_empty_update(self) -> None:
@@ -182,8 +182,8 @@ class BusReport:
         for batch in split_batches(groups, _group_size):
             updates = list(chain.from_iterable(batch))
             with self._lock:
-                self._number += 1
-                messages.append(StatusUpdate(self._agent, self._boot_id, self._number, updates))
+                self._last_update_number += 1
+                messages.append(StatusUpdate(self._agent, self._boot_id, self._last_update_number, updates))
         if messages:
             self._status.put(messages)
 

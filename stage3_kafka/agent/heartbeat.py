@@ -128,14 +128,14 @@ class AgentState:
         waiting = self.assigned.waiting()
         in_flight = self.running_attempts.in_flight_keys()
         unstored = self.unstored()
-        running = self.running_attempts.busy()
+        running = self.running_attempts.busy_slots()
         # Without tasks, there are no processes to search for.
         load = self.load.measure(tasks=not self.running_attempts.may_sleep())
         return Heartbeat(
             agent=self.assigned.agent,
             boot=self.assigned.boot,
             number=number,
-            told=self.report.sent,
+            told=self.report.last_update_number,
             running=running,
             free=max(0, self.slots - running),
             cpu=load.cpu,
@@ -151,7 +151,7 @@ class AgentState:
 
 
 class HeartbeatSender(Service):
-    """Sends a heartbeat every `every` seconds, also while the agent is full or stopping."""
+    """Sends a heartbeat every `interval` seconds, also while the agent is full or stopping."""
 
     name = "heartbeats"
 
@@ -159,14 +159,14 @@ class HeartbeatSender(Service):
         self,
         bus: Bus,
         heartbeat: Callable[[int], Heartbeat],
-        every: float,
+        interval: float,
         clock: Clock,
         *,
         check: SendCheck | None = None,
     ) -> None:
         self._bus = bus
         self._heartbeat = heartbeat
-        self._every = every
+        self._interval = interval
         self._clock = clock
         self._check = check or SendCheck(clock)
         self._number = 0
@@ -179,5 +179,5 @@ class HeartbeatSender(Service):
             self._bus.beat(heartbeat)
         now = self._clock.monotonic()
         # The interval is from start to start, however long the sending took.
-        self._next_beat_at = max(self._next_beat_at + self._every, now)
-        return min(self._every, self._next_beat_at - now)
+        self._next_beat_at = max(self._next_beat_at + self._interval, now)
+        return min(self._interval, self._next_beat_at - now)

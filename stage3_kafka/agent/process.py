@@ -6,7 +6,7 @@ from common.contracts import Report
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.work_directory import BootRecovery
-from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, Start
+from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, RequestStart
 from stage2_zk.agent.registration import AgentRegistration
 from stage3_kafka.agent.bus import BusReport, ControlMessageListener
 from stage3_kafka.agent.heartbeat import AgentState, HeartbeatSender, LoadMeter
@@ -18,7 +18,7 @@ from stage3_kafka.agent.sent_results import SentResults
 def bus_agent(
     process: AgentProcess,
     assigned: AssignedAttempts,
-    start: Start,
+    start: RequestStart,
     *,
     metered: Callable[[Report], Report] = lambda report: report,
     on_deadline: Callable[[float], None] | None = None,
@@ -36,13 +36,13 @@ def bus_agent(
     bus = resources.bus
     settings = resources.settings
     send_check = SendCheck(resources.clock)
-    process.readiness.sending = send_check.problem
+    process.readiness.check_sending = send_check.problem
     bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot_id, check=send_check)
     report = metered(bus_report)
     sent = resources.close_later(SentResults(process.spool.directory, resources.boot_id, resources.clock))
-    bus_report.keep = sent.add
-    recovery = BootRecovery(process.workplace, process.spool, report)
-    resender = Resender(resources, sent, bus_report, inherited=recovery.unreported, hurry=signals.hurry)
+    bus_report.on_results_sent = sent.add
+    recovery = BootRecovery(process.work_directory, process.spool, report)
+    resender = Resender(resources, sent, bus_report, inherited=recovery.read_unreported_results, hurry=signals.hurry)
     listener = ControlMessageListener(bus.inbox(resources.member), assigned, running_attempts, report)
     registration = AgentRegistration(
         resources.registry,
@@ -52,19 +52,19 @@ def bus_agent(
         release_unstarted=listener.release_unstarted,
         listening=listener.listening,
     )
-    registration.follow(process.readiness, resources.clock)
+    registration.link_readiness(process.readiness, resources.clock)
     fence_link = process.fence_link
     # Without a fence, the root process may have children that are not tasks of this boot.
-    boot_filter = "" if fence_link.fence else resources.boot_id
-    meter = LoadMeter(fence_link.pid, process.workplace.path, boot_id=boot_filter)
+    boot_filter = "" if fence_link.fence_pid else resources.boot_id
+    meter = LoadMeter(fence_link.pid, process.work_directory.path, boot_id=boot_filter)
     state = AgentState(
         settings.slots, running_attempts, assigned, bus_report, listener, meter, unstored=resender.unstored
     )
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed, heartbeats
     # are sent, cancellations arrive, results are reported, and newly assigned tasks are returned.
-    return process.serve(
+    return process.with_services(
         *first,
-        process.create_lease_keeper(registration.proved_until, on_deadline),
+        process.create_lease_keeper(registration.live_until, on_deadline),
         HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock, check=send_check),
         resender,
         *process.create_reporting_services(report),

@@ -12,7 +12,7 @@ from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.startup.resources import Resources
 from stage1_mvp.agent.batching import CLOSE_TIMEOUT
 from stage3_kafka.agent.bus import BusReport
-from stage3_kafka.agent.sent_results import Key, SentResult, SentResults
+from stage3_kafka.agent.sent_results import AttemptKey, SentResult, SentResults
 
 log = logging.getLogger("dts.reporter")
 
@@ -65,7 +65,7 @@ class Resender(Service):
             self._check_last_update()
         return SLEEP_UNTIL_WOKEN if self._check() else CHECK_INTERVAL
 
-    def unstored(self) -> set[Key]:
+    def unstored(self) -> set[AttemptKey]:
         """Return the attempts that heartbeats must list, so that the leader waits for their results. Thread-safe."""
         keys = {(finished.task.task_id, finished.task.attempt) for finished in self._inherited()}
         # No scan misses a recent result of a live boot yet, and a busy agent has thousands of them.
@@ -97,14 +97,14 @@ class Resender(Service):
             self._check_late(late)
         return not left
 
-    def _check_late(self, late: dict[Key, SentResult]) -> None:
+    def _check_late(self, late: dict[AttemptKey, SentResult]) -> None:
         # Read the number before the tasks. Otherwise a result that is stored in between would count as lost.
         boot_id, applied = self._store.last_applied().get(self._agent, ("", 0))
         awaited = {(task.task_id, task.attempt) for task in self._store.in_flight_tasks(self._agent)}
         self._sent.remove(late.keys() - awaited)
         missing = [key for key in late if key in awaited]
-        lost = [key for key in missing if boot_id == self._boot_id and late[key].number <= applied]
-        refused = [key for key in lost if late[key].losses >= MAX_RESENDS]
+        lost = [key for key in missing if boot_id == self._boot_id and late[key].update_number <= applied]
+        refused = [key for key in lost if late[key].resends >= MAX_RESENDS]
         if refused:
             log.error("results are given up, because the task-managers refuse them", extra=task_fields(refused))
             self._sent.remove(refused)
@@ -117,7 +117,7 @@ class Resender(Service):
 
     def _check_last_update(self) -> None:
         """Replace a last update that is not stored. The leader waits for it, even if it only returned tasks."""
-        number = self._report.sent
+        number = self._report.last_update_number
         if number == self._confirmed:
             return
         if self._store.last_applied().get(self._agent) == (self._boot_id, number):

@@ -9,7 +9,7 @@ from common.clock import Clock
 from common.domain.attempt import FinishedAttempt
 from stage1_mvp.agent.safety.spool import Spool
 
-Key = tuple[str, int]
+AttemptKey = tuple[str, int]
 """The id of a task, and the number of its attempt."""
 
 
@@ -18,16 +18,16 @@ class SentResult:
     """A result on the bus, and how often it was lost there."""
 
     finished: FinishedAttempt
-    number: int
+    update_number: int
     """It was last sent in the status update with this number, or in an earlier one."""
     first_sent_at: float
-    losses: int
+    resends: int
 
 
 @dataclass
 class _File:
     spool: Spool
-    unstored: set[Key] = field(default_factory=set)
+    unstored: set[AttemptKey] = field(default_factory=set)
 
 
 class SentResults:
@@ -42,20 +42,20 @@ class SentResults:
     def __init__(self, directory: Path, boot_id: str, clock: Clock) -> None:
         self._clock = clock
         self._lock = threading.Lock()
-        self._results: dict[Key, SentResult] = {}
+        self._results: dict[AttemptKey, SentResult] = {}
         self._files = [_File(Spool(directory, f"{boot_id}.{name}")) for name in "ab"]
         """The older file, and the newer one."""
         self._closed = False
         self.first_added = threading.Event()
 
-    def add(self, results: Sequence[FinishedAttempt], number: int) -> None:
+    def add(self, results: Sequence[FinishedAttempt], update_number: int) -> None:
         """Keep results that were sent in status updates up to this number."""
         now = self._clock.monotonic()
         with self._lock:
             if not self._results:
                 self.first_added.set()
             newer = self._files[-1]
-            newer.spool.keep(results)
+            newer.spool.append(results)
             if self._closed:
                 # A thread of an abandoned boot is late. The next boot can't read the file while it is locked.
                 newer.spool.close()
@@ -63,15 +63,15 @@ class SentResults:
                 key = (finished.task.task_id, finished.task.attempt)
                 newer.unstored.add(key)
                 if earlier := self._results.get(key):
-                    self._results[key] = SentResult(finished, number, earlier.first_sent_at, earlier.losses + 1)
+                    self._results[key] = SentResult(finished, update_number, earlier.first_sent_at, earlier.resends + 1)
                 else:
-                    self._results[key] = SentResult(finished, number, now, 0)
+                    self._results[key] = SentResult(finished, update_number, now, 0)
 
-    def all(self) -> dict[Key, SentResult]:
+    def all(self) -> dict[AttemptKey, SentResult]:
         with self._lock:
             return dict(self._results)
 
-    def remove(self, keys: Iterable[Key]) -> None:
+    def remove(self, keys: Iterable[AttemptKey]) -> None:
         """Forget these results, and empty the files that have no others."""
         with self._lock:
             for key in keys:
@@ -79,8 +79,8 @@ class SentResults:
             for file in self._files:
                 file.unstored.intersection_update(self._results)
                 if not file.unstored:
-                    file.spool.settle()
-                    file.spool.tidy()
+                    file.spool.mark_all_stored()
+                    file.spool.truncate_if_all_stored()
             if not self._files[0].unstored:
                 self._files.reverse()
 

@@ -42,7 +42,7 @@ class StoreCheck:
             return answers
         # Reading the needed tasks takes more requests, and seconds if an answer is lost. The tasks may be cancelled in
         # that time, so they are read again afterwards.
-        self._store.add_ended(ready)
+        self._store.add_dependency_results(ready)
         second_answers = self._read(attempts)
         checked = []
         for (answer, fields), (second_answer, _) in zip(answers, second_answers, strict=True):

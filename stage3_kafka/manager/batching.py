@@ -13,16 +13,16 @@ ACK_INTERVAL = 0.2
 
 
 class AckTimer:
-    """Lets many batches share one acknowledgement. Set `owed` when messages were stored."""
+    """Lets many batches share one acknowledgement. Set `has_unacked_messages` when messages were stored."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._ack_at = 0.0
-        self.owed = False
+        self.has_unacked_messages = False
 
-    def longest_wait(self, *, interruptible: bool) -> float:
+    def receive_timeout(self, *, interruptible: bool) -> float:
         """Return how many seconds to wait for messages."""
-        if interruptible and not self.owed:
+        if interruptible and not self.has_unacked_messages:
             return INTERRUPTIBLE_WAIT
         return RECEIVE_TIMEOUT
 
@@ -32,7 +32,7 @@ class AckTimer:
 
     def restart(self) -> None:
         """Note that all messages are acknowledged."""
-        if self.owed:
-            self.owed = False
+        if self.has_unacked_messages:
+            self.has_unacked_messages = False
             failpoint("updates-acknowledged")
         self._ack_at = self._clock.monotonic() + ACK_INTERVAL

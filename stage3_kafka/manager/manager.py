@@ -19,7 +19,7 @@ from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
 from common.process.service import Service, interrupt_of
 from common.store.tasks import TaskStore
-from stage1_mvp.agent.reporter import stored
+from stage1_mvp.agent.reporter import stored_result_log_entries
 from stage3_kafka.manager.batching import MAX_MESSAGES_PER_RECEIVE, AckTimer
 
 log = logging.getLogger("dts.manager")
@@ -48,14 +48,14 @@ class Manager(Service):
     def step(self) -> float:
         # If Redis is down, `_apply_all` raises. The next step then gets the same messages from `_unapplied`.
         if not self._unapplied:
-            timeout = self._acks.longest_wait(interruptible=bool(self.interrupt))
+            timeout = self._acks.receive_timeout(interruptible=bool(self.interrupt))
             self._unapplied = self._queue.take(MAX_MESSAGES_PER_RECEIVE, timeout)
         messages = self._unapplied
         if messages:
             failpoint("updates-received")
             self._apply_all(messages)
             self._unapplied = ()
-            self._acks.owed = True
+            self._acks.has_unacked_messages = True
             failpoint("updates-stored")
         if not messages or self._acks.is_due():
             # Acknowledge even without messages, because `take` may have moved invalid ones to the dead letters.
@@ -119,7 +119,7 @@ class Manager(Service):
     def _store_results(self, results: Sequence[FinishedAttempt], refused: Counter[Answer]) -> None:
         replies = self._store.report(results, self._actor, ungated=not self._gated)
         self._count_refusals(refused, [finished.task for finished in results], [answer for answer, _ in replies])
-        log_by_outcome(log, "applied", stored(results, replies))
+        log_by_outcome(log, "applied", stored_result_log_entries(results, replies))
 
     def _count_refusals(
         self, refused: Counter[Answer], tasks: Sequence[Task | Attempt], answers: Sequence[Answer]

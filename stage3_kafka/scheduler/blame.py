@@ -82,7 +82,7 @@ class BlameCheck(Service):
         if not suspects:
             return []
         agents = {suspect.agent for suspect in suspects}
-        off_the_bus = self._heartbeats.off_the_bus(agents)
+        off_the_bus = self._heartbeats.agents_without_bus(agents)
         leases = self._store.leases(agents - off_the_bus)
         blamed = []
         for suspect in suspects:
@@ -98,12 +98,12 @@ class BlameCheck(Service):
                 blamed.append(suspect)
         return blamed
 
-    def settled(self, tasks: Sequence[Task]) -> list[Task]:
+    def without_pending_results(self, tasks: Sequence[Task]) -> list[Task]:
         """Return the tasks for which no more reports are expected. The boots of all given tasks must be gone."""
         agents = {task.agent for task in tasks}
-        off_the_bus = self._heartbeats.off_the_bus(agents)
+        off_the_bus = self._heartbeats.agents_without_bus(agents)
         leases = self._store.leases(agents)
-        beats = self._heartbeats.fresh()
+        beats = self._heartbeats.fresh_heartbeats()
         settled = []
         unknown = []
         for task in tasks:

@@ -68,7 +68,7 @@ class HeartbeatReader(Service):
         """Return whether the bus delivers heartbeats now."""
         return self._age(self._echo_name) < MAX_HEARTBEAT_AGE
 
-    def off_the_bus(self, agents: set[str]) -> set[str]:
+    def agents_without_bus(self, agents: set[str]) -> set[str]:
         """Return those of these agents that report without the bus. Only stage 5 has such agents. Internal."""
         return set()
 
@@ -78,7 +78,7 @@ class HeartbeatReader(Service):
             return float("inf")
         return self._age(agent)
 
-    def fresh(self) -> dict[str, Heartbeat]:
+    def fresh_heartbeats(self) -> dict[str, Heartbeat]:
         """Return the newest heartbeat of each agent, leaving out heartbeats that are older than MAX_HEARTBEAT_AGE seconds."""
         # Names with "~" are not agents, but the echoes of this leader and of earlier ones.
         return {
@@ -87,12 +87,12 @@ class HeartbeatReader(Service):
             if agent != self._echo_name and not agent.startswith("~") and self._age(agent) < MAX_HEARTBEAT_AGE
         }
 
-    def busy(self, one: Candidate) -> float:
+    def machine_load(self, candidate: Candidate) -> float:
         """Return the agent's load from 0 to 1, according to its heartbeat; 0 if the load is unknown."""
         # Not `age`: in stage 5 that also answers for joined agents, which have no entry in `_loads`.
-        if not self._has_heartbeat(one.agent, one.boot) or self._age(one.agent) >= MAX_HEARTBEAT_AGE:
+        if not self._has_heartbeat(candidate.agent, candidate.boot) or self._age(candidate.agent) >= MAX_HEARTBEAT_AGE:
             return 0.0
-        return self._loads[one.agent]
+        return self._loads[candidate.agent]
 
     def are_updates_stored(self, beat: Heartbeat) -> bool:
         """Return whether all updates that the agent sent before this heartbeat are stored."""
@@ -102,11 +102,11 @@ class HeartbeatReader(Service):
             return True
         return boot_id == beat.boot and number >= beat.told
 
-    def may_have(self, task: Task) -> bool:
+    def may_have_started(self, task: Task) -> bool:
         """Return whether the task's agent may have the task, or may have sent an update about it that is not stored
         yet.
         """
-        beat = self.fresh().get(task.agent)
+        beat = self.fresh_heartbeats().get(task.agent)
         if beat is None or beat.boot != task.boot:
             return True
         attempt = (task.task_id, task.attempt)

@@ -27,7 +27,12 @@ def bus_services(
     silent = SilentAgentScan(store, term, heartbeats, agents=live.agents, clock=clock, may_blame=blame.may_blame)
     return [
         *leader.create_services(
-            term, live, heartbeats.busy, heartbeats.may_have, blame.settled, may_blame=blame.may_blame
+            term,
+            live,
+            heartbeats.machine_load,
+            heartbeats.may_have_started,
+            blame.without_pending_results,
+            may_blame=blame.may_blame,
         ),
         blame,
         leader.slow_when_idle(heartbeats, heartbeat_idle_interval),
@@ -35,5 +40,5 @@ def bus_services(
         leader.slow_when_idle(ReconciliationScan(store, sender, term, heartbeats, clock, may_blame=blame.may_blame), 0),
         leader.slow_when_idle(CommandSender(store, sender, heartbeats, clock), 2.0),
         leader.slow_when_idle(silent, 2.0),
-        QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
+        QueueJanitor(resources.bus, store, agents=live.agents, delete_after=resources.settings.forget, clock=clock),
     ]

@@ -106,15 +106,15 @@ class AccessControl:
         self,
         settings: Settings,
         clock: Clock,
-        refused: Callable[[str, str], object],
+        on_refusal: Callable[[str, str], object],
         stored: StoredTokens | None = None,
         runners: RunnerRules | None = None,
         *,
         logins: Logins | None = None,
         attempts: _Attempts | None = None,
     ) -> None:
-        """`refused` is called with the code of each refusal, and the name of the token if it is known."""
-        self._refused = refused
+        """`on_refusal` is called with the code of each refusal, and the name of the token if it is known."""
+        self._refused = on_refusal
         self._stored = stored
         self._required = settings.api_require_token
         self._runners = runners
@@ -317,7 +317,7 @@ class AccessControl:
             raise
 
     def _refusal(self, kind: ProblemType, detail: str, token: str = "", **more: Any) -> Problem:
-        """Report a refusal to `refused`, and return its Problem. `more` are further fields of the problem document."""
+        """Report a refusal to `on_refusal`, and return its Problem. `more` are further fields of the problem document."""
         self._refused(kind.code, token)
         return Problem(kind, detail, **more)
 
@@ -330,15 +330,17 @@ _LOGINS = Hook[Callable[[Path, TaskService, Settings, Clock, _Refused], Logins]]
 _RUNNER_RULES = Hook[Callable[[TaskService], _Rules]]("stage5_ops.system.confinement.access:Rules")
 
 
-def create_access_control(service: TaskService, settings: Settings, clock: Clock, refused: _Refused) -> AccessControl:
+def create_access_control(
+    service: TaskService, settings: Settings, clock: Clock, on_refusal: _Refused
+) -> AccessControl:
     """Create the AccessControl, with the stored tokens, runner rules and logins of stage 5. Raises BadSetting."""
     config = settings.oidc_config
     logins = None
     if config:
-        logins = _LOGINS.target(config, service, settings, clock, refused)
+        logins = _LOGINS.target(config, service, settings, clock, on_refusal)
     stored = _STORED_TOKENS.target(service, clock)
     rules = _RUNNER_RULES.target(service)
-    return AccessControl(settings, clock, refused, stored, rules, logins=logins, attempts=rules)
+    return AccessControl(settings, clock, on_refusal, stored, rules, logins=logins, attempts=rules)
 
 
 class RateLimiter:

@@ -129,7 +129,7 @@ class Api(Flask):
     access: AccessControl
     refusals: DenialLog
     """The service that writes refused requests to the audit log. It has to run beside the server."""
-    followers: list[_Stoppable]
+    watchers: list[_Stoppable]
     """The watchers on which requests wait. `stop` stops them."""
     more_threads = 0
     """How many extra threads the server needs for requests that a later stage serves in front of this application."""
@@ -145,7 +145,7 @@ class Api(Flask):
     def stop(self) -> None:
         """Answer all waiting requests, and let no further request wait. Returns when the polling threads have ended."""
         self.context.stopping.set()
-        for follower in self.followers:
+        for follower in self.watchers:
             follower.stop()
 
 
@@ -172,16 +172,16 @@ def create_app(
     app.refusals = refusals
     app.context = Context(
         service=service,
-        follower=HintedWatcher(service, clock),
+        watcher=HintedWatcher(service, clock),
         clock=clock,
         ids=ids,
         ready=lambda: access.why_token_file_is_unreadable() or ready(),
-        working=threading.BoundedSemaphore(settings.api_threads),
-        streams=threading.BoundedSemaphore(_most_waiting(settings)),
+        worker_slots=threading.BoundedSemaphore(settings.api_threads),
+        waiting_slots=threading.BoundedSemaphore(_most_waiting(settings)),
         # The OpenAPI document is created on first use, because that takes longer than the rest of the start.
-        described=cache(partial(openapi, routes, tokens=not access.open)),
+        openapi_document=cache(partial(openapi, routes, tokens=not access.open)),
     )
-    app.followers = [app.context.follower]
+    app.watchers = [app.context.watcher]
     app.url_map.strict_slashes = True
     app.url_map.merge_slashes = False
     for route in [*routes, *UNLISTED_ROUTES, *unlisted]:
@@ -247,9 +247,9 @@ def _largest_body(route: Route, settings: Settings) -> int:
     if not route.body:
         # Enough for an empty JSON object, which some clients always send.
         return 1024
-    if not route.body.largest:
+    if not route.body.max_bytes:
         return settings.api_body
-    return min(route.body.largest, settings.api_body)
+    return min(route.body.max_bytes, settings.api_body)
 
 
 def _build_request(
@@ -258,11 +258,11 @@ def _build_request(
     """Return what the handler gets: the validated parts of the current request, and who has sent it."""
     headers = flask.request.headers
     if not token:
-        return Request(ids, query, body, headers, by=api, admin=admin)
+        return Request(ids, query, body, headers, actor=api, admin=admin)
     by = f"{api}/{token.name}" if token.name else api
     # Only a runner's token has job patterns. None means that the caller is not limited to some jobs.
     jobs = token.jobs or None
-    return Request(ids, query, body, headers, by=by, token=token.name, jobs=jobs, admin=admin, rights=token.rights)
+    return Request(ids, query, body, headers, actor=by, token=token.name, jobs=jobs, admin=admin, rights=token.rights)
 
 
 def _set_caller(token: Token | None, route: Route, access: AccessControl) -> bool:

@@ -28,11 +28,11 @@ from stage4_api.api.problems import (
     problem_from_error,
     task_not_found,
 )
-from stage4_api.api.read_back import reading_back
+from stage4_api.api.read_back import collect_submitted_documents
 from stage4_api.api.requests import json_body
 from stage4_api.api.retry_notes import RetryNotes
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
-from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_key, with_task_id
+from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_idempotency_key, with_task_id
 
 
 def submit_batch(context: Context, request: Request) -> Reply:
@@ -40,7 +40,7 @@ def submit_batch(context: Context, request: Request) -> Reply:
     items = [_parse_item(text, context, _key_of_item(request, at)) for at, text in enumerate(request.body.tasks)]
     items = [_check_args(context, request, item) for item in items]
     warnings = [_warnings_of(item, context) for item in items]
-    with reading_back(wanted=_wants_task(request)) as documents:
+    with collect_submitted_documents(enabled=_wants_task(request)) as documents:
         submitted = _submit_valid(context, request, items)
     log_outcomes("submitted", request, [(outcome.answer, outcome.task_id) for outcome in submitted])
     # Only the valid items have an outcome.
@@ -65,7 +65,7 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
     """Cancel many tasks, by their ids or by a filter. 200: cancelled; 202: its agent stops it; 409: it had ended."""
 
     def cancel(ids: Sequence[str]) -> Sequence[Answer]:
-        answers = retry_once(lambda: context.service.cancel(ids, request.by))
+        answers = retry_once(lambda: context.service.cancel(ids, request.actor))
         log_outcomes("cancelled", request, zip(answers, ids, strict=True))
         still_running = _cancelled_but_running(context, ids, answers)
         # If a task was cancelled before and still runs, answer REQUESTED again, as for the first cancel.
@@ -95,7 +95,7 @@ def retry_tasks(context: Context, request: Request) -> Reply:
                 # The retry of a single id ignores the limit of waiting tasks. An id that is alone on the last page
                 # must respect that limit, so it is sent twice.
                 sent_ids = [*ids, *ids]
-            answers = context.service.retry(sent_ids, request.by)[: len(ids)]
+            answers = context.service.retry(sent_ids, request.actor)[: len(ids)]
         log_outcomes("retried", request, zip(answers, ids, strict=True))
         notes.update(retry_notes.after_retry(_ids_with_answer(ids, answers, Answer.OK)))
         # STALE_STATE usually means that the task has not ended. If it has, `result` gives another reason.
@@ -121,7 +121,7 @@ def _submit_valid(context: Context, request: Request, items: Sequence[Submission
     if not valid:
         return []
     try:
-        return retry_once(lambda: context.service.submit_all(valid, request.by))
+        return retry_once(lambda: context.service.submit_all(valid, request.actor))
     except Unanswered as error:
         ids = [item.task_id if isinstance(item, Submission) else None for item in items]
         detail = f"{error}. The tasks may exist: submit them again with the same requestIds and these taskIds, in order"
@@ -187,7 +187,7 @@ def _key_of_item(request: Request, position: int) -> str:
 
 def _parse_item(item: str, context: Context, key: str) -> Submission | Problem:
     try:
-        return with_task_id(with_key(Submission.parse(item), key), context)
+        return with_task_id(with_idempotency_key(Submission.parse(item), key), context)
     except InvalidTask as error:
         return problem_from_error(error)
 
@@ -196,7 +196,7 @@ def _check_args(context: Context, request: Request, item: Submission | Problem) 
     """Send a task with refused `args` alone, so that it can't fail the batch. Only a repeated request passes."""
     if isinstance(item, Submission) and why_args_are_refused(item):
         try:
-            retry_once(lambda: context.service.submit_all([item], request.by))
+            retry_once(lambda: context.service.submit_all([item], request.actor))
         except InvalidTask as error:
             return problem_from_error(error)
     return item

@@ -17,7 +17,7 @@ POLICY = (
 
 def openapi_document(context: Context, _request: Request) -> Reply:
     """Get the OpenAPI 3.1 document of this API."""
-    return Reply(context.described())
+    return Reply(context.openapi_document())
 
 
 def _serve_file(name: str, content_type: str, _context: Context, _request: Request) -> Response:

@@ -86,7 +86,7 @@ class InProcessHttp(Http):
                 query=parse_query(route.query, parameters),
                 body=parse_body(route.body, body),
                 headers=Headers(headers),
-                by=BY,
+                actor=BY,
                 admin=True,
             )
             context = self._create_context()
@@ -98,13 +98,13 @@ class InProcessHttp(Http):
     def _create_context(self) -> Context:
         return Context(
             service=self._service,
-            follower=HintedWatcher(self._service, self.clock),
+            watcher=HintedWatcher(self._service, self.clock),
             clock=self.clock,
             ids=IdGenerator(self.clock),
             ready=lambda: "",
-            working=threading.BoundedSemaphore(),
-            streams=threading.BoundedSemaphore(),
-            described=dict,
+            worker_slots=threading.BoundedSemaphore(),
+            waiting_slots=threading.BoundedSemaphore(),
+            openapi_document=dict,
         )
 
 

@@ -18,19 +18,19 @@ LATE_OUTPUT_TIMEOUT = 2.0
 
 
 def wait_for_task(
-    context: Context, request: Request, task: TaskDocument, seconds: int, read: Callable[[], TaskDocument]
+    context: Context, request: Request, task: TaskDocument, seconds: int, reread_task: Callable[[], TaskDocument]
 ) -> TaskDocument:
     """Internal. Wait up to `seconds` until the task has ended or changed, and return the task.
 
-    `read` is a function that reads the task again.
+    `reread_task` is a function that reads the task again.
     """
     deadline = context.clock.monotonic() + seconds
     while not _wait_is_over(request, task):
         waited = _wait_for_change(context, request, task, deadline)
         if not waited:
             break
-        task = read()
-    return _wait_for_late_output(context, read, task)
+        task = reread_task()
+    return _wait_for_late_output(context, reread_task, task)
 
 
 def preferred_wait(request: Request) -> int:
@@ -58,7 +58,9 @@ def _output_is_late(task: TaskDocument) -> bool:
     return (task["outputBytes"] or 0) <= largest_whole
 
 
-def _wait_for_late_output(context: Context, read: Callable[[], TaskDocument], task: TaskDocument) -> TaskDocument:
+def _wait_for_late_output(
+    context: Context, reread_task: Callable[[], TaskDocument], task: TaskDocument
+) -> TaskDocument:
     """Wait for the rest of the output, which is sent separately and can arrive a moment after the task's end."""
     deadline = context.clock.monotonic() + LATE_OUTPUT_TIMEOUT
     while Status(task["status"]).final and _output_is_late(task):
@@ -67,7 +69,7 @@ def _wait_for_late_output(context: Context, read: Callable[[], TaskDocument], ta
         is_stopping = context.clock.wait(context.stopping, 0.05)
         if is_stopping:
             break
-        task = read()
+        task = reread_task()
     return task
 
 
@@ -84,7 +86,7 @@ def _wait_for_change(context: Context, request: Request, task: TaskDocument, dea
     with context.hold_waiting_slot() as may_wait:
         if may_wait:
             progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
-            context.follower.wait(task["taskId"], progress, min(left, context.max_poll_interval))
+            context.watcher.wait(task["taskId"], progress, min(left, context.max_poll_interval))
         return may_wait
 
 

@@ -54,7 +54,7 @@ def plain_route(
 
     def handle(context: Context, request: Request) -> Reply:
         ids = list(request.path.values())
-        fields = {**dict(request.query), **dict(request.body or ()), "by": request.by}
+        fields = {**dict(request.query), **dict(request.body or ()), "by": request.actor}
         named = {name: value for name, value in fields.items() if name in operation.signature.parameters}
         values = operation.values(ids, named)
         call = partial(getattr(context.service, operation.name), *values)

@@ -104,7 +104,7 @@ def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, s
     """Wait up to `seconds` until the wanted output exists, or no more can follow. Returns the task's progress."""
     deadline = context.clock.monotonic() + seconds
     rest = FIRST_REST
-    with context.follower.following(task_id) as watch:
+    with context.watcher.following(task_id) as watch:
         while True:
             hinted = watch.renew()
             progress = context.progress(task_id)
@@ -199,14 +199,14 @@ def stream_log(
         # Read once now, so that an unreadable log is answered with an error. A stream that has begun could only wait
         # for the output, and could not report why.
         context.service.read_log(task_id, position.attempt, position.offset, 4)
-    if not context.streams.acquire(blocking=False):
+    if not context.waiting_slots.acquire(blocking=False):
         raise Problem(TOO_MANY_STREAMS, "read the log in parts, or try again later")
     stream = _Stream(context, task_id, position, request.query, form or _as_text)
     events = stream.events(by_position=by_position)
     response = Response(events, content_type="text/event-stream")
     # X-Accel-Buffering makes nginx pass on each event at once.
     response.headers.update({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
-    response.call_on_close(context.streams.release)
+    response.call_on_close(context.waiting_slots.release)
     response.call_on_close(events.close)
     return response
 
@@ -293,7 +293,7 @@ class _Stream:
         self._position = replace(self._position, in_tail=self._position.in_tail or by_position)
         # In server-sent events, a line that begins with a colon is a comment, which clients ignore.
         yield b": output follows\n\n"
-        with self._context.follower.following(self._task_id) as watch:
+        with self._context.watcher.following(self._task_id) as watch:
             yield from self._events(watch, by_position=by_position)
 
     def _events(self, watch: OutputWatch, *, by_position: bool) -> Iterator[bytes]:

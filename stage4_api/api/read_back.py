@@ -11,10 +11,10 @@ wanted_documents = ContextVar[dict[str, TaskDocument] | None]("wanted_documents"
 
 
 @contextmanager
-def reading_back(*, wanted: bool) -> Iterator[dict[str, TaskDocument]]:
+def collect_submitted_documents(*, enabled: bool) -> Iterator[dict[str, TaskDocument]]:
     """Yield the documents that the submissions in the block bring back."""
     documents: dict[str, TaskDocument] = {}
-    token = wanted_documents.set(documents if wanted else None)
+    token = wanted_documents.set(documents if enabled else None)
     try:
         yield documents
     finally:

@@ -50,11 +50,11 @@ def parse_path(values: Mapping[str, str], ids: Mapping[str, tuple[str, str]] = P
     return values
 
 
-def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
+def parse_query(model: type[BaseModel], parameters: MultiDict[str, str]) -> Any:
     """Validate the query parameters, and return them as a `model`. Unknown, repeated and invalid ones raise Problem."""
     is_repeatable = _parameters(model)
     values: dict[str, str | tuple[str, ...]] = {}
-    for name, texts in given.lists():
+    for name, texts in parameters.lists():
         if name not in is_repeatable:
             if name == "project":
                 # Every route accepts it; see `chosen_project`.
@@ -76,25 +76,25 @@ def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
         raise Problem(problems.BAD_QUERY, str(error)) from None
 
 
-def chosen_project(given: MultiDict[str, str]) -> str:
+def chosen_project(parameters: MultiDict[str, str]) -> str:
     """Return the query parameter `project`, which every route and page takes; '' without it. Raises Problem."""
     # A repeated parameter is refused below, because no project's id has a comma.
-    project = ",".join(given.getlist("project"))
+    project = ",".join(parameters.getlist("project"))
     if project and not PROJECT_ID.fullmatch(project):
         english = "project: {} is not the id of a project, which has small letters and digits"
         raise Problem(problems.BAD_QUERY, phrase("project.id", english, repr(project[:100])), parameter="project")
     return project
 
 
-def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
-    """Read and decompress the body, up to `largest` bytes."""
+def read_body(request: flask.Request, max_bytes: int, body: Body | None) -> bytes:
+    """Read and decompress the body, up to `max_bytes` bytes."""
     announces_body = request.content_length or "Transfer-Encoding" in request.headers
     if not announces_body and body is None:
         return b""
     if not announces_body and body and body.optional:
         return b"{}"
     # Allow one byte more than the limit. Otherwise a body without a Content-Length would silently be cut at the limit.
-    request.max_content_length = largest + 1
+    request.max_content_length = max_bytes + 1
     if body:
         _check_media_type(request, body)
     try:
@@ -102,11 +102,11 @@ def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
     except ClientDisconnected:
         raise Problem(problems.BAD_REQUEST, "the body did not arrive completely and in time") from None
     except RequestEntityTooLarge:
-        raise _too_large(largest) from None
+        raise _too_large(max_bytes) from None
     if encoding := request.headers.get("Content-Encoding"):
-        raw = _decompressed(raw, encoding, largest)
-    if len(raw) > largest:
-        raise _too_large(largest)
+        raw = _decompressed(raw, encoding, max_bytes)
+    if len(raw) > max_bytes:
+        raise _too_large(max_bytes)
     return raw
 
 
@@ -136,9 +136,9 @@ def parse_body(body: Body | None, raw: bytes) -> Any:
         raise Problem(problems.NOT_JSON, str(error)) from None
 
 
-def json_body(model: type[BaseModel], largest: int | None = None, *, optional: bool = False) -> Body:
+def json_body(model: type[BaseModel], max_bytes: int | None = None, *, optional: bool = False) -> Body:
     """Declare a body that is validated by a model."""
-    return Body(model, partial(parse_json, model), largest, optional)
+    return Body(model, partial(parse_json, model), max_bytes, optional)
 
 
 @cache
@@ -164,8 +164,8 @@ def _check_media_type(request: flask.Request, body: Body) -> None:
         raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the header `Content-Type: application/json`")
 
 
-def _decompressed(raw: bytes, encoding: str, largest: int) -> bytes:
-    """Decompress the body, but stop one byte after `largest`, because a few bytes can expand to gigabytes."""
+def _decompressed(raw: bytes, encoding: str, max_bytes: int) -> bytes:
+    """Decompress the body, but stop one byte after `max_bytes`, because a few bytes can expand to gigabytes."""
     encoding = encoding.strip().lower()
     if encoding in ("", "identity"):
         return raw
@@ -174,16 +174,16 @@ def _decompressed(raw: bytes, encoding: str, largest: int) -> bytes:
         raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, detail)
     reader = zlib.decompressobj(GZIP_WBITS)
     try:
-        found = reader.decompress(raw, largest + 1)
+        found = reader.decompress(raw, max_bytes + 1)
     except zlib.error:
         raise Problem(problems.BAD_REQUEST, "Content-Encoding is gzip, but the body is not") from None
-    if len(found) <= largest and not reader.eof:
+    if len(found) <= max_bytes and not reader.eof:
         raise Problem(problems.BAD_REQUEST, "the compressed body is incomplete")
     return found
 
 
-def _too_large(largest: int) -> Problem:
-    return Problem(problems.TOO_LARGE, f"the limit is {largest:,} bytes")
+def _too_large(max_bytes: int) -> Problem:
+    return Problem(problems.TOO_LARGE, f"the limit is {max_bytes:,} bytes")
 
 
 def _check_json(raw: bytes) -> None:

@@ -67,16 +67,16 @@ class Context:
 
     service: TaskService
     # Lets a request wait until a task changes.
-    follower: HintedWatcher
+    watcher: HintedWatcher
     clock: Clock
     ids: IdGenerator
     ready: Callable[[], str]
     """Returns why this process can't serve requests now; '' if it can."""
-    working: threading.BoundedSemaphore
+    worker_slots: threading.BoundedSemaphore
     """Limits how many requests are handled at once."""
-    streams: threading.BoundedSemaphore
+    waiting_slots: threading.BoundedSemaphore
     """Limits how many requests keep their connection open and wait."""
-    described: Callable[[], dict[str, Any]]
+    openapi_document: Callable[[], dict[str, Any]]
     """Returns the OpenAPI document."""
     leaving: threading.Event = field(default_factory=threading.Event)
     """Set when the process will stop soon. Clients should then use another task-api."""
@@ -87,16 +87,16 @@ class Context:
     max_poll_interval: float = field(default=float("inf"), kw_only=True)
     """Internal. A request that waits reads its task again after at most so many seconds."""
     record_wait: Callable[[float], None] = field(default=lambda _: None, kw_only=True)
-    """Internal. Is called with the seconds that a request has waited for `working`."""
+    """Internal. Is called with the seconds that a request has waited for `worker_slots`."""
     inherited: tuple[When, ...] = field(default=(), kw_only=True)
     """Internal. The conditions of variables that a submitting task may fulfil for its children."""
-    shared_placing: PlacementCheck | None = field(default=None, kw_only=True)
-    """Internal. Like `placing`, but it outlives a context that is made for one request."""
+    shared_placement_check: PlacementCheck | None = field(default=None, kw_only=True)
+    """Internal. Like `placement_check`, but it outlives a context that is made for one request."""
     # Finds out whether any agent could run a task.
-    placing: PlacementCheck = field(init=False)
+    placement_check: PlacementCheck = field(init=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "placing", PlacementCheck(self.service.agents, self.clock))
+        object.__setattr__(self, "placement_check", PlacementCheck(self.service.agents, self.clock))
 
     def progress(self, task_id: str) -> Progress:
         """Return the task's progress. Raises Problem if the task does not exist."""
@@ -105,9 +105,9 @@ class Context:
             raise task_not_found(task_id)
         return progress
 
-    def warning(self, task: TaskSpec) -> str | None:
+    def placement_warning(self, task: TaskSpec) -> str | None:
         """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
-        return self._warning_of(self.placing, task)
+        return self._warning_of(self.placement_check, task)
 
     def _warning_of(self, placing: PlacementCheck, task: TaskSpec) -> str | None:
         # TaskSpec has no field `project`; only its subclass Submission has one.
@@ -122,12 +122,12 @@ class Context:
             return None
 
     def warning_fields(self, task: TaskSpec, mistakes: Sequence[str]) -> dict[str, Any]:
-        """Return `warning` and `warnings` for the answer to a submitted task, if it has any. Internal."""
-        warning = self._warning_of(self.shared_placing or self.placing, task)
-        if warning and self.shared_placing:
+        """Return `placement_warning` and `warnings` for the answer to a submitted task, if it has any. Internal."""
+        warning = self._warning_of(self.shared_placement_check or self.placement_check, task)
+        if warning and self.shared_placement_check:
             # The shared list of agents may be from before the right one joined.
-            warning = self.warning(task)
-        # Older clients read only `warning`.
+            warning = self.placement_warning(task)
+        # Older clients read only `placement_warning`.
         warning = warning or strategy_warning(task)
         fields: dict[str, Any] = {}
         if warning:
@@ -147,9 +147,9 @@ class Context:
 
     @contextmanager
     def hold_worker_slot(self) -> Iterator[None]:
-        """Hold `working` for this request. Raises Problem if that takes too long, or the client has left. Internal."""
+        """Hold `worker_slots` for this request. Raises Problem if that takes too long, or the client has left. Internal."""
         began = self.clock.monotonic()
-        acquired = self.working.acquire(timeout=SHORT_WAIT_SECONDS)
+        acquired = self.worker_slots.acquire(timeout=SHORT_WAIT_SECONDS)
         if not acquired:
             acquired = self._wait_longer()
         waited = self.clock.monotonic() - began
@@ -161,29 +161,29 @@ class Context:
                 raise Problem(problems.UNAVAILABLE, BUSY_MESSAGE)
             yield
         finally:
-            self.working.release()
+            self.worker_slots.release()
 
     def _wait_longer(self) -> bool:
-        """Keep waiting for `working`, and return whether it was acquired. This uses a slot for waiting requests."""
-        if not self.streams.acquire(blocking=False):
+        """Keep waiting for `worker_slots`, and return whether it was acquired. This uses a slot for waiting requests."""
+        if not self.waiting_slots.acquire(blocking=False):
             return False
         try:
-            return self.working.acquire(timeout=WORKER_SLOT_TIMEOUT - SHORT_WAIT_SECONDS)
+            return self.worker_slots.acquire(timeout=WORKER_SLOT_TIMEOUT - SHORT_WAIT_SECONDS)
         finally:
-            self.streams.release()
+            self.waiting_slots.release()
 
     @contextmanager
     def hold_waiting_slot(self) -> Iterator[bool]:
         """Let other requests be handled while this one waits. Yields False if too many requests wait already."""
-        if not self.streams.acquire(blocking=False):
+        if not self.waiting_slots.acquire(blocking=False):
             yield False
             return
-        self.working.release()
+        self.worker_slots.release()
         try:
             yield True
         finally:
-            self.working.acquire()
-            self.streams.release()
+            self.worker_slots.acquire()
+            self.waiting_slots.release()
 
     def wait_for_end(self, task_id: str, deadline: float) -> bool:
         """Wait until the task has probably ended, or until the monotonic time `deadline`.
@@ -195,7 +195,7 @@ class Context:
             return False
         with self.hold_waiting_slot() as may_wait:
             if may_wait:
-                self.follower.wait_for_end(task_id, min(left, self.max_poll_interval))
+                self.watcher.wait_for_end(task_id, min(left, self.max_poll_interval))
             return may_wait
 
 
@@ -222,7 +222,7 @@ class Request:
     query: Any
     body: Any
     headers: Headers
-    by: str
+    actor: str
     """The caller's name, for the histories of tasks."""
     token: str = ""
     """The name of the caller's token; '' if the route or the API needs none."""
@@ -252,7 +252,7 @@ class Body:
 
     model: type[BaseModel]
     parse: Callable[[bytes], Any]
-    largest: int | None = None
+    max_bytes: int | None = None
     """The largest size in bytes; None for DTS_API_BODY."""
     optional: bool = False
     """Whether the body can be left out. A missing body then counts as an empty object."""

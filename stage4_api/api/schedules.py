@@ -37,7 +37,7 @@ def put_schedule(context: Context, request: Request) -> Reply:
     """
     schedule_id = request.path["scheduleId"]
     seen = expected_revision(request, lambda: context.service.schedule(schedule_id), request.query.revision)
-    changed = retry_once(lambda: context.service.put_schedule(schedule_id, request.body, request.by, seen))
+    changed = retry_once(lambda: context.service.put_schedule(schedule_id, request.body, request.actor, seen))
     try:
         document = _document_after_change(changed, schedule_id)
     except Problem as problem:
@@ -54,7 +54,7 @@ def put_schedules(context: Context, request: Request) -> Reply:
     """
     schedules = list(request.body.schedules.items())
     try:
-        return Reply(retry_once(lambda: context.service.put_schedules(schedules, request.by)))
+        return Reply(retry_once(lambda: context.service.put_schedules(schedules, request.actor)))
     except Rejected as error:
         # Task-managers before 0.5.0 lack the operation.
         return Reply({"schedules": [], "problem": f"{error}. Send each schedule with its own PUT"})
@@ -64,9 +64,9 @@ def _delete_schedule(context: Context, request: Request) -> Reply:
     """Delete a schedule. The tasks that it created stay, and running ones continue."""
     schedule_id = request.path["scheduleId"]
     if seen := expected_revision(request, lambda: context.service.schedule(schedule_id)):
-        answer = retry_once(lambda: context.service.delete_unchanged_schedule(schedule_id, request.by, seen))
+        answer = retry_once(lambda: context.service.delete_unchanged_schedule(schedule_id, request.actor, seen))
     else:
-        answer = retry_once(lambda: context.service.delete_schedule(schedule_id, request.by))
+        answer = retry_once(lambda: context.service.delete_schedule(schedule_id, request.actor))
     if answer is Answer.NOT_FOUND:
         raise _schedule_not_found(schedule_id)
     if answer is Answer.CONFLICT:
@@ -77,7 +77,7 @@ def _delete_schedule(context: Context, request: Request) -> Reply:
 def delete_schedules(context: Context, request: Request) -> Reply:
     """Delete up to 200 schedules. The answer for each is OK, NOT_FOUND, or FENCED if it belongs to a job and stays."""
     ids = request.body.schedule_ids
-    answers = retry_once(lambda: context.service.delete_schedules(ids, request.by))
+    answers = retry_once(lambda: context.service.delete_schedules(ids, request.actor))
     return Reply({"answers": answers})
 
 
@@ -98,7 +98,7 @@ def run_schedule(context: Context, request: Request) -> Reply:
     schedule_id = request.path["scheduleId"]
     # Read the time only once, so that a repeated call asks for the same run.
     at = context.clock.time()
-    changed = retry_once(lambda: context.service.run_schedule(schedule_id, request.by, at))
+    changed = retry_once(lambda: context.service.run_schedule(schedule_id, request.actor, at))
     if changed.answer is Answer.CONFLICT:
         schedule = changed.document or {}
         running = ", ".join(schedule.get("running", ())) or "another one"
@@ -120,7 +120,7 @@ def backfill_schedule(context: Context, request: Request) -> Reply:
     """
     schedule_id = request.path["scheduleId"]
     span = request.body
-    changed = retry_once(lambda: context.service.backfill_schedule(schedule_id, span.start, span.end, request.by))
+    changed = retry_once(lambda: context.service.backfill_schedule(schedule_id, span.start, span.end, request.actor))
     return Reply(_document_after_change(changed, schedule_id))
 
 

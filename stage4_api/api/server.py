@@ -111,7 +111,7 @@ class ApiServer(Service):
         if self._worker and self._thread:
             self._worker.stop()
             self._thread.join(SHUTDOWN_TIMEOUT + 3)
-        self._listener.cut()
+        self._listener.close_connections()
         self._listener.close()
 
 
@@ -147,7 +147,7 @@ class Listener(socket.socket):
         self._open.add(connection)
         return connection, address
 
-    def cut(self) -> None:
+    def close_connections(self) -> None:
         """Close all connections. Otherwise threads that wait for a client would keep the process from exiting."""
         for connection in list(self._open):
             with contextlib.suppress(OSError):
@@ -242,7 +242,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         app: Flask,
         listener: socket.socket,
         threads: int,
-        stop_within: float,
+        shutdown_timeout: float,
         keepalive: int,
         *,
         certificate: ServerCertificate | None = None,
@@ -258,7 +258,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         # gunicorn sets this umask for a moment, which affects all threads. Its default would let everybody write to new
         # files.
         config.set("umask", _umask())
-        config.set("graceful_timeout", int(stop_within))
+        config.set("graceful_timeout", int(shutdown_timeout))
         # The zeros are the worker's age and timeout, which only matter under gunicorn's master process.
         super().__init__(0, os.getppid(), [listener], _Served(app), 0, config, _Logger(config))
         # Set while `accept` fails, so that this is logged only once.

@@ -38,22 +38,24 @@ class Waiter(Generic[T]):
     others.
     """
 
-    def __init__(self, known: T, is_news: Callable[[T], bool] | None = None) -> None:
-        """`is_news` returns whether a progress wakes the thread. By default, any progress other than `known` does."""
+    def __init__(self, known: T, should_wake: Callable[[T], bool] | None = None) -> None:
+        """`should_wake` returns whether a progress wakes the thread. By default, any progress other than `known` does."""
         self.known = known
         self.newest = known
-        self.is_news = is_news or (lambda progress: progress != self.known)
-        self.woken = threading.Event()
+        self.should_wake = should_wake or (lambda progress: progress != self.known)
+        self.wakeup = threading.Event()
 
 
 class TaskWatcher(Generic[T]):
     """Lets threads wait until a task changes. One background thread polls all these tasks. Thread-safe."""
 
-    def __init__(self, read: Callable[[Sequence[str]], list[T]], clock: Clock, every: float = POLL_INTERVAL) -> None:
-        """`read` returns the progress of each given task. `every` is the pause between two checks, in seconds."""
+    def __init__(
+        self, read: Callable[[Sequence[str]], list[T]], clock: Clock, poll_interval: float = POLL_INTERVAL
+    ) -> None:
+        """`read` returns the progress of each given task. `poll_interval` is the pause between two checks, in seconds."""
         self._read = read
         self._clock = clock
-        self._every = every
+        self._every = poll_interval
         self._changed = threading.Condition()
         self._waiting: dict[str, set[Waiter[T]]] = {}
         self._stopped = threading.Event()
@@ -66,7 +68,7 @@ class TaskWatcher(Generic[T]):
         afterwards, and wait again if it has not changed.
         """
         with self._polling(task_id, Waiter(known)) as waiter:
-            waiter.woken.wait(seconds)
+            waiter.wakeup.wait(seconds)
         return waiter.newest
 
     def stop(self) -> None:
@@ -76,7 +78,7 @@ class TaskWatcher(Generic[T]):
             self._changed.notify()
             for waiters in self._waiting.values():
                 for waiter in waiters:
-                    waiter.woken.set()
+                    waiter.wakeup.set()
             thread = self._thread
         if thread:
             thread.join()
@@ -87,7 +89,7 @@ class TaskWatcher(Generic[T]):
             self._waiting.setdefault(task_id, set()).add(waiter)
             self._changed.notify()
             if self._stopped.is_set():
-                waiter.woken.set()
+                waiter.wakeup.set()
             elif self._thread is None:
                 # Start the thread only now, because a process that forks after its start would lose the thread.
                 self._thread = threading.Thread(target=as_server(self._run), name="follower", daemon=True)
@@ -144,8 +146,8 @@ class TaskWatcher(Generic[T]):
             for task_id, progress in zip(task_ids, found, strict=True):
                 for waiter in self._waiting.get(task_id, ()):
                     waiter.newest = progress
-                    if waiter.is_news(progress):
-                        waiter.woken.set()
+                    if waiter.should_wake(progress):
+                        waiter.wakeup.set()
 
 
 class HintedWatcher(TaskWatcher[Progress | None]):
@@ -166,16 +168,16 @@ class HintedWatcher(TaskWatcher[Progress | None]):
     def following(self, task_id: str) -> Iterator["OutputWatch"]:
         """Yield a watch for the task's changes and its output."""
         waiter: Waiter[Progress | None] = Waiter(None)
-        with self._polling(task_id, waiter), self.hints.listening(task_id, CHANGE, waiter.woken):
+        with self._polling(task_id, waiter), self.hints.listening(task_id, CHANGE, waiter.wakeup):
             yield OutputWatch(task_id, waiter, self.hints, self._stopped)
 
     def _wait(self, task_id: str, kind: str, waiter: Waiter[Progress | None], seconds: float) -> Progress | None:
-        with self._polling(task_id, waiter), self.hints.listening(task_id, kind, waiter.woken):
+        with self._polling(task_id, waiter), self.hints.listening(task_id, kind, waiter.wakeup):
             # The task may have changed since the caller read it, and no hint would come for that change.
             progress = self.hints.watch(task_id, kind)
-            if progress and waiter.is_news(progress):
+            if progress and waiter.should_wake(progress):
                 return progress
-            waiter.woken.wait(seconds)
+            waiter.wakeup.wait(seconds)
         return waiter.newest
 
     def _interval(self) -> float:
@@ -203,7 +205,7 @@ class OutputWatch:
 
     def renew(self) -> bool:
         """Ask for the next hint. Returns whether a hint can be expected."""
-        self._waiter.woken.clear()
+        self._waiter.wakeup.clear()
         # `watch` asks for the hint, and returns the task's current progress; None if no hint will come.
         self._waiter.known = self._hints.watch(self._task_id, CHANGE)
         return self._waiter.known is not None
@@ -215,4 +217,4 @@ class OutputWatch:
         """
         self._waiter.known = known
         if not self._stopped.is_set():
-            self._waiter.woken.wait(seconds)
+            self._waiter.wakeup.wait(seconds)

@@ -47,10 +47,10 @@ def submit_task(context: Context, request: Request) -> Reply:
     """Submit a task. When this is answered, the task is stored and will run. To repeat the request safely after a lost
     answer, send a requestId or taskId of your own: then the same task is returned, with 200.
     """
-    submission = with_task_id(with_key(request.body, idempotency_key(request)), context)
+    submission = with_task_id(with_idempotency_key(request.body, idempotency_key(request)), context)
     task_id = str(submission.task_id)
     try:
-        (submitted,) = retry_once(lambda: context.service.submit_all([submission], request.by))
+        (submitted,) = retry_once(lambda: context.service.submit_all([submission], request.actor))
     except Unanswered as error:
         raise _unanswered(error, submission, request) from error
     log_outcomes("submitted", request, [(submitted.answer, submitted.task_id)])
@@ -87,7 +87,7 @@ def get_task(context: Context, request: Request) -> Reply:
 def cancel_task(context: Context, request: Request) -> Reply:
     """Cancel a task. A waiting task is cancelled at once (200); a running one is stopped by its agent soon (202)."""
     task_id = request.path["taskId"]
-    (answer,) = retry_once(lambda: context.service.cancel([task_id], request.by))
+    (answer,) = retry_once(lambda: context.service.cancel([task_id], request.actor))
     log_outcomes("cancelled", request, [(answer, task_id)])
     status, document = cancel_response(context, task_id, answer)
     return Reply(document, status)
@@ -97,7 +97,7 @@ def retry_task(context: Context, request: Request) -> Reply:
     """Run a FAILED or CANCELLED task again, with all its retries."""
     task_id = request.path["taskId"]
     retry_notes = RetryNotes(context, [task_id])
-    (answer,) = context.service.retry([task_id], request.by)
+    (answer,) = context.service.retry([task_id], request.actor)
     log_outcomes("retried", request, [(answer, task_id)])
     notes = retry_notes.after_retry([task_id])[task_id]
     if answer is Answer.STALE_STATE and "warning" in notes:
@@ -115,7 +115,7 @@ def list_tasks(context: Context, request: Request) -> Reply:
     return Reply({"tasks": [task_document(task) for task in page.tasks], "nextCursor": page.next_cursor or None})
 
 
-def with_key(submission: Submission, key: str) -> Submission:
+def with_idempotency_key(submission: Submission, key: str) -> Submission:
     """Return the submission with an Idempotency-Key as its requestId, unless it has an id of its own. Internal."""
     # Some clients send a new key with each try. The id in the body still finds the task then.
     if not key or submission.request_id or submission.task_id:
@@ -170,10 +170,10 @@ def retry_response(task_id: str, answer: Answer) -> TaskChange:
     return {"taskId": task_id, "status": Status.PENDING}
 
 
-def log_outcomes(what: str, request: Request, answers: Iterable[tuple[Answer, str]]) -> None:
+def log_outcomes(action: str, request: Request, answers: Iterable[tuple[Answer, str]]) -> None:
     """Log who changed which tasks. `answers` are pairs of answer and task id."""
     # The attempt is given as 0, because these changes concern the whole task.
-    log_by_outcome(log, f"{what} by {request.by}", [(answer, task_id, 0) for answer, task_id in answers])
+    log_by_outcome(log, f"{action} by {request.actor}", [(answer, task_id, 0) for answer, task_id in answers])
 
 
 def read_task(context: Context, task_id: str, log_bytes: int = 0, *, known: TaskDocument | None = None) -> TaskDocument:

@@ -42,7 +42,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
     chosen_id = workflow.workflow_id or workflow_id_for_key(context, request)
     workflow_id = chosen_id or context.ids.new()
     try:
-        submitted = retry_once(lambda: context.service.submit_workflow(workflow_id, workflow, request.by))
+        submitted = retry_once(lambda: context.service.submit_workflow(workflow_id, workflow, request.actor))
     except Unanswered as error:
         raise _unanswered(error, workflow_id) from error
     if submitted.answer is Answer.CONFLICT:
@@ -149,7 +149,7 @@ def cancel_workflow(context: Context, request: Request) -> Reply:
         cancel_all = always == "true"
     # The tasks whose `when` has this value are not cancelled.
     spared = "" if cancel_all else "always"
-    answer = retry_once(lambda: context.service.cancel_workflow(workflow_id, request.by, spared))
+    answer = retry_once(lambda: context.service.cancel_workflow(workflow_id, request.actor, spared))
     if answer is Answer.NOT_FOUND:
         raise _workflow_not_found(workflow_id)
     document = _read_summary(context, workflow_id)
@@ -166,13 +166,13 @@ def retry_workflow(context: Context, request: Request) -> Reply:
     """
     workflow_id = request.path["workflowId"]
     if request.body.all:
-        new_id = context.service.repeat_workflow(workflow_id, request.by)
+        new_id = context.service.repeat_workflow(workflow_id, request.actor)
         if not new_id:
             raise _workflow_not_found(workflow_id)
         location = {"Location": f"/api/v1/workflows/{new_id}"}
         return Reply({"workflowId": new_id, "status": Status.PENDING}, 201, location)
     retry_notes = RetryNotes(context, [workflow_id], workflows=True)
-    answer = context.service.retry_workflow(workflow_id, request.by)
+    answer = context.service.retry_workflow(workflow_id, request.actor)
     if answer is Answer.NOT_FOUND:
         raise _workflow_not_found(workflow_id)
     if answer is Answer.TERMINAL:

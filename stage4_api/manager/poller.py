@@ -27,16 +27,16 @@ class Poller(Service, Generic[T]):
         name: str,
         read: Callable[[], T],
         clock: Clock,
-        every: float = POLL_INTERVAL,
-        first: float = FIRST_READ_TIMEOUT,
+        interval: float = POLL_INTERVAL,
+        first_read_timeout: float = FIRST_READ_TIMEOUT,
     ) -> None:
-        """`every`: seconds between two reads. `first`: how many seconds the first caller waits for a value."""
+        """`interval`: seconds between two reads. `first_read_timeout`: how many seconds the first caller waits for a value."""
         self.name = f"poller-{name}"
         self._source = name
         self._read = read
         self._clock = clock
-        self._every = every
-        self._first = first
+        self._every = interval
+        self._first = first_read_timeout
         self._wanted = threading.Event()
         # Whether the poller has stopped reading, because nobody has asked for the value since the last read.
         self._sleeping = False
@@ -79,7 +79,7 @@ class Poller(Service, Generic[T]):
     def latest(self, max_age: float = inf) -> tuple[T | None, Health]:
         """Return the latest value, or None if it can't be read, together with the source's health.
 
-        Blocks for up to `first` seconds if there is no value yet, or if the poller was resting and its value is older
+        Blocks for up to `first_read_timeout` seconds if there is no value yet, or if the poller was resting and its value is older
         than `max_age` seconds.
         """
         # If the value is too old, this is the time at which its read ended, which identifies that read.

@@ -1,6 +1,6 @@
 """Operations over RPC: task-managers serve them, task-apis and agents call them.
 
-`methods` is the TaskService of tiny/manager.py, and RemoteService is `manager.root` of tiny/api.py.
+`rpc_methods` is the TaskService of tiny/manager.py, and RemoteService is `manager.root` of tiny/api.py.
 The declaration of an operation says how its arguments and its result are sent; see common.features.operations.
 """
 
@@ -22,7 +22,7 @@ from common.rpc.server import Methods
 from common.service.store_service import all_operations
 from common.service.tasks import ServiceProxy, TaskService
 
-__all__ = ["CallSpec", "Codec", "ManagerClient", "RemoteService", "methods"]
+__all__ = ["CallSpec", "Codec", "ManagerClient", "RemoteService", "rpc_methods"]
 
 READS_EXACT_LOG = "exact"
 """The argument that callers send if they can read seven fields of a LogPage.
@@ -47,7 +47,7 @@ class ManagerClient(RpcClient):
             RpcConnection,
             secret=settings.rpc_secret,
             service=TASK_MANAGER,
-            patience=within,
+            io_timeout=within,
             tls=tls,
             private_networks=settings.private_networks,
         )
@@ -58,14 +58,14 @@ class ManagerClient(RpcClient):
 
         Close the new client before this one.
         """
-        return RpcClient(self._found, self._dial, self._within, self._clock, encrypted=self._encrypted)
+        return RpcClient(self._found, self._dial, self._timeout, self._clock, encrypted=self._encrypted)
 
     def close(self) -> None:
         self._found.close()
         super().close()
 
 
-def methods(service: TaskService) -> Methods:
+def rpc_methods(service: TaskService) -> Methods:
     """Return the RPC methods that a task-manager serves, by name."""
 
     def serve(method: Callable[..., Any], call: CallSpec, parameters: Parameters, payload: Mapping[str, Any]) -> Any:
@@ -121,7 +121,7 @@ class RemoteService(ServiceProxy):
                 # The call may carry a secret, so without TLS the client prefers a task-manager on this machine.
                 options["private"] = True
             try:
-                result = self._caller.call(call.name, payload, again=again, **options)
+                result = self._caller.call(call.name, payload, repeatable=again, **options)
                 return call.result.read(result)
             except UnknownMethod as error:
                 if call.result is not LOG:

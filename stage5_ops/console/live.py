@@ -53,7 +53,7 @@ def follow(console: Console, page: PageRoute, path: Mapping[str, str]) -> Respon
 class _OpenPage:
     def __init__(self, console: Console, page: PageRoute, path: Mapping[str, str]) -> None:
         self._console, self._page, self._path = console, page, path
-        self.streams = console.context.streams
+        self.streams = console.context.waiting_slots
         """The connection slots for requests that stay open. After `content`, it is the share of the user's projects."""
         task_id = path.get("task_id", "")
         # A step's id has a dot. Its page also shows the other steps, so it follows all tasks.
@@ -68,7 +68,7 @@ class _OpenPage:
         # The token may have been removed since the last time.
         reset_deadline()
         visit = authorize_request(self._console, self._page)
-        self.streams = visit.context.streams
+        self.streams = visit.context.waiting_slots
         visit.path, self._confined = self._path, None if visit.may_open("viewer", server=True) else visit.context
 
         def render() -> bytes:

@@ -53,7 +53,7 @@ class ArchiveLoad(BackgroundLoad):
         redis, keys = self._store.redis, self._store.keys
 
         def all_have_left() -> bool:
-            left = redis.zrange(keys.all, 0, 20)
+            left = redis.zrange(keys.all_tasks, 0, 20)
             for key in map(keys.task, left):
                 # A revoked agent never finishes its upload, which would keep the task for an hour.
                 if 0 < int(redis.hget(key, "artifactsAt") or 0) < (redis.time()[0] - 60) * 1000:
@@ -63,9 +63,9 @@ class ArchiveLoad(BackgroundLoad):
         try:
             until(all_have_left, LEAVING, every=0.2)
         except WaitTimeout:
-            left = redis.zrange(keys.all, 0, 4)
+            left = redis.zrange(keys.all_tasks, 0, 4)
             self.wrong.append(
-                f"{redis.zcard(keys.all)} tasks are still in Redis, like {left}: {read_backlog(redis, keys)}"
+                f"{redis.zcard(keys.all_tasks)} tasks are still in Redis, like {left}: {read_backlog(redis, keys)}"
             )
 
     def problems(self, task_ids: Sequence[str]) -> Iterator[str]:

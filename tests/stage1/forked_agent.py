@@ -19,7 +19,7 @@ def renewing_often(backend: RedisBackend) -> LeaseTiming:
     usual = _timing(backend)
     # The client keeps its usual time limit. So a longer `answer_within` only makes the agent stop renewing earlier.
     answer_within = usual.request_timeout + float(os.environ.get(RESERVE, "0"))
-    return replace(usual, renew_after=min(usual.renew_after, 0.5), request_timeout=answer_within)
+    return replace(usual, renew_interval=min(usual.renew_interval, 0.5), request_timeout=answer_within)
 
 
 def main() -> None:

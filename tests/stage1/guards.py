@@ -54,7 +54,7 @@ GUARDS = (
     Guard(
         "a result is on disk before it is sent",
         "stage1_mvp/agent/reporter.py",
-        (("self._spool.keep(list(results.values()))", "pass"),),
+        (("self._spool.append(list(results.values()))", "pass"),),
         _crashing("kill-end-spooled"),
     ),
     Guard(
@@ -72,7 +72,7 @@ GUARDS = (
     Guard(
         "started tasks are found if the answer was lost",
         "stage1_mvp/agent/inbox.py",
-        (("            self._requeue_lost_grants()\n", ""),),
+        (("            self._recover_lost_grants()\n", ""),),
         _crashing("lose-start-granted"),
     ),
     Guard(
@@ -94,7 +94,7 @@ GUARDS = (
             ("elseif task.reported == result.attempt and mine then", "elseif false then"),
             ("elseif Status.final[task.status] then", "elseif false then"),
             (
-                "elseif task.status ~= 'RUNNING' and (result.began_ago == '' or not Status.begin[task.status]) then",
+                "elseif task.status ~= 'RUNNING' and (result.began_ago == '' or not Status.startable[task.status]) then",
                 "elseif false then",
             ),
         ),
@@ -127,7 +127,7 @@ GUARDS = (
     Guard(
         "the fence ends a killed agent's tasks",
         "stage1_mvp/agent/safety/fence.py",
-        (("proof = end_descendants(known_children)", "proof = TerminationProof(BY, certain=True)"),),
+        (("proof = kill_descendants(known_children)", "proof = TerminationProof(BY, certain=True)"),),
         _crashing("kill-output-read"),
     ),
     Guard(

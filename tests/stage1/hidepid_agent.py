@@ -22,16 +22,16 @@ def main() -> None:
     os.setgid(NOBODY)
     os.setuid(NOBODY)
     fence_link = start_fence()
-    if fence_link.ended:
-        say(proof=fence_link.ended.proof.record())
+    if fence_link.last_kill:
+        say(proof=fence_link.last_kill.proof.record())
         os._exit(0)
-    trees = ProcessTrees("", fence_link.fence, fence_link.children)
+    trees = ProcessTrees("", fence_link.fence_pid, fence_link.children_fd)
     alone = trees.has_no_orphans()
     # The first process becomes a child of the fence, and is hidden, because it is a fork of an agent.
     orphan = left_behind()
     shown = subprocess.Popen(["sleep", "60"], start_new_session=True)
     with trees.lock:
-        strays = sorted(trees.strays())
+        strays = sorted(trees.unattributed_orphans())
     say(fence_hidden=is_hidden(os.getppid()), alone=alone, orphan=orphan, strays=strays, tasks=[orphan, shown.pid])
     freeze(fence_link)
 

@@ -125,7 +125,7 @@ def test_an_invalid_message_becomes_a_dead_letter_with_advice(queue_client: Queu
         assert expected.lower() in reason.lower(), case
         assert len(reason) < 2000, case
         assert "pydantic" not in reason, case
-    assert queue_client.redis.zcard(queue_client.keys.all) == 0
+    assert queue_client.redis.zcard(queue_client.keys.all_tasks) == 0
 
 
 ODD_BUT_GOOD: dict[str, dict[str, Any]] = {
@@ -218,7 +218,7 @@ def test_a_request_id_makes_repeats_harmless_and_detects_another_body(queue_clie
     (letter,) = queue_client.buried()
 
     assert "exists already with another body" in letter["reason"]
-    assert queue_client.redis.zcard(queue_client.keys.all) == 1
+    assert queue_client.redis.zcard(queue_client.keys.all_tasks) == 1
 
 
 def test_invalid_messages_do_not_delay_valid_ones(queue_client: QueueClient) -> None:

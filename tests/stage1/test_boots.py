@@ -112,7 +112,7 @@ def _another(boot: str, former: str) -> str:
 def test_everything_is_closed_in_order(redis_at: RedisServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     closed: list[str] = []
     boot = begun(settings_of(tmp_path), redis_at.client)
-    for runner in boot.host._runners:
+    for runner in boot.service_host._runners:
         close = runner._service.close
 
         def noted(name: str = runner._service.name, close: Callable[[], None] = close) -> None:

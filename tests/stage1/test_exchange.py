@@ -35,7 +35,7 @@ def test_results_are_stored_first_so_that_their_places_are_free(queue_client: Qu
         driver.submit(task_id=name, limits={"printer": 2})
     first = queue_client.store.claim(AGENT, BOOT, 5) or []
 
-    answers, granted = queue_client.store.exchange([ended(task) for task in first], AGENT, BOOT, 5)
+    answers, granted = queue_client.store.report_and_claim([ended(task) for task in first], AGENT, BOOT, 5)
 
     assert answers == [(Answer.OK, Status.SUCCESS)] * 2
     assert [(task.task_id, task.status) for task in granted or []] == [("c", Status.RUNNING), ("d", Status.RUNNING)]
@@ -46,7 +46,10 @@ def test_a_boot_without_its_lease_reports_and_gets_nothing(queue_client: QueueCl
     running = queue_client.task(driver.running(task_id="a"))
     driver.submit(task_id="b")
     queue_client.redis.delete(queue_client.keys.agent(AGENT))
-    assert queue_client.store.exchange([ended(running)], AGENT, BOOT, 5) == ([(Answer.OK, Status.SUCCESS)], None)
+    assert queue_client.store.report_and_claim([ended(running)], AGENT, BOOT, 5) == (
+        [(Answer.OK, Status.SUCCESS)],
+        None,
+    )
     assert queue_client.task("b").status is Status.PENDING
 
 

@@ -32,14 +32,14 @@ def disk(tmp_path: Path) -> Iterator[SmallDisk]:
 
 def test_results_before_and_after_a_full_disk_are_read(disk: SmallDisk, caplog: pytest.LogCaptureFixture) -> None:
     spool = Spool(disk.path / "spool", "boot-1")
-    spool.keep(ENDS[:1])
+    spool.append(ENDS[:1])
     disk.fill()
     # A part of these still fits into the page of the first one.
-    spool.keep(ENDS[1:2] * 20)
+    spool.append(ENDS[1:2] * 20)
     assert caplog.text.count("results can't be written to disk") == 1
     assert "o space left" in caplog.text
     disk.free()
-    spool.keep(ENDS[2:])
+    spool.append(ENDS[2:])
     spool.close()
     first, *between, last = replayed(disk.path / "spool")
     assert (first, last) == (ENDS[0], ENDS[2])

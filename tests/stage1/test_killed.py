@@ -176,7 +176,7 @@ def test_every_message_becomes_one_completed_task_however_often_the_agent_is_kil
     tasks = real_client.succeeded(*ids)
 
     real_client.settled()
-    assert real_client.redis.zcard(real_client.keys.all) == len(ids)
+    assert real_client.redis.zcard(real_client.keys.all_tasks) == len(ids)
     journal.check()
     assert {line.task_id for line in journal.lines() if line.what == "end"} == set(ids)
     assert max(task.attempt for task in tasks) > 1

@@ -52,7 +52,7 @@ def test_a_lost_answer_loses_no_task_and_repeats_none(
     journal.check()
     assert {queue_client.log(task.task_id, task.attempt) for task in tasks} == {"printed\n"}
     assert all(task.failures == task.lost == 0 for task in tasks)
-    assert queue_client.redis.zcard(queue_client.keys.all) == 6
+    assert queue_client.redis.zcard(queue_client.keys.all_tasks) == 6
     queue_client.settled()
 
 

@@ -123,7 +123,7 @@ def test_after_a_restart_without_its_data_the_agent_continues_with_an_empty_stor
     queue_client = client_at(server)
     queue_client.works()
     queue_client.settled()
-    assert queue_client.redis.zcard(queue_client.keys.all) == 1
+    assert queue_client.redis.zcard(queue_client.keys.all_tasks) == 1
 
 
 @pytest.mark.timed

@@ -48,7 +48,7 @@ def test_each_task_runs_once_whichever_thread_submits_it(slots: Make) -> None:
     done: list[RunningAttempt] = []
     pool, given = slots(done.append), runs(500)
     for run in given:
-        pool.run([run])
+        pool.submit([run])
     until(lambda: len(done) == 500, 20)
     assert Counter(map(id, done)) == Counter(map(id, given))
 
@@ -59,7 +59,7 @@ def test_tasks_that_wait_for_each_other_have_separate_threads(slots: Make) -> No
     def work(_: RunningAttempt) -> None:
         together.wait(20)
 
-    slots(work).run(runs(64))
+    slots(work).submit(runs(64))
     together.wait(20)
 
 
@@ -67,7 +67,7 @@ def test_threads_are_used_again(slots: Make) -> None:
     names: set[int] = set()
     pool = slots(lambda _: names.add(threading.get_ident()))
     for run in runs(50):
-        pool.run([run])
+        pool.submit([run])
         until(lambda: pool._idle == 1 and not pool._ready)
     assert len(names) == 1
 
@@ -77,8 +77,8 @@ def test_waiting_for_all_runs_to_begin_does_not_wait_for_their_ends(slots: Make)
     pool = slots(lambda _: together.wait(20))
     for _ in range(2):
         # The second time, the runs wait for threads that exist.
-        pool.run(runs(8))
-        pool.wait_taken(20)
+        pool.submit(runs(8))
+        pool.wait_until_started(20)
         assert not pool._ready
         together.wait(20)
         until(lambda: pool._idle == 8)
@@ -93,7 +93,7 @@ def test_a_long_task_delays_no_others(slots: Make) -> None:
             go_on.wait(20)
         done.append(run.task.task_id)
 
-    slots(work).run(runs(1000))
+    slots(work).submit(runs(1000))
     until(lambda: len(done) == 999, 20)
     go_on.set()
     until(lambda: len(done) == 1000, 20)
@@ -108,9 +108,9 @@ def test_if_no_thread_can_be_started_the_task_is_refused_and_the_next_one_tried(
     with monkeypatch.context() as patch:
         patch.setattr(threading.Thread, "start", _starved)
         first = runs(3)
-        pool.run(first)
+        pool.submit(first)
         assert refused == first
-    pool.run(runs(1))
+    pool.submit(runs(1))
     until(lambda: len(done) == 1, 20)
     assert refused == first
 

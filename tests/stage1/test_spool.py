@@ -55,8 +55,8 @@ def replayed(directory: Path, boot: str = "boot-2") -> list[FinishedAttempt]:
 
 def test_unreported_results_are_reported_unchanged_by_the_next_boot(tmp_path: Path) -> None:
     spool = Spool(tmp_path / "spool", "boot-1")
-    spool.keep(ENDS[:2])
-    spool.keep(ENDS[2:])
+    spool.append(ENDS[:2])
+    spool.append(ENDS[2:])
     spool.close()
     assert replayed(tmp_path / "spool") == ENDS
     assert replayed(tmp_path / "spool") == []
@@ -65,24 +65,24 @@ def test_unreported_results_are_reported_unchanged_by_the_next_boot(tmp_path: Pa
 
 def test_reported_results_are_not_repeated(tmp_path: Path) -> None:
     spool = Spool(tmp_path, "boot-1")
-    spool.keep(ENDS[:2])
-    spool.settle()
-    spool.keep(ENDS[2:])
+    spool.append(ENDS[:2])
+    spool.mark_all_stored()
+    spool.append(ENDS[2:])
     spool.close()
     assert replayed(tmp_path) == ENDS[2:]
 
 
 def test_a_boot_without_unreported_results_leaves_no_file(tmp_path: Path) -> None:
     spool = Spool(tmp_path, "boot-1")
-    spool.keep(ENDS)
-    spool.settle()
+    spool.append(ENDS)
+    spool.mark_all_stored()
     spool.close()
     assert list(tmp_path.iterdir()) == []
 
 
 def test_an_incomplete_line_hides_no_others(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     spool = Spool(tmp_path, "boot-1")
-    spool.keep(ENDS)
+    spool.append(ENDS)
     spool.close()
     file = tmp_path / "boot-1"
     first, second, third = file.read_bytes().splitlines(keepends=True)
@@ -93,7 +93,7 @@ def test_an_incomplete_line_hides_no_others(tmp_path: Path, caplog: pytest.LogCa
 
 def test_the_file_stays_while_the_store_is_unavailable(tmp_path: Path) -> None:
     spool = Spool(tmp_path, "boot-1")
-    spool.keep(ENDS)
+    spool.append(ENDS)
     spool.close()
     with pytest.raises(Unavailable):
         Spool(tmp_path, "boot-2").replay(RecordingReport(away=True))
@@ -102,7 +102,7 @@ def test_the_file_stays_while_the_store_is_unavailable(tmp_path: Path) -> None:
 
 def test_the_file_of_a_live_boot_is_not_touched(tmp_path: Path) -> None:
     spool = Spool(tmp_path, "boot-1")
-    spool.keep(ENDS)
+    spool.append(ENDS)
     assert replayed(tmp_path) == []
     spool.close()
     assert replayed(tmp_path) == ENDS
@@ -113,9 +113,9 @@ def test_if_the_file_can_not_be_written_that_is_logged_once_and_work_continues(
 ) -> None:
     (tmp_path / "spool").write_text("in the way")
     spool = Spool(tmp_path / "spool", "boot-1")
-    spool.keep(ENDS[:1])
-    spool.keep(ENDS[1:])
-    spool.settle()
+    spool.append(ENDS[:1])
+    spool.append(ENDS[1:])
+    spool.mark_all_stored()
     spool.close()
     assert caplog.text.count("results can't be written to disk") == 1
 

@@ -63,7 +63,7 @@ def test_behind_a_long_task_the_leader_waits_for_a_free_slot(
 def test_without_an_agent_tasks_wait_in_order(harness: LeaderHarness) -> None:
     tasks = harness.submit(3)
     harness.assigner.step()
-    assert [task.task_id for task in harness.store.ready()] == tasks
+    assert [task.task_id for task in harness.store.ready_tasks()] == tasks
     assert {harness.task(task_id).status for task_id in tasks} == {Status.PENDING}
 
 
@@ -136,7 +136,7 @@ def test_a_deleted_task_does_not_block_the_queue(harness: LeaderHarness) -> None
     harness.assigner.step()
 
     assert harness.told.of("agent-1") == [(corrupt, 1), (task_id, 1)], "the agent finds out what is wrong with it"
-    assert harness.store.ready() == []
+    assert harness.store.ready_tasks() == []
 
 
 def test_the_message_is_in_the_agents_own_queue(harness: LeaderHarness, redis: Redis) -> None:
@@ -168,7 +168,7 @@ def test_a_leader_that_marks_late_also_waits_with_a_single_task(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_DISPATCHED_DELAY", 100)
-    harness.assigner.batches.marks_late = True
+    harness.assigner.batches.delays_dispatched_mark = True
     harness.agent("agent-1")
     harness.look()
     (task_id,) = harness.submit(1)

@@ -73,10 +73,10 @@ def task(name: str, task_id: str = "") -> Task:
     ],
 )
 def test_that_task_says_why_and_the_others_get_an_agent(placement: Placement, mistake: str, reason: str) -> None:
-    given, (waiting,) = placement.choose([task("before"), task(mistake), task("after")])
+    given, (waiting,) = placement.choose_agents([task("before"), task(mistake), task("after")])
 
     assert [assignment.task_id for assignment in given] == ["before", "after"]
-    assert waiting.aside
+    assert waiting.delay
     assert f"can't be placed: the strategy mine failed: {reason}" in json.loads(waiting.why)["because"]
 
 
@@ -85,11 +85,11 @@ def test_many_choices_that_hang_delay_the_leader_only_three_times(
 ) -> None:
     monkeypatch.setattr(guard, "CHOICE_TIMEOUT", 0.1)
     for _ in range(2):
-        assert len(placement.choose([task("hangs", f"task-{number}") for number in range(50)])[1]) == 50
+        assert len(placement.choose_agents([task("hangs", f"task-{number}") for number in range(50)])[1]) == 50
     assert careless.calls <= guard.MAX_HUNG_CALLS
 
 
 def test_a_ranking_that_raises_between_two_choices_does_not_stop_the_leader(placement: Placement) -> None:
-    assert placement.choose([task("least")])[0]
+    assert placement.choose_agents([task("least")])[0]
     placement.refresh()
-    assert placement.choose([task("after")])[0]
+    assert placement.choose_agents([task("after")])[0]

@@ -5,7 +5,7 @@ import pytest
 from common.domain.status import Answer
 from common.domain.task import UNPLACEABLE
 from common.features.queries.overview import AGENT_LABEL
-from common.store.assign import Deferral, Wake
+from common.store.assign import Deferral, WakeRequest
 from dts_tools.doctor.rules import PARKED
 from dts_tools.doctor.stalled_work import StalledWorkCheck
 from stage2_zk.scheduler import overtaking
@@ -50,7 +50,7 @@ def backlog(harness: LeaderHarness) -> list[str]:
 def test_parked_tasks_have_no_timers_and_nothing_is_written(harness: LeaderHarness, backlog: list[str]) -> None:
     before = snapshot(harness.redis)
     lead(harness)
-    assert harness.store.enqueue("leader") == (0, 8)
+    assert harness.store.restore_queue_entries("leader") == (0, 8)
     assert not difference(before, snapshot(harness.redis))
     assert not harness.redis.exists("queue:pending", "queue:delayed")
     assert [task.task_id for task in harness.store.unplaceable()] == backlog
@@ -72,7 +72,7 @@ def test_as_many_wake_as_can_start_and_they_keep_their_turns(harness: LeaderHarn
     lead(harness)
     harness.agent("gpu", slots=2, labels=GPU)
     lead(harness)
-    assert [task.task_id for task in harness.store.ready()] == [backlog[1]]
+    assert [task.task_id for task in harness.store.ready_tasks()] == [backlog[1]]
     assert harness.store.unplaceable_waits() == (0, 0)
     assert_consistent(harness.redis, harness.keys)
     later = harness.submit(2, labels=GPU)
@@ -105,7 +105,7 @@ def test_parked_tasks_expire_and_can_be_cancelled_and_retried(harness: LeaderHar
 @pytest.mark.parametrize("lost", ["parked:*", "parking:agents", "parking:reasons"])
 def test_a_lost_key_loses_no_task(harness: LeaderHarness, backlog: list[str], lost: str) -> None:
     harness.redis.delete(*harness.redis.keys(lost))
-    harness.store.enqueue("leader")
+    harness.store.restore_queue_entries("leader")
     harness.agent("gpu", labels=GPU)
     lead(harness)
     assert work_off(harness, "gpu") == backlog
@@ -131,9 +131,12 @@ def test_a_task_that_an_older_release_has_ended_blocks_no_line(harness: LeaderHa
 def test_only_the_leader_parks_and_wakes(harness: LeaderHarness, backlog: list[str]) -> None:
     ready = harness.submit()
     (line,) = harness.store.wait_queues()
-    assert harness.store.park([Deferral(ready[0], "", digest="digest")], "old", EPOCH - 1) == (Answer.FENCED, [])
-    assert harness.store.wake([Wake(line.name, len(backlog))], "old", EPOCH - 1)[0].answer is Answer.FENCED
-    assert [task.task_id for task in harness.store.ready()] == ready
+    assert harness.store.park([Deferral(ready[0], "", requirements_digest="digest")], "old", EPOCH - 1) == (
+        Answer.FENCED,
+        [],
+    )
+    assert harness.store.wake([WakeRequest(line.name, len(backlog))], "old", EPOCH - 1)[0].answer is Answer.FENCED
+    assert [task.task_id for task in harness.store.ready_tasks()] == ready
 
 
 def test_a_new_agent_has_all_lines_checked_at_once(harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -158,7 +161,7 @@ def test_a_long_backlog_for_a_full_agent_is_parked(harness: LeaderHarness, monke
     other = harness.submit()
     lead(harness)
     assert given_to(harness, "plain") == other
-    assert len(harness.store.ready()) == 25
+    assert len(harness.store.ready_tasks()) == 25
     assert work_off(harness, "gpu") == backlog
 
 
@@ -192,7 +195,7 @@ def test_a_task_that_ends_in_its_line_keeps_its_reason(harness: LeaderHarness, b
 
 @pytest.mark.long
 def test_tasks_with_different_labels_are_parked_in_batches_and_all_counted(harness: LeaderHarness) -> None:
-    waiting = [Deferral(task_id, UNPLACEABLE, digest=task_id) for task_id in harness.submit(1001)]
+    waiting = [Deferral(task_id, UNPLACEABLE, requirements_digest=task_id) for task_id in harness.submit(1001)]
     calls = []
     harness.store._observer = lambda name, _: calls.append(name)
     harness.assigner.batches.parking.park(waiting)

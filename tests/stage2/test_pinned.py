@@ -29,7 +29,7 @@ def test_a_task_fails_when_the_only_agent_for_it_is_lost(harness: LeaderHarness)
 def test_a_task_waits_for_a_running_agent_that_the_registry_misses(harness: LeaderHarness) -> None:
     harness.agent("agent-1")
     (task_id,) = harness.submit(labels={AGENT_LABEL: "agent-1"})
-    pinned = PinnedTaskScan(harness.store, harness.term, agents=list, clock=harness.clock, patience=0)
+    pinned = PinnedTaskScan(harness.store, harness.term, agents=list, clock=harness.clock, grace_period=0)
     why = json.dumps({"because": "can't be placed: no agent is there"})
     harness.store.defer([Deferral(task_id, why, 60)], "leader", EPOCH)
     pinned.step()

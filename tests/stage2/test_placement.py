@@ -53,7 +53,7 @@ def test_a_task_without_a_matching_agent_has_the_reason_and_blocks_no_others(har
         "candidates": {"agent-1": "has zone=a", "agent-2": "has no label zone"},
     }
     assert waits(harness, strange)["because"] == "can't be placed: 2 agents run no SQL"
-    assert harness.store.ready() == [], "both are parked"
+    assert harness.store.ready_tasks() == [], "both are parked"
 
     harness.agent("agent-3", types=["SHELL", "SQL"], labels={"zone": "b"})
     harness.look()
@@ -71,7 +71,7 @@ def test_if_all_agents_are_full_tasks_have_that_reason_and_keep_their_order(harn
     harness.assigner.step()
     assert harness.task(first).status is Status.DISPATCHED
     assert waits(harness, second)["because"] == "no agent can take it now: 1 agent is full"
-    assert [task.task_id for task in harness.store.ready()] == [second, third]
+    assert [task.task_id for task in harness.store.ready_tasks()] == [second, third]
 
 
 def test_without_any_agent_that_is_the_reason(harness: LeaderHarness) -> None:

@@ -26,7 +26,7 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pyte
     """A quiet leader with one agent, and a task for tomorrow. Its services rest until they are woken."""
     monkeypatch.setattr("common.startup.waker.AWAKE_MARGIN", 0.05)
     monkeypatch.setattr("common.startup.waker.POLL_INTERVAL_WITHOUT_NOTIFICATIONS", 0.05)
-    monkeypatch.setattr("common.process.service.until_tick", lambda *_: 3600)
+    monkeypatch.setattr("common.process.service.seconds_until_tick", lambda *_: 3600)
     monkeypatch.setattr("stage2_zk.scheduler.batching.INTERRUPTIBLE_WAIT", 0.1)
     if request.param == "lost hints":
         monkeypatch.setattr("common.transports.redis.key_watch.on_invalidation", lambda *_: None)
@@ -34,7 +34,7 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pyte
     elif request.param == "no hints":
         monkeypatch.setattr(KeyWatch, "watch", lambda *_: None)
     else:
-        monkeypatch.setattr("common.startup.waker.until_tick", lambda *_: 3600)
+        monkeypatch.setattr("common.startup.waker.seconds_until_tick", lambda *_: 3600)
     create = Resources if request.param == "hints" else Rest().resources
     resources = create(Settings(), redis_at.client, "scheduler-1")
     resources.waker.tasks.margin = 0.05

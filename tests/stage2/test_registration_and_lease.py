@@ -56,9 +56,9 @@ class KeeperHarness:
             LeaseHolder("agent-1", "b", {}, T),
             self.clock,
             request_timeout=0.5,
-            lost=self.give_up,
+            on_lost=self.give_up,
             on_deadline=self.promise,
-            also=lambda: self.registry_until,
+            registered_until=lambda: self.registry_until,
         )
         assert self.keeper.acquire(lambda _: True)
 

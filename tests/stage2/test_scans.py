@@ -296,7 +296,7 @@ def test_a_task_that_waits_long_at_the_only_agent_returns_to_the_queue(
     old, _ = crowded(harness)
     harness.redis.zincrby("tasks:DISPATCHED", -61_000, old)
     rebalance.step()
-    assert [task.task_id for task in harness.store.ready()] == [old]
+    assert [task.task_id for task in harness.store.ready_tasks()] == [old]
 
 
 def test_an_agent_whose_results_the_server_delays_keeps_its_next_tasks(harness: LeaderHarness) -> None:
@@ -314,7 +314,7 @@ def test_tasks_that_wait_at_a_full_agent_move_to_another_by_priority(
     harness.agent("agent-2", slots=1)
     harness.look()
     rebalance.step()
-    assert [task.task_id for task in harness.store.ready()] == [urgent, plain, *later], "both keep their turn"
+    assert [task.task_id for task in harness.store.ready_tasks()] == [urgent, plain, *later], "both keep their turn"
     harness.assigner.step()
     assert (harness.task(urgent).agent, harness.task(urgent).attempt) == ("agent-2", 2)
     assert harness.store.start([Attempt(urgent, 1)], "agent-1", "b") == [(Answer.STALE_ATTEMPT, None)]

@@ -35,25 +35,25 @@ def clock() -> StoppedClock:
 def watch(client: Redis, clock: StoppedClock) -> Iterator[SlotWatch]:
     with closing(KeyWatch(client, clock)) as hints:
         watch = SlotWatch(Keys(), clock, hints)
-        assert watch.to_count(AGENTS) == AGENTS
+        assert watch.agents_to_recount(AGENTS) == AGENTS
         yield watch
 
 
 def test_only_changed_chosen_and_restarted_agents_are_counted(watch: SlotWatch, client: Redis) -> None:
     for task in ("first", "second"):
-        assert watch.to_count(AGENTS) == []
+        assert watch.agents_to_recount(AGENTS) == []
         client.zadd("agent:agent-7:tasks", {task: 1})
-        assert until(lambda: watch.to_count(AGENTS)) == [AGENTS[7]]
-    watch.count_again(AGENTS[3])
+        assert until(lambda: watch.agents_to_recount(AGENTS)) == [AGENTS[7]]
+    watch.invalidate_count(AGENTS[3])
     restarted = Candidate("agent-0", "next", 1)
-    assert watch.to_count([restarted, *AGENTS[1:]]) == [restarted, AGENTS[3]]
+    assert watch.agents_to_recount([restarted, *AGENTS[1:]]) == [restarted, AGENTS[3]]
 
 
 def test_all_agents_get_a_turn_in_case_a_hint_is_lost(watch: SlotWatch, clock: StoppedClock) -> None:
     counted: set[Candidate] = set()
     for _ in range(2):
         clock.ahead += ROUND_INTERVAL
-        counted.update(watch.to_count(AGENTS))
+        counted.update(watch.agents_to_recount(AGENTS))
     assert counted == set(AGENTS)
 
 
@@ -61,9 +61,9 @@ def test_without_hints_agents_take_turns_at_each_look(watch: SlotWatch, client: 
     for connection in client.client_list():
         if "t" in connection["flags"]:
             client.client_kill_filter(_id=connection["id"])
-    until(lambda: watch.to_count(AGENTS))
+    until(lambda: watch.agents_to_recount(AGENTS))
     watch.wait(3600)
-    assert {*watch.to_count(AGENTS), *watch.to_count(AGENTS)} == set(AGENTS)
+    assert {*watch.agents_to_recount(AGENTS), *watch.agents_to_recount(AGENTS)} == set(AGENTS)
 
 
 @pytest.mark.parametrize("key", ["agent:agent-7:tasks", "queue:pending"])

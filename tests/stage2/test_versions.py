@@ -155,7 +155,7 @@ def test_an_agent_that_can_not_join_names_the_setting(harness: LeaderHarness, li
     presence = AgentRegistration(
         harness.registry, "0.3.0", info={}, stop=threading.Event(), release_unstarted=list, listening=inbox
     )
-    presence.follow(readiness, harness.clock)
+    presence.link_readiness(readiness, harness.clock)
     readiness.step()
     assert agent_documents(harness.store)[0]["unready"] is None
 

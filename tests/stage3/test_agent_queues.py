@@ -33,7 +33,7 @@ def test_a_new_leader_counts_the_day_from_the_last_renewal(harness: BusLeaderHar
     kept = {"returns", "recent", "clock-set-back", "never-seen"}
     for agent in ("gone", *kept):
         bus.inbox(agent).open()
-    janitor = QueueJanitor(bus, harness.store, agents=harness.live.agents, after=DAY, clock=harness.clock)
+    janitor = QueueJanitor(bus, harness.store, agents=harness.live.agents, delete_after=DAY, clock=harness.clock)
 
     harness.clock.ahead += janitor.step()
     harness.agent("returns", lease=600)

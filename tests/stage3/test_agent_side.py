@@ -117,7 +117,7 @@ def test_a_task_cancelled_while_the_agent_reads_what_another_one_needs_does_not_
 ) -> None:
     needy, other = harness.given(2)
     harness.redis.hset(harness.keys.task(needy), "needs", json.dumps(["earlier"]))
-    read = TaskStore.add_ended
+    read = TaskStore.add_dependency_results
 
     def slowly(store: TaskStore, hashes: Iterable[dict[str, str]]) -> None:
         read(store, hashes)
@@ -202,7 +202,7 @@ def test_messages_are_numbered_and_limited_in_size(agent: AgentHarness) -> None:
     agent.report.finished([end("x" * MAX_INLINE_OUTPUT_CHARS)] * 5)
     numbers = [message.number for message in agent.status.messages]
     assert numbers == list(range(1, len(numbers) + 1))
-    assert agent.report.sent == len(numbers)
+    assert agent.report.last_update_number == len(numbers)
     assert len(agent.status.messages[1:]) > 1
     assert max(len(message.encode()) for message in agent.status.messages) < 2 * 1_048_576
     assert sum(isinstance(one, StartedAttempt) for message in agent.status.messages for one in message.updates) == 1

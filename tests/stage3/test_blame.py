@@ -29,7 +29,11 @@ class StoppedAgent(ManagerHarness):
         harness.look()
         self.reports = BlameCheck(self.queue, self.store, harness.heartbeat_reader, "term-1", harness.clock)
         self._scan = LostAgentScan(
-            self.store, harness.registry, harness.term, agents=harness.live.agents, settled=self.reports.settled
+            self.store,
+            harness.registry,
+            harness.term,
+            agents=harness.live.agents,
+            without_pending_results=self.reports.without_pending_results,
         )
 
     def scan(self, after: float = 0) -> list[Status]:
@@ -66,12 +70,15 @@ def test_an_earlier_marker_proves_nothing(stopped: StoppedAgent, harness: BusLea
     stopped.scan()
     stopped.manager.step()
     stopped.reports.step()
-    assert stopped.reports.settled(tasks) == tasks
+    assert stopped.reports.without_pending_results(tasks) == tasks
     assert (
-        BlameCheck(stopped.queue, stopped.store, harness.heartbeat_reader, "term-2", harness.clock).settled(tasks) == []
+        BlameCheck(
+            stopped.queue, stopped.store, harness.heartbeat_reader, "term-2", harness.clock
+        ).without_pending_results(tasks)
+        == []
     )
     harness.clock.ahead += PROBE_TTL
-    assert stopped.reports.settled(tasks) == []
+    assert stopped.reports.without_pending_results(tasks) == []
 
 
 def test_no_time_limit_replaces_the_marker(stopped: StoppedAgent) -> None:
@@ -100,7 +107,7 @@ def suspecting(name: str, harness: BusLeaderHarness, check: BlameCheck) -> tuple
     ask = check.may_blame
     scans = {
         "overdue": OverdueTaskScan(store, term, grace=0, margin=-1e6, may_blame=ask),
-        "stuck": StuckTaskScan(store, harness.told, term, take_back=-1, may_blame=ask),
+        "stuck": StuckTaskScan(store, harness.told, term, requeue_after=-1, may_blame=ask),
         "missing": ReconciliationScan(
             store, harness.told, term, harness.heartbeat_reader, harness.clock, may_blame=ask
         ),

@@ -32,7 +32,7 @@ class Agent(ManagerHarness):
         self._next_boot = Spool(spool, "next")
         self.sent = SentResults(spool, "b", harness.clock)
         self.report = BusReport(self.queue, FakeQueue(), "agent-1", "b")
-        self.report.keep = self.sent.add
+        self.report.on_results_sent = self.sent.add
         self.hurry = threading.Event()
         self.resender = Resender(resources, self.sent, self.report, inherited=list, hurry=self.hurry)
         (self.task_id,) = harness.given(running=True)
@@ -48,7 +48,7 @@ class Agent(ManagerHarness):
         return sum(isinstance(update, FinishedAttempt) for message in messages for update in message.body.updates)
 
     def on_disk(self) -> list[str]:
-        return [result.task.task_id for result in self._next_boot.unreported()]
+        return [result.task.task_id for result in self._next_boot.read_unreported_results()]
 
 
 @pytest.fixture
@@ -98,8 +98,8 @@ def test_the_leader_does_not_wait_for_ever_for_a_lost_return(agent: Agent, harne
     harness.clock.ahead += SLEEP_UNTIL_WOKEN
     agent.check()
     agent.manager.step()
-    harness.beat(told=agent.report.sent)
-    assert not harness.heartbeat_reader.may_have(harness.task(task_id))
+    harness.beat(told=agent.report.last_update_number)
+    assert not harness.heartbeat_reader.may_have_started(harness.task(task_id))
 
 
 def test_the_files_stay_short_although_a_result_is_always_on_its_way(agent: Agent) -> None:

@@ -101,7 +101,12 @@ def test_a_task_that_an_agent_must_not_have_is_ended(harness: BusLeaderHarness, 
 def stuck(harness: BusLeaderHarness) -> StuckTaskScan:
     # The message is sent again, and the task is then taken back, unless it is excluded.
     return StuckTaskScan(
-        harness.store, harness.told, harness.term, tell_again=-1, take_back=-1, spare=harness.heartbeat_reader.may_have
+        harness.store,
+        harness.told,
+        harness.term,
+        resend_after=-1,
+        requeue_after=-1,
+        may_have_started=harness.heartbeat_reader.may_have_started,
     )
 
 
@@ -277,10 +282,10 @@ def test_among_equally_filled_agents_a_busy_machine_comes_last(harness: BusLeade
         {"this": LeastLoad()},
         "this",
         harness.clock,
-        busy=harness.heartbeat_reader.busy,
+        machine_load=harness.heartbeat_reader.machine_load,
     )
     choices.refresh()
     tasks = harness.submit(6)
-    given, _ = choices.choose([harness.task(task_id) for task_id in tasks])
+    given, _ = choices.choose_agents([harness.task(task_id) for task_id in tasks])
     assert [one.agent for one in given] == ["agent-1", "agent-3", "agent-2", "agent-1", "agent-3", "agent-2"]
     assert "busy 55%" in given[2].why

@@ -28,7 +28,7 @@ def test_an_agent_is_unready_only_while_sending_keeps_failing(harness: BusLeader
     queues: dict[str, FakeQueue[Any]] = {"status": FakeQueue(), "output": FakeQueue()}
     report = BusReport(queues["status"], queues["output"], "agent-1", "b", check=check)
     readiness = Readiness(harness.leases, "agent-1", "b", 4)
-    readiness.sending = check.problem
+    readiness.check_sending = check.problem
     readiness.release_waiting_tasks = lambda: pytest.fail("the message that returns the tasks would be lost")
 
     def reason_after(seconds: float) -> str | None:

@@ -11,7 +11,7 @@ from stage4_api.manager.poller import Poller
 def test_a_rare_caller_can_wait_for_a_new_value() -> None:
     world = SimpleNamespace(now=0.0, leader="s1")
     clock = cast(Clock, SimpleNamespace(monotonic=lambda: world.now))
-    poller = Poller("registry", lambda: world.leader, clock, first=60)
+    poller = Poller("registry", lambda: world.leader, clock, first_read_timeout=60)
     for leader in ("s1", "s2"):
         poller.step()
         poller.wakeup.clear()

@@ -42,10 +42,10 @@ class LoudAttempt:
         self.printed += data
         self._run.output.write(data)
         self._clock.now += 1
-        chunks = self._outbox.read([self._run]) + self._tails.read([self._run], watched=watched)
+        chunks = self._outbox.collect_output([self._run]) + self._tails.read([self._run], watched=watched)
         self._store.log(chunks, self.task.agent)
         self._outbox.remove_output(chunks)
-        self._tails.remove(chunks)
+        self._tails.mark_reported(chunks)
         return chunks
 
     def counts(self, lines: int) -> list[LogChunk]:
@@ -55,7 +55,7 @@ class LoudAttempt:
         return self.prints(text.encode(self.task.spec.output_encoding or "utf-8"))
 
     def result(self) -> FinishedAttempt:
-        return self._outbox.finish(self._run, success())
+        return self._outbox.build_finished_attempt(self._run, success())
 
     def succeeds(self) -> None:
         self._store.report([self.result()], self.task.agent)

@@ -99,8 +99,8 @@ def difference(before: Snapshot, after: Snapshot) -> set[str]:
 
 def _indexes(stored: Snapshot, keys: Keys, hashes: dict[str, dict[str, str]]) -> list[str]:
     wrong = []
-    if hashes.keys() != members_in(stored, keys.all).keys():
-        wrong.append(f"{keys.all} is not the tasks that there are")
+    if hashes.keys() != members_in(stored, keys.all_tasks).keys():
+        wrong.append(f"{keys.all_tasks} is not the tasks that there are")
     for status in Status:
         members = members_in(stored, keys.index(status)).keys()
         expected = {task_id for task_id, fields in hashes.items() if fields["status"] == status}

@@ -65,13 +65,13 @@ class SimulatedDirectAgent(Service):
         timing = backend.timing()
         lease = LeaseKeeper(
             backend.renewals,
-            LeaseHolder(self.name, resources.boot_id, lease_info(resources, TYPES, FenceLink()), timing.seconds),
+            LeaseHolder(self.name, resources.boot_id, lease_info(resources, TYPES, FenceLink()), timing.duration),
             resources.clock,
             request_timeout=timing.request_timeout,
             # The fleet counts lost leases in the log.
-            lost=lambda: None,
+            on_lost=lambda: None,
             on_deadline=lambda _: None,
-            also=registration.proved_until,
+            registered_until=registration.live_until,
         )
         lease.acquire(threading.Event().wait)
         host = ServiceHost([lease, registration, self._pace, self], resources.clock)
@@ -89,7 +89,7 @@ class SimulatedDirectAgent(Service):
             agent=self.name,
             boot=self._assigned.boot,
             number=number,
-            told=self._report.sent,
+            told=self._report.last_update_number,
             running=len(held),
             free=SLOTS - len(held),
             cpu=0.0,

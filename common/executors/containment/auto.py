@@ -53,7 +53,7 @@ class AutoProcessGroups:
                 why = str(error)
             else:
                 self._use(self._groups)
-                enforced = " and ".join(map(str, self._groups.limitings)) or "no limits"
+                enforced = " and ".join(map(str, self._groups.default_limits)) or "no limits"
                 log.info("each task has a control group of its own, with %s", enforced)
                 return
         self._trees.open()

@@ -29,10 +29,10 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from common.executors.containment.cgroups import hierarchies
-from common.executors.containment.escapes import Escapes, FenceOrphans
+from common.executors.containment.escapes import EscapeTracker, FenceOrphans
 from common.executors.containment.limits import LimitController, LimitEnforcer
 from common.executors.containment.process_group import NO_LIMITS, P, PausedProcess, TaskLimits
-from common.executors.containment.processes import kill, read_process, send_signal, signal_group
+from common.executors.containment.processes import kill, read_process, send_signal, signal_pgid
 from common.executors.containment.slot import CgroupSlot, read_pids
 from common.executors.containment.stale_groups import (
     AGENT_CGROUP,
@@ -86,7 +86,7 @@ class ControlGroups:
         self._free: dict[tuple[str, ...], list[CgroupSlot]] = defaultdict(list)
         self._made: list[CgroupSlot] = []
         self._numbers = itertools.count(1)
-        self._at_work = 0
+        self._running_attempts = 0
         self._unclaimed = False
         self._listed = -1
         self._usual = b""
@@ -95,7 +95,7 @@ class ControlGroups:
         """The content of that file if the only other processes are children of the agent, like warm interpreters."""
         self._root = self._base = Path()
         self._keeper = LimitEnforcer([], self._root, self._base)
-        self.limitings: list[LimitController] = []
+        self.default_limits: list[LimitController] = []
         """The limits for every attempt, in addition to its own."""
         self.launcher: Launcher | None = None
         """Starts programs inside their groups. `open` sets it, if this machine has one."""
@@ -124,15 +124,15 @@ class ControlGroups:
         if former:
             kill_groups([former])
         self._keeper = LimitEnforcer(found, self._root, self._base)
-        self.limitings = self._keeper.usual(self._limits)
+        self.default_limits = self._keeper.enforceable_limits(self._limits)
         self._find_launcher()
 
     def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ControlGroup":
-        wanted = self.limitings if not limits else self._keeper.tightened(self.limitings, limits)
+        wanted = self.default_limits if not limits else self._keeper.effective_limits(self.default_limits, limits)
         with self._lock:
             slot = self._slot(wanted)
-            self._at_work += 1
-        return ControlGroup(self, slot, Escapes(self._adopted, slot.directory, mark))
+            self._running_attempts += 1
+        return ControlGroup(self, slot, EscapeTracker(self._adopted, slot.directory, mark))
 
     def close(self) -> None:
         for slot in self._made:
@@ -159,7 +159,7 @@ class ControlGroups:
                 log.warning("pid %d can't be moved into its group: %s", process.pid, error)
                 return process, False
 
-    def launch(self, slot: CgroupSlot, program: Program, cancelled: int) -> LaunchedProgram | None:
+    def launch(self, slot: CgroupSlot, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
         """Start a program inside `slot`. See Enclosure.launch."""
         launcher = self.launcher
         if not (launcher and slot.is_single_cgroup):
@@ -169,7 +169,7 @@ class ControlGroups:
             with self._starting:
                 self._orphans()
         try:
-            return launcher.launch(program, slot.group, slot.events, cancelled)
+            return launcher.launch(program, slot.directory_fd, slot.events_fd, cancelled_fd)
         except (OSError, ValueError) as error:
             if isinstance(error, OSError) and error.errno in _UNSUPPORTED_ERRNOS:
                 log.warning(
@@ -209,21 +209,21 @@ class ControlGroups:
         log.warning("pid %d forks faster than its processes can be moved into their group", main)
         return False
 
-    def release_slot(self, slot: CgroupSlot, *, empty: bool = False) -> bool:
+    def release_slot(self, slot: CgroupSlot, *, is_empty: bool = False) -> bool:
         """Reuse a slot if it is empty. Returns whether it is certain that no process of its attempt is left.
 
-        `empty` means that the caller already knows that the slot is empty.
+        `is_empty` means that the caller already knows that the slot is empty.
         """
         with self._lock:
             self._count_end()
             # A slot with surviving processes is never used again.
-            empty = empty or not slot.is_populated()
-            if empty and slot.killed:
+            is_empty = is_empty or not slot.is_populated()
+            if is_empty and slot.killed:
                 self._made.remove(slot)
                 slot.remove()
-            elif empty:
-                self._free[slot.kind].append(slot)
-            return empty and self._subreaper and not self._unclaimed
+            elif is_empty:
+                self._free[slot.controllers].append(slot)
+            return is_empty and self._subreaper and not self._unclaimed
 
     def mark_idle(self) -> bool:
         """Count the end of an attempt whose slot stays in use. Returns whether all processes have a known attempt."""
@@ -234,11 +234,11 @@ class ControlGroups:
     def mark_busy(self) -> None:
         """Count another attempt in such a slot."""
         with self._lock:
-            self._at_work += 1
+            self._running_attempts += 1
 
     def _count_end(self) -> None:
-        self._at_work -= 1
-        if self._unclaimed and not self._at_work:
+        self._running_attempts -= 1
+        if self._unclaimed and not self._running_attempts:
             self._end_unclaimed()
 
     def _unknown_pids(self, group: Path) -> set[int]:
@@ -295,9 +295,9 @@ class ControlGroups:
 class ControlGroup:
     """The control group of one attempt."""
 
-    means = "cgroup"
+    tracking_method = "cgroup"
 
-    def __init__(self, groups: ControlGroups, slot: CgroupSlot, escapes: Escapes) -> None:
+    def __init__(self, groups: ControlGroups, slot: CgroupSlot, escapes: EscapeTracker) -> None:
         self._groups, self._slot = groups, slot
         self._escapes = escapes
         self._main = 0
@@ -322,48 +322,48 @@ class ControlGroup:
             self.kill(KILL_TIMEOUT)
         return process
 
-    def launch(self, program: Program, cancelled: int) -> LaunchedProgram | None:
+    def launch(self, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
         tag_thread(self._escapes.tag)
         try:
-            launched = self._groups.launch(self._slot, program, cancelled)
+            launched = self._groups.launch(self._slot, program, cancelled_fd)
         finally:
             tag_thread(NO_TAG)
         if launched:
             self._main, self._ended = launched.pid, launched.ended
         return launched
 
-    def signal(self, number: int, *, spare_main: bool = False) -> int:
+    def signal(self, signal_number: int, *, skip_main: bool = False) -> int:
         pids = self._slot.pids().union(self._escapes.pids(self._main))
-        if not spare_main:
-            signal_group(self._main, number)
-        send_signal((pid for pid in pids if (seen := read_process(pid)) and seen.group != self._main), number)
+        if not skip_main:
+            signal_pgid(self._main, signal_number)
+        send_signal((pid for pid in pids if (seen := read_process(pid)) and seen.pgid != self._main), signal_number)
         return len(pids)
 
     def count_alive(self) -> int:
         if not self._inside:
             # At least its process group must be empty.
-            signal_group(self._main, signal.SIGKILL)
+            signal_pgid(self._main, signal.SIGKILL)
         return max(1, len(self._slot.pids())) if self._slot.is_populated() else 0
 
     def pids(self) -> set[int]:
         return self._slot.pids()
 
-    likely_pids = pids
+    approximate_pids = pids
 
-    def kill(self, within: float) -> int:
+    def kill(self, timeout: float) -> int:
         pids = self._slot.pids()
-        signal_group(self._main, signal.SIGKILL)
-        self._slot.kill(within)
+        signal_pgid(self._main, signal.SIGKILL)
+        self._slot.kill(timeout)
         return len(pids)
 
-    def kill_escaped(self, patience: float) -> int:
-        return self._escapes.kill(self._main, patience)
+    def kill_escaped(self, cleanup_timeout: float) -> int:
+        return self._escapes.kill(self._main, cleanup_timeout)
 
     def describe_limits_reached(self) -> str:
         if not self._met:
             return ""
         exceeded = self._exceeded or [False] * len(self._met)
-        seen = zip(self._slot.limitings, self._met, self._slot.read_limit_hits(), exceeded, strict=True)
+        seen = zip(self._slot.limits, self._met, self._slot.read_limit_hits(), exceeded, strict=True)
         return " and ".join(
             str(limiting) for limiting, before, now, over in seen if over or (now[0] > before[0] and now[1] > before[1])
         )
@@ -380,11 +380,11 @@ class ControlGroup:
         if self._met:
             self._met = self._slot.read_limit_hits()
 
-    def release(self, code: int | None = None) -> bool:
+    def release(self, exit_code: int | None = None) -> bool:
         # Perhaps somebody else killed the whole group.
-        self._slot.killed |= code == -signal.SIGKILL
+        self._slot.killed |= exit_code == -signal.SIGKILL
         none_escaped = self._escapes.close()
-        return self._groups.release_slot(self._slot, empty=self._ended) and self._inside and none_escaped
+        return self._groups.release_slot(self._slot, is_empty=self._ended) and self._inside and none_escaped
 
 
 def _is_child(pid: int) -> bool:

@@ -20,12 +20,12 @@ from pathlib import Path
 
 from common.executors.containment.processes import (
     all_processes,
-    children_in,
     control_group,
     has_variables,
     is_hidden,
     is_in_container,
     kill,
+    read_child_pids,
     read_process,
     send_signal,
     started_before,
@@ -54,7 +54,7 @@ class FenceOrphans:
         self._fence = fence
         self._adopted = adopted
         self._only_agent = b"%d " % os.getpid()
-        self.last_seen = (b"", 0.0)
+        self.last_snapshot = (b"", 0.0)
         """The list of the fence's children at the last check, and the monotonic time of that check."""
         self._lock = threading.Lock()
         self._free_tags: list[int] = []
@@ -63,15 +63,15 @@ class FenceOrphans:
     @property
     def had_no_orphans(self) -> bool:
         """Whether the last check found no orphans."""
-        return self.last_seen[0] == self._only_agent
+        return self.last_snapshot[0] == self._only_agent
 
     def has_no_new_orphans(self, earlier: tuple[bytes, float]) -> bool:
-        """Return whether one read proves that there is no new orphan. `earlier` is an earlier value of `last_seen`."""
+        """Return whether one read proves that there is no new orphan. `earlier` is an earlier value of `last_snapshot`."""
         if self._adopted is None:
             return self._fence is None
         now = time.monotonic()
         listed = os.pread(self._adopted, _QUICK_READ_BYTES, 0)
-        self.last_seen = (listed, now)
+        self.last_snapshot = (listed, now)
         if listed == self._only_agent:
             return True
         listed_before, then = earlier
@@ -81,7 +81,7 @@ class FenceOrphans:
         """Return the orphans, perhaps with zombies."""
         if self._fence is None:
             return set()
-        pids = [] if self._adopted is None else children_in(self._adopted)
+        pids = [] if self._adopted is None else read_child_pids(self._adopted)
         if not pids:
             # The kernel has no list, or the fence has died. Then the agent's new parent has adopted its orphans too.
             parent = os.getppid()
@@ -114,7 +114,7 @@ class _Found:
     """Orphans that the attempt may have started."""
 
 
-class Escapes:
+class EscapeTracker:
     """The escaped processes of the attempt that runs in `group`. Used by its thread only.
 
     Methods take the pid of the main process, unless they are for the time after its end.
@@ -129,39 +129,39 @@ class Escapes:
 
     def begin_attempt(self) -> None:
         """Note that the attempt begins now, so that older processes are not its own."""
-        self._seen_before = self._orphans.last_seen
+        self._seen_before = self._orphans.last_snapshot
         self._began = time.clock_gettime(time.CLOCK_BOOTTIME)
 
-    def pids(self, main: int) -> list[int]:
+    def pids(self, main_pid: int) -> list[int]:
         """Return the escaped processes."""
-        return self._find(main).escaped
+        return self._find(main_pid).escaped
 
-    def kill(self, main: int, patience: float) -> int:
+    def kill(self, main_pid: int, cleanup_timeout: float) -> int:
         """Kill the escaped processes, and return their number.
 
-        Those in containers are killed first. The others get `patience` seconds to remove the containers and to exit.
+        Those in containers are killed first. The others get `cleanup_timeout` seconds to remove the containers and to exit.
         """
-        found = self._find(main)
+        found = self._find(main_pid)
         if not found.escaped:
             return 0
         killed = set(filter(is_in_container, found.escaped))
         send_signal(killed, signal.SIGKILL)
-        _wait_for(found.escaped + found.orphans, patience)
+        _wait_for(found.escaped + found.orphans, cleanup_timeout)
         for _ in range(_MAX_SEARCH_ROUNDS):
             # A process can escape the search by forking at that moment, so repeat it until none is left.
-            escaped = self.pids(main)
+            escaped = self.pids(main_pid)
             killed.update(escaped)
             if not escaped or not kill(escaped, KILL_TIMEOUT):
                 break
         return len(killed)
 
-    def find_survivors(self, patience: float = 0.0) -> list[int]:
-        """Return the processes that are, or may be, left of the attempt. They get `patience` seconds to exit."""
+    def find_survivors(self, cleanup_timeout: float = 0.0) -> list[int]:
+        """Return the processes that are, or may be, left of the attempt. They get `cleanup_timeout` seconds to exit."""
         if self._orphans.has_no_new_orphans(self._seen_before):
             return []
         found = self._search(0)
-        if found.escaped and patience:
-            _wait_for(found.escaped, patience)
+        if found.escaped and cleanup_timeout:
+            _wait_for(found.escaped, cleanup_timeout)
             found = self._search(0)
         return found.escaped + found.unknown
 
@@ -177,12 +177,12 @@ class Escapes:
         self._orphans.release_tag(self.tag)
         return not survivors
 
-    def _find(self, main: int) -> _Found:
-        if read_process(main) and self._owns(main):
-            return self._search(main)
+    def _find(self, main_pid: int) -> _Found:
+        if read_process(main_pid) and self._owns(main_pid):
+            return self._search(main_pid)
         return _Found() if self._orphans.has_no_new_orphans(self._seen_before) else self._search(0)
 
-    def _search(self, main: int) -> _Found:
+    def _search(self, main_pid: int) -> _Found:
         found = _Found()
         checked: set[int] = set()
         new = self._orphans.pids()
@@ -193,7 +193,7 @@ class Escapes:
                     found.orphans.append(pid)
                 elif owned is None:
                     found.unknown.append(pid)
-            found.escaped = self._outside([main, *found.orphans] if main else found.orphans)
+            found.escaped = self._outside([main_pid, *found.orphans] if main_pid else found.orphans)
             checked |= new
             # An orphan that has ended meanwhile has left its children to the fence.
             new = self._orphans.pids() - checked

@@ -119,7 +119,7 @@ class LimitEnforcer:
             if hierarchy.controllers and _may(hierarchy)
         ]
 
-    def usual(self, limits: TaskLimits) -> list[LimitController]:
+    def enforceable_limits(self, limits: TaskLimits) -> list[LimitController]:
         """Return the limits for all attempts. Those that the machine can't enforce are logged and left out."""
         enforced = []
         for controller, limit in limits.by_controller().items():
@@ -129,10 +129,10 @@ class LimitEnforcer:
                 log.warning("%s is not enforced: %s", _SETTING[controller], error)
         return enforced
 
-    def tightened(self, usual: Sequence[LimitController], own: TaskLimits) -> list[LimitController]:
+    def effective_limits(self, defaults: Sequence[LimitController], task_limits: TaskLimits) -> list[LimitController]:
         """Return the limits of an attempt: the lower one of the usual and its own. Raises LimitNotEnforceable."""
-        enforced = {limiting.controller: limiting for limiting in usual}
-        for controller, limit in own.by_controller().items():
+        enforced = {limiting.controller: limiting for limiting in defaults}
+        for controller, limit in task_limits.by_controller().items():
             one = enforced.get(controller) or self._limiting(controller, limit)
             enforced[controller] = replace(one, limit=min(limit, one.limit))
         return [enforced[controller] for controller in sorted(enforced)]

@@ -11,16 +11,16 @@ log = logging.getLogger("dts.executors")
 _MAX_KILL_ROUNDS = 10
 
 
-def kill_marked(mark: Mapping[str, str], spare: int) -> int:
+def kill_marked(mark: Mapping[str, str], except_pid: int) -> int:
     """Kill every process that was started with `mark` in its environment, until none is found. Blocks for some seconds.
 
     Returns their number. It also finds processes that left their group with `setsid`, unless they changed their
-    environment too. `spare` is the pid of a process to keep.
+    environment too. `except_pid` is the pid of a process to keep.
     """
     killed: set[int] = set()
     for _ in range(_MAX_KILL_ROUNDS):
         # A process can escape the search by forking at that moment, so repeat it until none is left.
-        found = [pid for pid in all_pids() if pid != spare and has_variables(pid, mark)]
+        found = [pid for pid in all_pids() if pid != except_pid and has_variables(pid, mark)]
         if not found:
             return len(killed)
         killed.update(found)

@@ -56,7 +56,7 @@ class ProcessGroup(Protocol):
     """The processes of one attempt. Used by its thread only. The main process is not reaped until `count_alive` is 0."""
 
     @property
-    def means(self) -> str:
+    def tracking_method(self) -> str:
         """How the processes are tracked, for the task's history."""
         ...
 
@@ -67,16 +67,16 @@ class ProcessGroup(Protocol):
         """
         ...
 
-    def launch(self, program: Program, cancelled: int) -> LaunchedProgram | None:
+    def launch(self, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
         """Start a program as the main process, directly in its enclosure, and wait while it needs no attention.
 
-        It needs attention when it prints or does not end soon, and when the descriptor `cancelled` becomes readable.
+        It needs attention when it prints or does not end soon, and when the descriptor `cancelled_fd` becomes readable.
         Returns None if nothing was started. Then use `start`, which also finds out why.
         """
         ...
 
-    def signal(self, number: int, *, spare_main: bool = False) -> int:
-        """Send a signal to all processes, and return their number. `spare_main` leaves out the main one's group."""
+    def signal(self, signal_number: int, *, skip_main: bool = False) -> int:
+        """Send a signal to all processes, and return their number. `skip_main` leaves out the main one's group."""
         ...
 
     def count_alive(self) -> int:
@@ -87,18 +87,18 @@ class ProcessGroup(Protocol):
         """Return the live processes."""
         ...
 
-    def likely_pids(self) -> set[int]:
+    def approximate_pids(self) -> set[int]:
         """Return the live processes quickly. One that starts or changes its parent just now may be missing."""
         ...
 
-    def kill(self, within: float) -> int:
-        """Kill all processes, and wait up to `within` seconds until none is left. Returns their number."""
+    def kill(self, timeout: float) -> int:
+        """Kill all processes, and wait up to `timeout` seconds until none is left. Returns their number."""
         ...
 
-    def kill_escaped(self, patience: float) -> int:
+    def kill_escaped(self, cleanup_timeout: float) -> int:
         """Kill the processes that have left the enclosure, which `count_alive` and `kill` ignore. Returns their number.
 
-        The tools that run a container get `patience` seconds to remove it. The main process may have been reaped.
+        The tools that run a container get `cleanup_timeout` seconds to remove it. The main process may have been reaped.
         """
         ...
 
@@ -121,8 +121,8 @@ class ProcessGroup(Protocol):
         """Undo `mark_idle`."""
         ...
 
-    def release(self, code: int | None = None) -> bool:
-        """Free the resources after the main process was reaped. `code` is its exit code, negative for a signal.
+    def release(self, exit_code: int | None = None) -> bool:
+        """Free the resources after the main process was reaped. `exit_code` is its exit code, negative for a signal.
 
         Returns whether it is certain that no process is left.
         """

@@ -18,14 +18,14 @@ from common.executors.containment.processes import (
     ProcessInfo,
     all_processes,
     children,
-    children_in,
     descendants,
     has_variables,
     is_hidden,
     kill,
+    read_child_pids,
     read_process,
     send_signal,
-    signal_group,
+    signal_pgid,
     with_descendants,
 )
 from common.executors.launch.program import Program
@@ -44,7 +44,7 @@ class ProcessTrees:
     def __init__(self, boot_id: str = "", reaper: int | None = None, adopted: int | None = None) -> None:
         self.boot_id, self.reaper, self._adopted = boot_id, reaper, adopted
         self.lock = threading.Lock()
-        self.at_work: set[ProcessTree] = set()
+        self.active_trees: set[ProcessTree] = set()
 
     def open(self) -> None:
         if self.reaper is None:
@@ -57,23 +57,23 @@ class ProcessTrees:
             raise LimitNotEnforceable("this agent has no control groups, which limits for tasks need")
         tree = ProcessTree(self, mark)
         with self.lock:
-            self.at_work.add(tree)
+            self.active_trees.add(tree)
         return tree
 
     def close(self) -> None:
         pass
 
-    def strays(self) -> set[int]:
+    def unattributed_orphans(self) -> set[int]:
         """Return live orphans and their descendants that belong to no known attempt. Call it with the lock held."""
         if self.reaper is None or self.has_no_orphans():
             return set()
         table = all_processes()
         adopted = [seen for pid, seen in table.items() if seen.parent == self.reaper and pid != os.getpid()]
-        mains = {tree.main for tree in self.at_work}
+        mains = {tree.main_pid for tree in self.active_trees}
         roots = [
             seen.pid
             for seen in adopted
-            if not mains & {seen.group, seen.session} and not has_variables(seen.pid, {"DTS_BOOT": self.boot_id})
+            if not mains & {seen.pgid, seen.session} and not has_variables(seen.pid, {"DTS_BOOT": self.boot_id})
         ]
         return set(with_descendants(roots + self._unseen(table), table))
 
@@ -98,7 +98,7 @@ class ProcessTrees:
         """Return the reaper's children. Raises OSError if the kernel does not list them."""
         if self._adopted is None:
             return children(self.reaper or 0)
-        return children_in(self._adopted)
+        return read_child_pids(self._adopted)
 
 
 class ProcessTree:
@@ -106,30 +106,30 @@ class ProcessTree:
 
     def __init__(self, trees: ProcessTrees, mark: Mapping[str, str]) -> None:
         self._trees, self._mark = trees, mark
-        self.main = 0
+        self.main_pid = 0
 
     @property
-    def means(self) -> str:
+    def tracking_method(self) -> str:
         return "group and mark" if self._trees.reaper is None else "subreaper"
 
     def start(self, spawn: Callable[[], P]) -> P:
         process = spawn()
-        self.main = process.pid
+        self.main_pid = process.pid
         return process
 
-    def launch(self, program: Program, cancelled: int) -> None:
+    def launch(self, program: Program, cancelled_fd: int) -> None:
         """Return None: a process tree has no control group to start the program in."""
         return
 
-    def signal(self, number: int, *, spare_main: bool = False) -> int:
+    def signal(self, signal_number: int, *, skip_main: bool = False) -> int:
         members = self._members()
-        if not spare_main:
-            signal_group(self.main, number)
-        send_signal((pid for pid, group in members.items() if group != self.main), number)
+        if not skip_main:
+            signal_pgid(self.main_pid, signal_number)
+        send_signal((pid for pid, group in members.items() if group != self.main_pid), signal_number)
         return len(members)
 
     def count_alive(self) -> int:
-        if self._trees.has_no_orphans() and not read_process(self.main):
+        if self._trees.has_no_orphans() and not read_process(self.main_pid):
             return 0
         return len(self.pids())
 
@@ -137,28 +137,28 @@ class ProcessTree:
         with self._trees.lock:
             return self._members().keys() | self._own_strays()
 
-    def likely_pids(self) -> set[int]:
+    def approximate_pids(self) -> set[int]:
         if self._trees.has_no_orphans():
-            return {self.main, *descendants(self.main)}
+            return {self.main_pid, *descendants(self.main_pid)}
         return self.pids()
 
-    def kill(self, within: float) -> int:
+    def kill(self, timeout: float) -> int:
         killed: set[int] = set()
         for _ in range(_MAX_KILL_ROUNDS):
             # A process can escape the search by forking at that moment, so repeat it until none is left.
             members = self._members()
             killed |= members.keys()
             # Signal the group at once, then parents before children, so that no process can react to another's end.
-            signal_group(self.main, signal.SIGKILL)
-            if not members or not kill(members, within):
+            signal_pgid(self.main_pid, signal.SIGKILL)
+            if not members or not kill(members, timeout):
                 break
         with self._trees.lock:
             # Other attempts must not start now, because their processes could be mistaken for this one's.
             strays = self._own_strays()
-            kill(strays, within)
+            kill(strays, timeout)
         return len(killed | strays)
 
-    def kill_escaped(self, patience: float) -> int:
+    def kill_escaped(self, cleanup_timeout: float) -> int:
         """Return 0: there is no group to leave."""
         return 0
 
@@ -169,21 +169,21 @@ class ProcessTree:
         if self._trees.has_no_orphans():
             return True
         with self._trees.lock:
-            return self._members().keys() <= {self.main} and not self._trees.strays()
+            return self._members().keys() <= {self.main_pid} and not self._trees.unattributed_orphans()
 
     def mark_idle(self) -> bool:
         with self._trees.lock:
-            self._trees.at_work.discard(self)
+            self._trees.active_trees.discard(self)
         return self._trees.reaper is not None
 
     def mark_busy(self) -> None:
         with self._trees.lock:
-            self._trees.at_work.add(self)
+            self._trees.active_trees.add(self)
 
-    def release(self, code: int | None = None) -> bool:
+    def release(self, exit_code: int | None = None) -> bool:
         with self._trees.lock:
-            self._trees.at_work.discard(self)
-            return self._trees.reaper is not None and not self._trees.strays()
+            self._trees.active_trees.discard(self)
+            return self._trees.reaper is not None and not self._trees.unattributed_orphans()
 
     def _members(self) -> dict[int, int]:
         """Return the live processes with their process groups."""
@@ -192,9 +192,9 @@ class ProcessTree:
         roots = [
             pid
             for pid, seen in table.items()
-            if self.main in (pid, seen.group, seen.session) or has_variables(pid, self._mark)
+            if self.main_pid in (pid, seen.pgid, seen.session) or has_variables(pid, self._mark)
         ]
-        return {pid: table[pid].group for pid in with_descendants(roots, table) if pid in table and pid not in spared}
+        return {pid: table[pid].pgid for pid in with_descendants(roots, table) if pid in table and pid not in spared}
 
     def _own_strays(self) -> set[int]:
-        return self._trees.strays() if self._trees.at_work == {self} else set()
+        return self._trees.unattributed_orphans() if self._trees.active_trees == {self} else set()

@@ -24,7 +24,7 @@ class ProcessInfo:
 
     pid: int
     parent: int
-    group: int
+    pgid: int
     session: int
 
 
@@ -87,10 +87,10 @@ def children(pid: int) -> list[int]:
         return list(map(int, file.read().split()))
 
 
-def children_in(file: int) -> list[int]:
+def read_child_pids(children_fd: int) -> list[int]:
     """Read an open `children` file, which works even if /proc hides its process now. Raises OSError."""
     data = b""
-    while part := os.pread(file, 65536, len(data)):
+    while part := os.pread(children_fd, 65536, len(data)):
         data += part
     return list(map(int, data.split()))
 
@@ -168,22 +168,22 @@ def _has_environment(pid: int) -> bool:
     return expected and (os.access(f"/proc/{pid}/environ", os.R_OK) or code_end == 0)
 
 
-def send_signal(pids: Iterable[int], number: int) -> None:
+def send_signal(pids: Iterable[int], signal_number: int) -> None:
     """Signal each process. Those that have ended or belong to another user are skipped."""
     for pid in pids:
         with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.kill(pid, number)
+            os.kill(pid, signal_number)
 
 
-def signal_group(group: int, number: int) -> None:
+def signal_pgid(pgid: int, signal_number: int) -> None:
     """Signal a process group, if it exists and we have the permission."""
     with contextlib.suppress(ProcessLookupError, PermissionError):
-        os.killpg(group, number)
+        os.killpg(pgid, signal_number)
 
 
-def kill(pids: Collection[int], within: float) -> bool:
-    """Kill processes, and wait up to `within` seconds. Returns whether all have ended; zombies count as ended."""
-    deadline = time.monotonic() + within
+def kill(pids: Collection[int], timeout: float) -> bool:
+    """Kill processes, and wait up to `timeout` seconds. Returns whether all have ended; zombies count as ended."""
+    deadline = time.monotonic() + timeout
     send_signal(pids, signal.SIGKILL)
     alive = [pid for pid in pids if read_process(pid)]
     while alive and time.monotonic() < deadline:

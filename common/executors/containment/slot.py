@@ -17,24 +17,24 @@ _READ_SIZE = 65536
 class CgroupSlot:
     """A group of version 2, and those of version 1 that enforce its limits. Creates them at once; raises OSError."""
 
-    def __init__(self, directory: Path, limitings: Sequence[LimitController] = ()) -> None:
+    def __init__(self, directory: Path, limits: Sequence[LimitController] = ()) -> None:
         self._open: list[int] = []
         self.killed = False
         """Whether it may have been killed. Then Linux 6.14 and later kill each process that is started inside it."""
         self.directory = directory
         directory.mkdir()
         self._limits = [
-            (limiting, limiting.base / directory.name if limiting.base else directory) for limiting in limitings
+            (limiting, limiting.base / directory.name if limiting.base else directory) for limiting in limits
         ]
-        self.kind = tuple(limiting.controller for limiting in limitings)
+        self.controllers = tuple(limiting.controller for limiting in limits)
         """The controllers of its limits. Slots with the same controllers can be reused with other values."""
         beside = [group for _, group in self._limits if group != directory]
         self._groups = [directory, *beside]
         try:
-            self.group = self._file(directory, os.O_RDONLY | os.O_DIRECTORY)
+            self.directory_fd = self._file(directory, os.O_RDONLY | os.O_DIRECTORY)
             """Its open directory."""
             self._procs = self._file(directory / "cgroup.procs", os.O_RDWR)
-            self.events = self._file(directory / "cgroup.events", os.O_RDONLY)
+            self.events_fd = self._file(directory / "cgroup.events", os.O_RDONLY)
             """Its open cgroup.events."""
             self._kill = self._file(directory / "cgroup.kill", os.O_WRONLY)
             for group in beside:
@@ -49,13 +49,13 @@ class CgroupSlot:
             raise
 
     @property
-    def limitings(self) -> list[LimitController]:
+    def limits(self) -> list[LimitController]:
         """The limits for its processes."""
         return [limiting for limiting, _ in self._limits]
 
-    def set_limits(self, limitings: Sequence[LimitController]) -> None:
+    def set_limits(self, limits: Sequence[LimitController]) -> None:
         """Change the values of the limits. The slot must be empty. Raises OSError."""
-        for number, (limiting, (former, group)) in enumerate(zip(limitings, self._limits, strict=True)):
+        for number, (limiting, (former, group)) in enumerate(zip(limits, self._limits, strict=True)):
             if limiting != former:
                 limiting.apply(group)
                 self._limits[number] = (limiting, group)
@@ -71,8 +71,8 @@ class CgroupSlot:
     def add_process(self, pid: int) -> None:
         """Move a process with all its threads into the slot. Does nothing if it has ended. Raises OSError."""
         with contextlib.suppress(ProcessLookupError):
-            for procs in self._joined:
-                os.write(procs, b"%d" % pid)
+            for procs_fd in self._joined:
+                os.write(procs_fd, b"%d" % pid)
 
     @property
     def is_single_cgroup(self) -> bool:
@@ -81,21 +81,21 @@ class CgroupSlot:
 
     def is_populated(self) -> bool:
         """Return whether it has live processes. Zombies don't count."""
-        return b"populated 1" in os.pread(self.events, 256, 0)
+        return b"populated 1" in os.pread(self.events_fd, 256, 0)
 
     def has_only(self, pid: int) -> bool:
         """Return whether this is its only process. It must have no subgroups, each of which counts as a link."""
-        return os.pread(self._procs, 64, 0) == b"%d\n" % pid and os.fstat(self.group).st_nlink <= 2
+        return os.pread(self._procs, 64, 0) == b"%d\n" % pid and os.fstat(self.directory_fd).st_nlink <= 2
 
     def pids(self) -> set[int]:
         """Return its live processes, without those in subgroups."""
         return read_pids(self._procs)
 
-    def kill(self, within: float) -> bool:
-        """Kill all its processes atomically, and wait up to `within` seconds. Returns whether none is left."""
+    def kill(self, timeout: float) -> bool:
+        """Kill all its processes atomically, and wait up to `timeout` seconds. Returns whether none is left."""
         self.killed = True
         os.write(self._kill, b"1")
-        deadline = time.monotonic() + within
+        deadline = time.monotonic() + timeout
         while self.is_populated():
             if time.monotonic() > deadline:
                 return False
@@ -120,11 +120,11 @@ class CgroupSlot:
         return self._open[-1]
 
 
-def read_pids(procs: int) -> set[int]:
+def read_pids(procs_fd: int) -> set[int]:
     """Return the pids in an open cgroup.procs."""
-    data = part = os.pread(procs, _READ_SIZE, 0)
+    data = part = os.pread(procs_fd, _READ_SIZE, 0)
     while part:
         # A short read is the last one: only processes that joined meanwhile could follow.
-        part = os.pread(procs, _READ_SIZE, len(data)) if len(part) == _READ_SIZE else b""
+        part = os.pread(procs_fd, _READ_SIZE, len(data)) if len(part) == _READ_SIZE else b""
         data += part
     return set(map(int, data.split()))

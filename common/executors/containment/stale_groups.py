@@ -62,9 +62,9 @@ def kill_groups(bases: Iterable[Path]) -> None:
         remove_groups(base, KILL_TIMEOUT)
 
 
-def remove_groups(base: Path, within: float = 0.0) -> bool:
-    """Remove an empty group and its subgroups. Tries it for `within` seconds, and returns whether it is gone."""
-    deadline = time.monotonic() + within
+def remove_groups(base: Path, timeout: float = 0.0) -> bool:
+    """Remove an empty group and its subgroups. Tries it for `timeout` seconds, and returns whether it is gone."""
+    deadline = time.monotonic() + timeout
     while not _removed(base):
         if time.monotonic() >= deadline:
             return False

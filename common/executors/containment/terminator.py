@@ -24,10 +24,10 @@ class Terminator:
     def has_killed(self) -> bool:
         return self._first_kill is not None
 
-    def terminate(self, *, spare_main: bool = False) -> None:
-        """Send TERM to all processes. For `spare_main` see Enclosure.signal."""
+    def terminate(self, *, skip_main: bool = False) -> None:
+        """Send TERM to all processes. For `skip_main` see Enclosure.signal."""
         self._first = self._first or time.monotonic()
-        self._note("TERM", self._process_group.signal(signal.SIGTERM, spare_main=spare_main))
+        self._note("TERM", self._process_group.signal(signal.SIGTERM, skip_main=skip_main))
         # Stopped processes handle TERM only when they continue.
         self._process_group.signal(signal.SIGCONT)
 
@@ -37,10 +37,10 @@ class Terminator:
         self._first, self._first_kill = self._first or now, self._first_kill or now
         self._note("KILL", self._process_group.kill(KILL_TIMEOUT))
 
-    def kill_escaped(self, patience: float = KILL_TIMEOUT) -> None:
+    def kill_escaped(self, cleanup_timeout: float = KILL_TIMEOUT) -> None:
         """Kill the processes that have left the enclosure. See Enclosure.kill_escaped."""
         now = time.monotonic()
-        if count := self._process_group.kill_escaped(patience):
+        if count := self._process_group.kill_escaped(cleanup_timeout):
             self._first = self._first or now
             self._first_kill = self._first_kill or now
             self._note("KILL", count)
@@ -56,9 +56,9 @@ class Terminator:
     def proof(self, *, ended_at: float, certain: bool) -> TerminationProof:
         """Return the proof for the task's history. `ended_at` is the monotonic time at which no process was left."""
         if not self._signals:
-            return TerminationProof(self._process_group.means, certain)
+            return TerminationProof(self._process_group.tracking_method, certain)
         return TerminationProof(
-            self._process_group.means,
+            self._process_group.tracking_method,
             certain,
             tuple(self._signals),
             seconds=None if self._first is None else ended_at - self._first,

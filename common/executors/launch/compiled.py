@@ -58,7 +58,7 @@ def load_compiled() -> ctypes.CDLL:
     return _loaded[0]
 
 
-def loaded() -> ctypes.CDLL | None:
+def loaded_library() -> ctypes.CDLL | None:
     """Return the compiled file if this process has loaded it."""
     return _loaded[0] if _loaded else None
 

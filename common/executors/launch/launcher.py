@@ -41,10 +41,10 @@ class Launcher:
     def __init__(self, run: Callable[..., int]) -> None:
         self._run = run
 
-    def launch(self, program: Program, group: int, events: int, cancelled: int) -> LaunchedProgram:
+    def launch(self, program: Program, cgroup_fd: int, events_fd: int, cancelled_fd: int) -> LaunchedProgram:
         """Start a program like `spawn` does, but inside a group. See Enclosure.launch.
 
-        `group` and `events` are the group's open directory and its open cgroup.events. Raises OSError or ValueError if
+        `cgroup_fd` and `events_fd` are the group's open directory and its open cgroup.events. Raises OSError or ValueError if
         the program did not begin. Then call `spawn`, which knows the exact reason.
         """
         env = program.env
@@ -57,7 +57,7 @@ class Launcher:
         it = _Run()
         cwd = os.fsencode(program.cwd)
         user = program.user.ids if program.user else None
-        pid = self._run(path, texts, len(argv), len(env), cwd, group, events, cancelled, within, it, user)
+        pid = self._run(path, texts, len(argv), len(env), cwd, cgroup_fd, events_fd, cancelled_fd, within, it, user)
         if pid <= 0:
             raise OSError(-pid, os.strerror(-pid))
         output, exit_fd, ended, status, waited = it

@@ -29,13 +29,13 @@ class LaunchedProgram:
     """A program that was started inside its enclosure. Its descriptors belong to the caller."""
 
     pid: int
-    output: int
+    output_fd: int
     """The reading end of its output, or -1 if there is no more."""
     exit_fd: int
     """Becomes readable when the program ends; -1 if there is none."""
     ended: bool
     """Whether all its processes have ended, and closed the output. Then it is reaped."""
-    code: int | None
+    exit_code: int | None
     """The exit code of a reaped program, negative for a signal, or None if that is unknown."""
-    seconds: float
+    waited_seconds: float
     """How long the launcher waited for it."""

@@ -18,7 +18,7 @@ from common.executors.commands import CommandRunner, marker_variables
 from common.executors.context import ExecutorContext
 from common.executors.directory import remove_directory
 from common.executors.failures import machine_failure
-from common.executors.needs import with_warning
+from common.executors.needs import with_input_warnings
 from common.executors.observed import with_killed_programs
 from common.executors.outcomes import explained, read_outcome
 from common.executors.progress.files import exists
@@ -66,8 +66,8 @@ class WorkerRunner:
         if not needs:
             return self._run(_Call(task, cancelled, output, key, None))
         try:
-            call = _Call(task, cancelled, output, key, self._commands.short(needs))
-            return with_warning(self._commands.chown_to_task_user(needs) or self._run(call), warnings)
+            call = _Call(task, cancelled, output, key, self._commands.short_path(needs))
+            return with_input_warnings(self._commands.chown_to_task_user(needs) or self._run(call), warnings)
         finally:
             remove_directory(needs)
 
@@ -155,7 +155,7 @@ class WorkerRunner:
         # Only a failure has an exit code. Its limits must be read before another call gets the worker.
         failed = exit_result(1, process_group.describe_limits_reached()) if "code" in outcome or not outcome else None
         why = self._why_not_kept(worker, call, answer, has_progress=self._close_progress(worker))
-        proof = _proof(process_group.means, certain=process_group.mark_idle())
+        proof = _proof(process_group.tracking_method, certain=process_group.mark_idle())
         worker.places.return_files()
         if why or not self._pool.give_back(call.key, worker):
             process_group.mark_busy()

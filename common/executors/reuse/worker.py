@@ -17,7 +17,7 @@ from common.contracts import Cancellation, Output
 from common.domain.result import LARGEST_VALUE, Result
 from common.executors.containment.process_group import ProcessGroup
 from common.executors.process import run_started
-from common.executors.spawn import Command, Spawned, StartedProcess, exit_fd_of, start_in
+from common.executors.spawn import Command, Spawned, StartedProcess, open_exit_fd, start_in_group
 from common.executors.warm.worker import OUTDATED
 
 _CHUNK = 65536
@@ -76,12 +76,12 @@ class Worker:
         self._control, theirs = socket.socketpair()
         try:
             with theirs:
-                self._reading, self._process = start_in(command, process_group, partial(_spawn, theirs.fileno()))
+                self._reading, self._process = start_in_group(command, process_group, partial(_spawn, theirs.fileno()))
         except (OSError, ValueError):
             self._control.close()
             raise
         self._control.setblocking(False)
-        self._socket, self._exit_fd = self._control.fileno(), exit_fd_of(self._process.pid)
+        self._socket, self._exit_fd = self._control.fileno(), open_exit_fd(self._process.pid)
         self._poll = select.poll()
         # In this order: if `poll` finds an answer, it also finds all output that was written before it.
         for fd in (self._socket, self._reading, self._exit_fd):

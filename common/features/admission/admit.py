@@ -66,7 +66,7 @@ def admit_retry(store: BasicStore, task_ids: Sequence[str], way: Way = Way.RETRY
     """Call `admit` for those of these tasks that a retry would run again."""
     retried = [
         task.as_submission().with_trust(task.trust)
-        for task in store.each(task_ids)
+        for task in store.get_many_or_errors(task_ids)
         if isinstance(task, Task) and task.status in (Status.FAILED, Status.CANCELLED)
     ]
     for project in sorted({task.project for task in retried}):

@@ -35,7 +35,7 @@ class AgentReader(BaseReader):
     def led(self) -> bool:
         """Return whether a scheduler has ever led in this store. Schedulers exist from stage 2 on."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for key in (self.keys.epoch, self.keys.current_epoch, self.keys.hold):
+            for key in (self.keys.epoch, self.keys.current_epoch, self.keys.restore_hold):
                 pipe.exists(key)
             fenced, current, held = pipe.execute()
         # A hold also sets `leader:epoch`, so during a hold only `leader:epoch:current` proves that a scheduler has led.
@@ -84,14 +84,14 @@ class AgentReader(BaseReader):
         stored.
         """
         with redis_errors():
-            found = self._redis.hgetall(self.keys.applied)
+            found = self._redis.hgetall(self.keys.applied_updates)
         parsed = {str(agent): str(text).partition(" ") for agent, text in found.items()}
         return {agent: (boot_id, int(number)) for agent, (boot_id, _, number) in parsed.items() if number.isdecimal()}
 
     def refused(self) -> dict[str, int]:
         """Return how many updates of agents were refused, by answer."""
         with redis_errors():
-            found = self._redis.hgetall(self.keys.refused)
+            found = self._redis.hgetall(self.keys.refused_updates)
         return {str(answer): int(count) for answer, count in found.items()}
 
     def count_in_flight(self, agent_ids: Sequence[str]) -> list[int]:

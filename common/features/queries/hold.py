@@ -41,7 +41,7 @@ class Hold:
 def read_hold(redis: Redis, keys: Keys) -> Hold | None:
     """Return the hold; None if there is none. Raises Unavailable."""
     with redis_errors():
-        found: dict[Any, Any] = redis.hgetall(keys.hold)
+        found: dict[Any, Any] = redis.hgetall(keys.restore_hold)
     return Hold(found.get("since", ""), found.get("backupAt", ""), "restoring" not in found) if found else None
 
 

@@ -172,7 +172,7 @@ class TaskReader(WaitingReader):
             found: Any = self._redis.zrangebyscore(self.keys.index(Status.RUNNING), 0, 1000 * before, withscores=True)
         return scored_members(found)
 
-    def lingering(self, status: Status, seconds: float, limit: int) -> list[Task]:
+    def in_status_longer_than(self, status: Status, seconds: float, limit: int) -> list[Task]:
         """Return up to `limit` tasks that have had this status for longer than `seconds`, oldest first."""
         with redis_errors():
             now, _ = self._redis.time()

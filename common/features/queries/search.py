@@ -140,7 +140,7 @@ class TaskFinder:
         if query.agents and query.statuses and set(query.statuses) <= IN_PROGRESS and not scope_of(query):
             # Read the agents' indexes: they are short, while the index of a status can have a million members.
             return [keys.in_flight_tasks(agent) for agent in dict.fromkeys(query.agents)]
-        return [keys.index(status) for status in dict.fromkeys(query.statuses)] or [keys.all]
+        return [keys.index(status) for status in dict.fromkeys(query.statuses)] or [keys.all_tasks]
 
     def _slices(
         self, sources: Sequence[str], entry: IndexEntry | None, size: int, query: Query

@@ -16,7 +16,7 @@ from common.features.stage5.teams.indexes import ProjectIndexes
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
 from common.store.base import decode_valid_tasks
-from common.store.codec import PLACEMENT_FIELDS, decode_brief
+from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
 from common.store.dependencies import limit_text, needs_text
 from common.store.keys import Keys
 from common.store.reasons import decode_wait_reason
@@ -103,7 +103,7 @@ class WaitingReader(AgentReader):
         )
         lines = []
         for name, size, reason, task_id, since, *values in rows:
-            task = decode_brief(task_id, [value or "" for value in values] or [""] * len(PLACEMENT_FIELDS))
+            task = decode_for_placement(task_id, [value or "" for value in values] or [""] * len(PLACEMENT_FIELDS))
             lines.append(WaitQueue(name, size, decode_wait_reason(reason).get("waiting", ""), task, since))
         return lines
 
@@ -178,7 +178,7 @@ class WaitingReader(AgentReader):
                 self.keys.task(task_id), "waiting", "waitingIds", "startedAt", "waitsFor", "workflow", "limitedBy"
             )
             pipe.zscore(self.keys.delayed, task_id)
-            pipe.exists(self.keys.hold)
+            pipe.exists(self.keys.restore_hold)
             pipe.hmget(self.keys.task(task_id), UNRESOLVED, "project", "behind", "parkedIn", "rates", "itemsMade")
             pipe.zscore(self.keys.pending, task_id)
             pipe.exists(self.keys.projects)

@@ -207,7 +207,7 @@ class StoreSchedules(Operations):
         """
         groups, total = self._store.failures(self._store.now() - seconds, scope())
         own = self._store.run_scope(scope())
-        newest = self._store.each([group.task_ids[0] for group in groups[:limit]])
+        newest = self._store.get_many_or_errors([group.task_ids[0] for group in groups[:limit]])
         jobs = [
             {name: value for name, value in task_document(task).items() if name in _OF_A_FAILURE}
             | {"scheduleId": group.schedule_id, "count": len(group.task_ids), "result": _end_of(task)}

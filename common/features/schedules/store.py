@@ -276,7 +276,7 @@ class ScheduleOperations(ResultReader):
         `repair` is internal; see scripts/fire.lua.
         """
         keys = self.keys
-        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
+        shared = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         shared += [keys.epoch, keys.schedules, keys.task_prefix, keys.schedule_outcomes]
         shared += [keys.workflows, keys.workflow_prefix]
         args: list[str | int] = [encode_epoch(epoch), self._limits.pending, repair]
@@ -302,7 +302,7 @@ class ScheduleOperations(ResultReader):
             # The run's turn comes again later, when there may be agents for it.
             run, run_id, digest, fields, problem = None, "", "", [], str(error)
         keys = [self.keys.schedule(act.schedule_id), self.keys.schedule_history(act.schedule_id)]
-        keys += self.keys.own(run_id)
+        keys += self.keys.task_and_history(run_id)
         missed = decided.missed if decided else None
         due = [*(decided.due if decided else ()), *act.asked]
         how = ("late" if decided.late else "due") if decided and decided.due else act.how

@@ -185,7 +185,7 @@ class WorkflowOperations(TaskWriter):
                 raise
             self.await_replicas()
             return Submitted(workflow_id, Answer.SAME)
-        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
+        shared = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         shared += [keys.workflows, keys.task_prefix, keys.workflow_prefix]
         answer, found, *why = self._scripts.call(
             "workflow", actor, shared, [self.pending_bound, self.run_budget, *args]
@@ -353,7 +353,7 @@ class WorkflowOperations(TaskWriter):
     def cancel_together(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         """Like `cancel`, but in one script call, however many tasks there are."""
         keys = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
-        keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
+        keys += [key for task_id in task_ids for key in self.keys.task_and_history(task_id)]
         return decode_answers(self._scripts.call("cancel", actor, keys, [self.keys.control_prefix, *task_ids]))
 
     def retry_together(
@@ -366,7 +366,7 @@ class WorkflowOperations(TaskWriter):
         would wait. `repair` is internal, too: see scripts/stage5/repairs.lua.
         """
         keys = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]
-        keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
+        keys += [key for task_id in task_ids for key in self.keys.task_and_history(task_id)]
         args = [
             str(int(caller.get().trusted)),
             str(bound),

@@ -46,27 +46,27 @@ MAX_HEARTBEATS_PER_POLL = 2000
 
 
 class KafkaBus:
-    """The bus on a Kafka cluster. `namespace` is a prefix of all topics. `session` is the group's session timeout."""
+    """The bus on a Kafka cluster. `namespace` is a prefix of all topics. `session_timeout` is the group's session timeout."""
 
-    def __init__(self, link: KafkaConnections, namespace: str, session: float) -> None:
-        self._link, self._session = link, session
+    def __init__(self, connections: KafkaConnections, namespace: str, session_timeout: float) -> None:
+        self._connections, self._session = connections, session_timeout
         self._given: list[KafkaQueue[Any]] = []
         self._prefix = _prefix(namespace)
         self._status = status_topic(namespace)
-        self._logs = Topic(f"{self._prefix}{LOG_TOPIC}", PARTITIONS, DAY, keep_bytes=MAX_PARTITION_BYTES)
+        self._logs = Topic(f"{self._prefix}{LOG_TOPIC}", PARTITIONS, DAY, retention_bytes=MAX_PARTITION_BYTES)
         self._beats = Topic(f"{self._prefix}{HEARTBEAT_TOPIC}", 1, HOUR)
         self.logs_group = f"{self._prefix}{MANAGER_GROUP}-logs"
-        self._letters, self._dead_letter_lock = DeadLetterReader(link, bodies=False), threading.Lock()
+        self._letters, self._dead_letter_lock = DeadLetterReader(connections, bodies=False), threading.Lock()
 
     def orders(self) -> Orders:
-        return KafkaControlSender(self._link, self._inbox)
+        return KafkaControlSender(self._connections, self._inbox)
 
     def outbox(self, clock: Clock) -> KafkaOutbox:
         """Like `orders`, for a sender that must not wait. The caller runs it as a service. Internal."""
-        return KafkaOutbox(self._link, self._inbox, lambda order: headers_of(order.agent, order.tasks), clock)
+        return KafkaOutbox(self._connections, self._inbox, lambda order: headers_of(order.agent, order.tasks), clock)
 
     def inbox(self, agent: str) -> Inlet[Order]:
-        return self._kept(KafkaQueue(self._link, self._inbox(agent), "", Codec(Order.encode, decode_order)))
+        return self._kept(KafkaQueue(self._connections, self._inbox(agent), "", Codec(Order.encode, decode_order)))
 
     def status(self, manager: str = "") -> Queue[StatusUpdate]:
         def headers(update: StatusUpdate) -> Headers:
@@ -83,35 +83,37 @@ class KafkaBus:
             return headers_of(task.agent, [(task.task_id, task.attempt)])
 
         # A separate group, because each new member causes a rebalance of the whole group.
-        form = Codec(LogUpdate.encode, LogUpdate.decode, lambda one: one.chunk.task.agent, headers)
-        return self._shared(self._logs, form, f"{MANAGER_GROUP}-logs")
+        codec = Codec(LogUpdate.encode, LogUpdate.decode, lambda one: one.chunk.task.agent, headers)
+        return self._shared(self._logs, codec, f"{MANAGER_GROUP}-logs")
 
     def beat(self, beat: Heartbeat) -> None:
-        self._link.ensure_topics([self._beats])
+        self._connections.ensure_topics([self._beats])
         own, headers = beat.agent.encode(), headers_of(beat.agent, ())
-        self._link.send([(self._beats.name, own, part.encode(), headers) for part in beat.split()])
+        self._connections.send([(self._beats.name, own, part.encode(), headers) for part in beat.split()])
 
     def beats(self) -> Beats:
-        return KafkaHeartbeats(self._kept(KafkaQueue(self._link, self._beats, "", Codec(_beat, _beat_or_none))))
+        return KafkaHeartbeats(self._kept(KafkaQueue(self._connections, self._beats, "", Codec(_beat, _beat_or_none))))
 
     def destinations(self) -> Sequence[str]:
         """Leaves out the topics that Kafka's operator manages, so that the leader does not delete them."""
         prefix = f"{self._prefix}{DISPATCH_TOPIC}."
         return [
             agent_of(name.removeprefix(prefix))
-            for name in self._link.replaceable_topics()
+            for name in self._connections.replaceable_topics()
             if name.startswith(prefix) and not name.endswith(DEAD_LETTER_SUFFIX)
         ]
 
     def forget(self, agents: Sequence[str]) -> None:
-        there = set(self._link.topics())
+        there = set(self._connections.topics())
         inboxes = [self._inbox(agent) for agent in agents]
-        self._link.remove([topic.otherwise if topic.otherwise in there else topic.name for topic in inboxes])
+        self._connections.remove(
+            [topic.fallback_name if topic.fallback_name in there else topic.name for topic in inboxes]
+        )
 
     def traffic(self) -> Sequence[Traffic]:
         topics = [f"{self._prefix}{name}" for name in (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC)]
         group = f"{self._prefix}{MANAGER_GROUP}"
-        seen = traffic(self._link, topics, {self._status.name: group, self._logs.name: self.logs_group})
+        seen = traffic(self._connections, topics, {self._status.name: group, self._logs.name: self.logs_group})
         with self._dead_letter_lock:
             left = self._letters.unsettled(
                 [topic.name for topic in seen if topic.name.endswith(DEAD_LETTER_SUFFIX) and topic.waiting]
@@ -121,7 +123,7 @@ class KafkaBus:
     def managers(self) -> list[str]:
         """Return the ids of the task-managers that read these topics. Raises Unavailable. Internal."""
         # The other group may also have the programs of learners.
-        with self._link.admin() as admin:
+        with self._connections.admin() as admin:
             group = admin.describe_groups([self.logs_group])[self.logs_group]
             raise_group_error(group["error"])
         return [member["client_id"] for member in group["members"]]
@@ -130,7 +132,9 @@ class KafkaBus:
         """Return the topics that all agents share, and all those for dead letters. Raises Unavailable. Internal."""
         prefix = f"{self._prefix}{DISPATCH_TOPIC}."
         inboxes = [
-            name for name in self._link.topics() if name.startswith(prefix) and not name.endswith(DEAD_LETTER_SUFFIX)
+            name
+            for name in self._connections.topics()
+            if name.startswith(prefix) and not name.endswith(DEAD_LETTER_SUFFIX)
         ]
         dead = map(dead_letter_topic, [self._status.name, self._logs.name, *inboxes])
         return [self._status, self._logs, self._beats, *dead]
@@ -138,7 +142,7 @@ class KafkaBus:
     def replicas(self) -> Replicas:
         """Return the state of the brokers that store the topics of this bus. Raises Unavailable. Internal."""
         ours = tuple(f"{self._prefix}{name}" for name in (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC))
-        with self._link.admin() as admin:
+        with self._connections.admin() as admin:
             return read_replicas(admin, ours, self._status.name)
 
     def close(self) -> None:
@@ -146,14 +150,16 @@ class KafkaBus:
             self._letters.close()
         for queue in self._given:
             queue.close()
-        self._link.close()
+        self._connections.close()
 
     def _inbox(self, agent: str) -> Topic:
         # Messages are only hints, and useless after an hour.
         return inbox_topic(f"{self._prefix}{DISPATCH_TOPIC}.", agent, HOUR)
 
-    def _shared(self, topic: Topic, form: Codec[T], group: str) -> Queue[T]:
-        queue = KafkaQueue(self._link, topic, f"{self._prefix}{group}", form, shared=True, session=self._session)
+    def _shared(self, topic: Topic, codec: Codec[T], group: str) -> Queue[T]:
+        queue = KafkaQueue(
+            self._connections, topic, f"{self._prefix}{group}", codec, shared=True, session_timeout=self._session
+        )
         return self._kept(queue)
 
     def _kept(self, queue: KafkaQueue[T]) -> KafkaQueue[T]:
@@ -164,16 +170,16 @@ class KafkaBus:
 class KafkaControlSender:
     """Sends orders to the agents' topics, all at once."""
 
-    def __init__(self, link: KafkaConnections, topic: Callable[[str], Topic]) -> None:
-        self._link, self._topic = link, topic
+    def __init__(self, connections: KafkaConnections, topic: Callable[[str], Topic]) -> None:
+        self._connections, self._topic = connections, topic
 
     def publish(self, orders: Sequence[Order]) -> None:
         # Agents create their topic before they register. A deleted topic is created again for the agent's next boot.
-        self._link.ensure_topics([self._topic(order.agent) for order in orders])
-        self._link.send(
+        self._connections.ensure_topics([self._topic(order.agent) for order in orders])
+        self._connections.send(
             [
                 (
-                    self._link.called(self._topic(part.agent)),
+                    self._connections.actual_name(self._topic(part.agent)),
                     None,
                     part.encode().encode(),
                     headers_of(part.agent, part.tasks),
@@ -184,8 +190,8 @@ class KafkaControlSender:
         )
 
     def warm(self, agents: Sequence[str]) -> None:
-        self._link.ensure_topics([self._topic(agent) for agent in agents])
-        self._link.load_metadata([self._link.called(self._topic(agent)) for agent in agents])
+        self._connections.ensure_topics([self._topic(agent) for agent in agents])
+        self._connections.load_metadata([self._connections.actual_name(self._topic(agent)) for agent in agents])
 
 
 class KafkaHeartbeats:
@@ -224,13 +230,13 @@ def dead_letter_topics(namespace: str | None) -> re.Pattern[str]:
     )
 
 
-def inbox_topic(prefix: str, agent: str, keep: float) -> Topic:
+def inbox_topic(prefix: str, agent: str, retention: float) -> Topic:
     """Return an agent's topic: `prefix`, its id and, if another topic has a similar name, a checksum."""
     plain, marked = f"{prefix}{agent}", f"{prefix}{agent}-{_checksum(agent)}"
     if agent.endswith((DEAD_LETTER_SUFFIX, DEAD_LETTER_SUFFIX.replace(".", "_"))):
         # This name would be the dead-letter topic of another agent.
-        return Topic(marked, 1, keep)
-    return Topic(plain, 1, keep, marked if "." in agent or "_" in agent else "")
+        return Topic(marked, 1, retention)
+    return Topic(plain, 1, retention, marked if "." in agent or "_" in agent else "")
 
 
 def agent_of(name: str) -> str:
@@ -245,7 +251,7 @@ def _checksum(agent: str) -> str:
 
 def status_topic(namespace: str) -> Topic:
     """Return the topic for agents' reports."""
-    return Topic(f"{_prefix(namespace)}{STATUS_TOPIC}", PARTITIONS, 7 * DAY, keep_bytes=MAX_PARTITION_BYTES)
+    return Topic(f"{_prefix(namespace)}{STATUS_TOPIC}", PARTITIONS, 7 * DAY, retention_bytes=MAX_PARTITION_BYTES)
 
 
 def _prefix(namespace: str) -> str:

@@ -44,17 +44,17 @@ class DeadLetterReader:
     `bodies`: whether to keep the bodies of the newest MAX_LETTERS_PER_TOPIC letters per topic, or only to count them.
     """
 
-    def __init__(self, link: KafkaConnections, *, bodies: bool) -> None:
-        self._link, self._bodies = link, bodies
+    def __init__(self, connections: KafkaConnections, *, bodies: bool) -> None:
+        self._connections, self._bodies = connections, bodies
         self._consumer: Consumer | None = None
         self._next: dict[TopicPartition, int] = {}
         self._left: dict[TopicPartition, dict[int, bytes]] = {}
         self._beyond: set[TopicPartition] = set()
         """Topics with more than MAX_LETTERS_PER_TOPIC letters, of which the older ones were dropped."""
 
-    def unsettled(self, topics: Collection[str], within: float = 1.0) -> Mapping[str, int]:
+    def unsettled(self, topics: Collection[str], timeout: float = 1.0) -> Mapping[str, int]:
         """Return the number of letters in each topic. Those that can't be read within so many seconds are included."""
-        ends = self._read(topics, within)
+        ends = self._read(topics, timeout)
         found = dict.fromkeys(topics, 0)
         for partition, end in ends.items():
             found[partition.topic] += len(self._left[partition]) + end - self._next[partition]
@@ -80,7 +80,7 @@ class DeadLetterReader:
         there = [
             letter for letter in places if letter.offset in self._left.get(TopicPartition(topic, letter.partition), ())
         ]
-        self._link.send(
+        self._connections.send(
             [(topic, None, *_note(part)) for part in split_batches(there, lambda _: 30, together=BATCH_SIZE)]
         )
         for letter in there:
@@ -97,7 +97,7 @@ class DeadLetterReader:
         if not topics:
             return {}
         if self._consumer is None:
-            self._consumer = self._link.consumer()
+            self._consumer = self._connections.consumer()
         consumer = self._consumer
         with kafka_errors():
             numbers = {topic: consumer.partitions_for_topic(topic) or () for topic in topics}
@@ -163,7 +163,7 @@ class DeadLetterReader:
         if not any(self._left[partition] for partition in partitions):
             return
         try:
-            with self._link.admin() as admin:
+            with self._connections.admin() as admin:
                 known = admin.list_group_offsets([LEGACY_GROUP]).get(LEGACY_GROUP, {})
         except Unready as error:
             # A task-manager's user may lack access to that group. Users of `dts dlq` have it.
@@ -171,7 +171,7 @@ class DeadLetterReader:
             return
         for partition in partitions:
             if partition in known and known[partition].offset >= 0:
-                beyond = settled_beyond(known[partition].metadata)
+                beyond = decode_acked_offsets(known[partition].metadata)
                 gone = [n for n in self._left[partition] if n < known[partition].offset or n in beyond]
                 self.settle(partition.topic, [Position(partition.partition, offset) for offset in gone])
 
@@ -181,7 +181,7 @@ class DeadLetterReader:
         self._beyond.discard(partition)
 
 
-def settled_beyond(metadata: str | None) -> set[int]:
+def decode_acked_offsets(metadata: str | None) -> set[int]:
     """Read the settled offsets after a group's committed one from its metadata: numbers, or [first, last]."""
     try:
         found = json.loads(metadata or "[]")

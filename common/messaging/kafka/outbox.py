@@ -51,12 +51,12 @@ class KafkaOutbox(Service):
 
     def __init__(
         self,
-        link: KafkaConnections,
+        connections: KafkaConnections,
         topic: Callable[[str], Topic],
         headers: Callable[[Order], list[tuple[str, bytes]]],
         clock: Clock,
     ) -> None:
-        self._link = link
+        self._connections = connections
         self._topic = topic
         self._headers = headers
         self._clock = clock
@@ -166,12 +166,12 @@ class KafkaOutbox(Service):
         must_reconnect = unreachable and self._clock.monotonic() >= self._reconnect_at
         if not self._topic_names or (self._producer and not must_reconnect):
             return
-        producer = self._link.producer(idempotent=False)
+        producer = self._connections.producer(idempotent=False)
         self._reconnect_at = self._clock.monotonic() + RECONNECT_INTERVAL
         with self._lock:
             self._replace_producer(producer)
             for agent in unreachable & self._topic_names.keys():
-                self._link.mark_unchecked(self._topic(agent))
+                self._connections.mark_unchecked(self._topic(agent))
                 self._topic_names[agent] = ""
             for name in filter(None, self._topic_names.values()):
                 producer.has_metadata(name)
@@ -189,14 +189,14 @@ class KafkaOutbox(Service):
             topics = {agent: self._topic(agent) for agent, name in self._topic_names.items() if not name}
         # One request for all is faster. If Kafka refuses it, the loop finds out for which agent.
         with suppress(Unready):
-            self._link.ensure_topics(list(topics.values()))
+            self._connections.ensure_topics(list(topics.values()))
         for agent, topic in topics.items():
             try:
-                self._link.ensure_topics([topic])
+                self._connections.ensure_topics([topic])
             except Unready as error:
                 self._cause = str(error)
                 continue
             with self._lock:
-                self._topic_names[agent] = self._link.called(topic)
+                self._topic_names[agent] = self._connections.actual_name(topic)
                 if self._producer:
                     self._producer.has_metadata(self._topic_names[agent])

@@ -12,7 +12,7 @@ from kafka import OffsetAndMetadata, TopicPartition
 
 from common.contracts import Message
 from common.domain.errors import BadMessage, Unavailable
-from common.messaging.kafka.dead_letters import settled_beyond
+from common.messaging.kafka.dead_letters import decode_acked_offsets
 from common.text.timestamps import from_datetime
 from common.transports.kafka.client import (
     MAX_MESSAGE_BYTES,
@@ -61,7 +61,7 @@ class Codec(Generic[T]):
 class KafkaQueue(Generic[T]):
     """A reader's handle on a topic, which is created if it is missing.
 
-    `reader` is the consumer group that stores its offset. Without one, it begins at the end, with messages
+    `group` is the consumer group that stores its offset. Without one, it begins at the end, with messages
     sent after `open`, and `ack` does nothing. If the topic is `shared`, several handles of a reader share its
     partitions, and the others take over those of a silent one. Otherwise there is one handle at a time, and the last
     one that opens continues after the last `ack`. `rejected` is the number of dead letters from this handle.
@@ -69,17 +69,17 @@ class KafkaQueue(Generic[T]):
 
     def __init__(
         self,
-        link: KafkaConnections,
+        connections: KafkaConnections,
         topic: Topic,
-        reader: str,
-        form: Codec[T],
+        group: str,
+        codec: Codec[T],
         *,
         shared: bool = False,
-        session: float = 10.0,
+        session_timeout: float = 10.0,
     ) -> None:
-        self._link, self._topic, self._reader, self._form = link, topic, reader, form
-        self._decode = form.decode
-        self._shared, self._session = shared, session
+        self._connections, self._topic, self._group, self._codec = connections, topic, group, codec
+        self._decode = codec.decode
+        self._shared, self._session = shared, session_timeout
         self._consumer: Consumer | None = None
         self._bodies: dict[str, bytes] = {}
         """Messages that were taken and not acknowledged: id -> original body."""
@@ -97,7 +97,7 @@ class KafkaQueue(Generic[T]):
 
     @property
     def _name(self) -> str:
-        return self._link.called(self._topic)
+        return self._connections.actual_name(self._topic)
 
     @property
     def _dead(self) -> Topic:
@@ -107,14 +107,14 @@ class KafkaQueue(Generic[T]):
         waiting = list(bodies)
         if not waiting:
             return
-        self._link.ensure_topics([self._topic])
+        self._connections.ensure_topics([self._topic])
         messages = []
         for body in waiting:
-            text = self._form.encode(body)
+            text = self._codec.encode(body)
             value = text.encode(errors="surrogateescape") if isinstance(text, str) else text
-            key = self._form.key(body).encode() if self._form.key else None
-            messages.append((self._name, key, value, self._form.headers(body)))
-        self._link.send(messages)
+            key = self._codec.key(body).encode() if self._codec.key else None
+            messages.append((self._name, key, value, self._codec.headers(body)))
+        self._connections.send(messages)
 
     def open(self) -> None:
         """Set the offset at which reading begins; later calls do nothing. Raises Unavailable."""
@@ -123,15 +123,15 @@ class KafkaQueue(Generic[T]):
     def _opened(self) -> Consumer:
         if self._consumer is not None:
             return self._consumer
-        self._link.ensure_topics([self._topic])
-        consumer = self._link.consumer(self._reader or None, self._session)
+        self._connections.ensure_topics([self._topic])
+        consumer = self._connections.consumer(self._group or None, self._session)
         try:
             with kafka_errors():
                 self._set_start_offset(consumer)
         except Exception:
             consumer.close(timeout_ms=0)
             # If the topic was deleted meanwhile, nobody else may ever create it again.
-            self._link.mark_unchecked(self._topic)
+            self._connections.mark_unchecked(self._topic)
             raise
         self._consumer = consumer
         return consumer
@@ -176,7 +176,7 @@ class KafkaQueue(Generic[T]):
 
     def ack(self) -> None:
         self._bodies.clear()
-        if self._consumer is None or not self._reader:
+        if self._consumer is None or not self._group:
             return
         with kafka_errors():
             # Partitions that moved to another handle are acknowledged there.
@@ -222,9 +222,9 @@ class KafkaQueue(Generic[T]):
             consumer.subscribe([self._name])
             return
         within = int(REQUEST_TIMEOUT * 1000)
-        partitions = self._link.partitions(self._topic)
+        partitions = self._connections.partitions(self._topic)
         consumer.assign(partitions)
-        if not self._reader:
+        if not self._group:
             for partition, end in end_offsets(consumer, partitions).items():
                 consumer.seek(partition, end)
             return
@@ -232,7 +232,7 @@ class KafkaQueue(Generic[T]):
             known = consumer.committed(partition, metadata=True, timeout_ms=within)
             if known is not None and known.offset >= 0:
                 self._settled[partition] = known.offset
-                self._skipped[partition] = settled_beyond(known.metadata)
+                self._skipped[partition] = decode_acked_offsets(known.metadata)
                 consumer.seek(partition, known.offset)
             else:
                 consumer.seek_to_beginning(partition)
@@ -248,7 +248,7 @@ class KafkaQueue(Generic[T]):
             self._joining_since = time.monotonic()
         elif time.monotonic() - self._joining_since > self._session + 2 * STUCK_MEMBER_TIMEOUT:
             raise Unavailable(
-                f"Kafka answers, but does not form the consumer group {self._reader}; its log says why. "
+                f"Kafka answers, but does not form the consumer group {self._group}; its log says why. "
                 "If its disk was full, see `dts docs troubleshooting#after-kafkas-disk-was-full`"
             )
         if connected:
@@ -269,18 +269,18 @@ class KafkaQueue(Generic[T]):
         """Store dead letters, each with position, original body and reason, before their messages are settled."""
         if not letters:
             return
-        self._link.ensure_topics([self._dead])
+        self._connections.ensure_topics([self._dead])
         at = from_datetime(datetime.now(UTC))
         found = [
             _DeadLetter(f"{partition.partition}-{offset}", at, reason, body)
             for partition, offset, body, reason in letters
         ]
         try:
-            self._link.send([(self._dead.name, None, letter.encode(), []) for letter in found])
+            self._connections.send([(self._dead.name, None, letter.encode(), []) for letter in found])
         except BadMessage:
             # A topic that was created by hand may have a lower limit.
             for letter in found:
-                self._link.send([(self._dead.name, None, letter.excerpt(MAX_REASON_CHARS), [])])
+                self._connections.send([(self._dead.name, None, letter.excerpt(MAX_REASON_CHARS), [])])
         self.rejected += len(letters)
         for partition, offset, _, reason in letters:
             number = f"{partition.partition}-{offset}"
@@ -292,7 +292,7 @@ class KafkaQueue(Generic[T]):
         """Settle single messages. Kafka stores one offset per reader, and later settled ones go into its metadata."""
         for partition, offset in positions:
             self._skipped.setdefault(partition, set()).add(offset)
-        if self._reader and not self._shared:
+        if self._group and not self._shared:
             with kafka_errors():
                 self._commit(self._opened(), {partition: self._settled.get(partition, 0) for partition, _ in positions})
 

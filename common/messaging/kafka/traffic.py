@@ -9,13 +9,13 @@ from common.contracts import Traffic
 from common.transports.kafka.client import KafkaConnections
 
 
-def traffic(link: KafkaConnections, topics: Sequence[str], readers: Mapping[str, str]) -> list[Traffic]:
+def traffic(connections: KafkaConnections, topics: Sequence[str], readers: Mapping[str, str]) -> list[Traffic]:
     """Return how many messages were sent to these topics, and how many wait for their readers.
 
     A name also includes topics that continue it after a dot. `readers` has the consumer group of each topic with one;
     of dead letters, all messages are counted as waiting. Raises Unavailable.
     """
-    with link.admin() as admin:
+    with connections.admin() as admin:
         partitions = [
             TopicPartition(found["name"], part["partition_index"])
             for found in admin.describe_topics()

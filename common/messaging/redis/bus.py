@@ -29,11 +29,11 @@ STANDBY_RETRY_INTERVAL = 0.3
 class RedisBus:
     """`client` creates clients and takes the options of `connect`.
 
-    A task-manager that does not renew its lock for `session` seconds is replaced.
+    A task-manager that does not renew its lock for `session_timeout` seconds is replaced.
     """
 
-    def __init__(self, client: Callable[..., Redis], keys: Keys, ids: IdGenerator, session: float) -> None:
-        self._client, self._keys, self._ids, self._session = client, keys, ids, session
+    def __init__(self, client: Callable[..., Redis], keys: Keys, ids: IdGenerator, session_timeout: float) -> None:
+        self._client, self._keys, self._ids, self._session = client, keys, ids, session_timeout
         self._clients = ExitStack()
         self._redis = self._connected()
 
@@ -65,7 +65,7 @@ class RedisBus:
             for agent in agents:
                 queue = self._keys.agent_queue(agent)
                 pipe.hdel(self._keys.heartbeats, agent)
-                pipe.hdel(self._keys.applied, agent, MARKER + agent)
+                pipe.hdel(self._keys.applied_updates, agent, MARKER + agent)
                 pipe.delete(queue, self._keys.moving(queue, agent), self._keys.in_flight_messages(queue, agent))
             pipe.execute()
 
@@ -94,7 +94,9 @@ class RedisBus:
         queue = self._queue(name, MANAGER_CONSUMER, encode, decode)
         if not manager:
             return queue
-        return ExclusiveReader(queue, Scripts(self._redis, self._keys), self._keys.reader(name), manager, self._session)
+        return ExclusiveReader(
+            queue, Scripts(self._redis, self._keys), self._keys.reader_lock(name), manager, self._session
+        )
 
     def _queue(
         self, name: str, consumer: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
@@ -122,9 +124,9 @@ class ExclusiveReader(Queue[T]):
     the store refuses repeats.
     """
 
-    def __init__(self, queue: Queue[T], scripts: Scripts, key: str, manager: str, session: float) -> None:
+    def __init__(self, queue: Queue[T], scripts: Scripts, key: str, manager: str, session_timeout: float) -> None:
         self._queue, self._scripts, self._key = queue, scripts, key
-        self._manager, self._session = manager, session
+        self._manager, self._session = manager, session_timeout
         self._renew_at = 0.0
         self.interrupt = interrupt_of(queue)
 

@@ -37,15 +37,15 @@ class Session(NamedTuple):
     """A session on the server: its id, which owns ephemeral nodes, and its timeout in seconds."""
 
     id: int
-    seconds: float
+    timeout: float
 
 
 class Node(NamedTuple):
-    """A node. `owner` is its session, or 0 if it is not ephemeral; `made` is the transaction that created it."""
+    """A node. `session_id` is its session, or 0 if it is not ephemeral; `creation_zxid` is the transaction that created it."""
 
-    text: bytes
-    owner: int
-    made: int
+    data: bytes
+    session_id: int
+    creation_zxid: int
 
 
 Watch = Callable[[Any], None] | None
@@ -55,7 +55,7 @@ Watch = Callable[[Any], None] | None
 class ZooKeeperClient:
     """A connection that always reconnects, with a new session if the old one has expired.
 
-    Thread-safe. `back` is called after a reconnect, `doubt` when the session may be lost. Both run in kazoo's
+    Thread-safe. `on_reconnect` is called after a reconnect, `on_disconnect` when the session may be lost. Both run in kazoo's
     own thread, so they must return at once. Starts to connect when it is created, without blocking.
     Raises BadSetting if `hosts` is not like "host:port,host:port/chroot".
     """
@@ -63,34 +63,34 @@ class ZooKeeperClient:
     def __init__(
         self,
         hosts: str,
-        seconds: float,
-        back: Callable[[], None],
-        doubt: Callable[[], None],
+        session_timeout: float,
+        on_reconnect: Callable[[], None],
+        on_disconnect: Callable[[], None],
         access: Mapping[str, Any] = MappingProxyType({}),
     ) -> None:
         """`access` has the options for authentication and TLS (see common.registries.zookeeper.access)."""
         check_hosts(hosts)
-        self._requested_timeout, self._on_reconnect, self._on_disconnect = seconds, back, doubt
+        self._requested_timeout, self._on_reconnect, self._on_disconnect = session_timeout, on_reconnect, on_disconnect
         self._granted = 0.0
         self._closing = False
         self.before_create: Callable[[], None] = lambda: None
         self._lock = threading.Lock()
-        self.zk = Kazoo(hosts, seconds, access)
+        self.zk = Kazoo(hosts, session_timeout, access)
         self.zk.add_listener(self._changed)
         self._connected = self.zk.start_async()
 
-    def session(self, within: float = USUAL_CONNECT_TIME) -> Session:
+    def session(self, timeout: float = USUAL_CONNECT_TIME) -> Session:
         """Return the current session, and wait for one that is being created. Raises Unavailable without one."""
         self._reconnect()
-        self._connected.wait(within)
+        self._connected.wait(timeout)
         client_id = self.zk.client_id
         if client_id is None:
             why = f" ({self.zk.why})" if self.zk.why else ""
-            raise Unavailable(f"ZooKeeper is away: no connection to {self.where}{why}")
+            raise Unavailable(f"ZooKeeper is away: no connection to {self.address}{why}")
         return Session(client_id[0], self.zk.granted)
 
     @property
-    def where(self) -> str:
+    def address(self) -> str:
         return ",".join(f"{host}:{port}" for host, port in self.zk.hosts) + (self.zk.chroot or "")
 
     def read(self, path: str, watch: Watch = None) -> Node | None:
@@ -99,7 +99,7 @@ class ZooKeeperClient:
         self._await_reply(synced)
         return self._node(got)
 
-    def nodes(self, paths: Sequence[str], watch: Watch = None) -> list[Node | None]:
+    def read_many(self, paths: Sequence[str], watch: Watch = None) -> list[Node | None]:
         """Read several nodes at once. Missing ones are None."""
         pending = [self.zk.get_async(path, watch=watch) for path in paths]
         return [self._node(request) for request in pending]

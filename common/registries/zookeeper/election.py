@@ -30,7 +30,7 @@ class Election:
         self._woken = lambda _event: hint()
         self._restart()
 
-    def stand(self) -> Leadership | None:
+    def try_to_lead(self) -> Leadership | None:
         """Take part in the election. Returns the leadership if this candidate has the lowest node, otherwise None."""
         sent = self._clock.monotonic()
         session = self._link.session()
@@ -40,16 +40,16 @@ class Election:
             # ZooKeeper appends the next number to the name. The next call finds the node, even if this answer is lost.
             self._link.create(self._prefix, self._candidate.encode(), sequence=True)
             return None
-        *before, ours = self._link.nodes(candidates[: candidates.index(own) + 1], self._woken)
-        if ours is None or ours.owner != session.id:
+        *before, ours = self._link.read_many(candidates[: candidates.index(own) + 1], self._woken)
+        if ours is None or ours.session_id != session.id:
             # The node is gone, or belongs to an expired session. The next call creates a new one.
             self._restart()
             return None
-        if any(node and node.owner for node in before):
+        if any(node and node.session_id for node in before):
             # A live candidate has a lower number.
             return None
         # The epoch is the id of the transaction that created the node, so each leader has a larger one.
-        return Leadership(_epoch(self._link, self._election, ours), sent + VALID_SESSION_FRACTION * session.seconds)
+        return Leadership(_epoch(self._link, self._election, ours), sent + VALID_SESSION_FRACTION * session.timeout)
 
     def resign(self) -> None:
         # The prefix stays, so that we recognize a deleted node if ZooKeeper is restored from a backup.
@@ -64,7 +64,7 @@ class Election:
 def leader_of(link: ZooKeeperClient, election: str) -> tuple[str, int] | None:
     """Return the first candidate and its epoch."""
     first = next(iter(election_nodes(link, election).values()), None)
-    return (first.text.decode(errors="replace"), _epoch(link, election, first)) if first else None
+    return (first.data.decode(errors="replace"), _epoch(link, election, first)) if first else None
 
 
 def raise_epochs(link: ZooKeeperClient, election: str, above: int) -> None:
@@ -75,16 +75,16 @@ def raise_epochs(link: ZooKeeperClient, election: str, above: int) -> None:
 
 
 def _epoch(link: ZooKeeperClient, election: str, candidate: Node) -> int:
-    (parent,) = link.nodes([f"/{election}/election"])
-    offset = int(parent.text) if parent and _OFFSET.fullmatch(parent.text) else 0
-    return offset + candidate.made
+    (parent,) = link.read_many([f"/{election}/election"])
+    offset = int(parent.data) if parent and _OFFSET.fullmatch(parent.data) else 0
+    return offset + candidate.creation_zxid
 
 
 def election_nodes(link: ZooKeeperClient, election: str) -> dict[str, Node]:
     """Return the candidates' nodes by name, lowest first. Nodes that were created by hand are ignored. Internal."""
     paths = _candidates(link, election)
-    nodes = zip(paths, link.nodes(paths), strict=True)
-    return {path.rpartition("/")[2]: node for path, node in nodes if node and node.owner}
+    nodes = zip(paths, link.read_many(paths), strict=True)
+    return {path.rpartition("/")[2]: node for path, node in nodes if node and node.session_id}
 
 
 def _candidates(link: ZooKeeperClient, election: str, woken: Callable[[object], None] | None = None) -> list[str]:

@@ -35,9 +35,9 @@ class ZooKeeperRegistry(PollingRegistry):
     """The registry at `hosts`, like "host:port,host:port/chroot". Connects in the background. Raises BadSetting."""
 
     # ZooKeeper reports changes at once, and after a reconnect everything is read again.
-    stand_every, poll_interval = 1.0, 5.0
+    campaign_interval, poll_interval = 1.0, 5.0
     # The session keeps a node alive, and a watch reports its changes.
-    slower = 16.0
+    lazy_renewal_factor = 16.0
 
     def __init__(
         self, hosts: str, session: float, clock: Clock, access: Mapping[str, Any] = MappingProxyType({})
@@ -50,12 +50,12 @@ class ZooKeeperRegistry(PollingRegistry):
         self._link.before_create = check
 
     def leader(self, office: str) -> tuple[str, int] | None:
-        self._link.session(within=REQUEST_TIMEOUT)
+        self._link.session(timeout=REQUEST_TIMEOUT)
         return leader_of(self._link, office)
 
     def election(self, office: str) -> Mapping[str, Node]:
         """Return the candidates' nodes by name, lowest first. Raises Unavailable. Internal."""
-        self._link.session(within=REQUEST_TIMEOUT)
+        self._link.session(timeout=REQUEST_TIMEOUT)
         return election_nodes(self._link, office)
 
     def raise_epochs(self, office: str, above: int) -> None:
@@ -63,16 +63,16 @@ class ZooKeeperRegistry(PollingRegistry):
         raise_epochs(self._link, office, above)
 
     def members(self, group: str) -> Mapping[str, Info]:
-        self._link.session(within=REQUEST_TIMEOUT)
+        self._link.session(timeout=REQUEST_TIMEOUT)
         return super().members(group)
 
-    def _presence(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
+    def _create_entry(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
         return _Presence(self._link, f"/{group}/{member}", boot_id, text, self._changed, clock=self._clock)
 
-    def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
+    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
         return _View(self._link, f"/{group}", hint, self._clock)
 
-    def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
+    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
         return Election(self._link, office, candidate, hint, self._clock)
 
     def _changed(self, _event: Any) -> None:
@@ -93,7 +93,7 @@ class _Presence:
         self._boot_id, self._text = boot_id, text
         self._registered_before = False
 
-    def prove(self) -> float | None:
+    def renew(self) -> float | None:
         """Create the node if this session lacks it. Returns until when it is certain to exist.
 
         The time is monotonic. Returns None if a later boot owns the node.
@@ -106,21 +106,21 @@ class _Presence:
                 return None
             if found and self._is_ours(found, session):
                 self._registered_before = True
-                return sent + session.seconds - clock_margin(session.seconds)
+                return sent + session.timeout - clock_margin(session.timeout)
             # The new node is read again, because only an existing one can be watched.
             self._registered_before |= self._create_or_replace(found)
 
-    def leave(self) -> None:
+    def remove(self) -> None:
         session = self._link.session()
         found = self._link.read(self._path)
-        if found and (found.text == self._text or (found.owner == session.id and not self._is_later(found))):
+        if found and (found.data == self._text or (found.session_id == session.id and not self._is_later(found))):
             self._link.delete(self._path)
 
     def _is_ours(self, found: Node, session: Session) -> bool:
-        return found.owner == session.id and found.text == self._text
+        return found.session_id == session.id and found.data == self._text
 
     def _is_later(self, found: Node) -> bool:
-        return bool(decode(found.text).get("boot", self._boot_id) != self._boot_id)
+        return bool(decode(found.data).get("boot", self._boot_id) != self._boot_id)
 
     def _create_or_replace(self, found: Node | None) -> bool:
         """Create or replace the node. Returns False if it was changed meanwhile."""
@@ -154,8 +154,8 @@ class _View:
         # Stored before the next request, because each change is notified only once.
         self._known = self._still_known()
         unread = [name for name in names if name not in self._known]
-        nodes = self._link.nodes([f"{self._path}/{name}" for name in unread], self._hint and self._note)
-        read = {name: decode(node.text) for name, node in zip(unread, nodes, strict=True) if node}
+        nodes = self._link.read_many([f"{self._path}/{name}" for name in unread], self._hint and self._note)
+        read = {name: decode(node.data) for name, node in zip(unread, nodes, strict=True) if node}
         known = self._known | read
         self._known = {name: known[name] for name in names if name in known}
         return self._known

@@ -32,7 +32,7 @@ local function abandon(task, history, id, agent)
     'only ' .. agent .. ' could run it, and that is gone')
   redis.call('RPUSH', history, History.entry('expire', status, 'FAILED', attempt, ',"reason":"AGENT_LOST"'))
   if linked then
-    Ending.settle(task, id, 'FAILED')
+    Ending.release_and_notify(task, id, 'FAILED')
   end
   if watches then
     Watches.wake(id, task, watches, true)

@@ -112,7 +112,7 @@ local function assign(task, name, lease, in_flight, boot, most, why, why_id)
   if task.waiting then
     redis.call('HDEL', task.key, 'waiting', 'waitingIds')
   end
-  local detail = History.where_of(name, boot) .. ',"epoch":' .. (epoch ~= '' and epoch or '0')
+  local detail = History.agent_json(name, boot) .. ',"epoch":' .. (epoch ~= '' and epoch or '0')
     .. (why ~= '' and ',"why":' .. why or '') .. (why_id ~= '' and ',"whyId":' .. why_id or '')
   redis.call('RPUSH', task.history, History.entry('assign', 'PENDING', 'SCHEDULED', attempt, detail))
   return { 'OK', tonumber(attempt) }

@@ -28,13 +28,13 @@ local function note(task, attempt, agent, boot, ms_ago)
     return 'FENCED'
   elseif task.status == 'RUNNING' then
     return 'SAME'
-  elseif not Status.begin[task.status] then
+  elseif not Status.startable[task.status] then
     return 'STALE_STATE'
   end
   if tonumber(attempt) > 1 then
     Attempts.forget_result(task.key)
   end
-  Status.move(task.id, task.key, task.status, 'RUNNING', 'startedAt', Time.began(ms_ago))
+  Status.move(task.id, task.key, task.status, 'RUNNING', 'startedAt', Time.iso_ago(ms_ago))
   History.record_start(task.history, task.status, attempt, agent, boot)
   if task.watches then
     Watches.wake(task.id, task.key, task.watches)

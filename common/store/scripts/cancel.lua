@@ -47,7 +47,7 @@ local function end_now(task)
   Status.move(task.id, task.key, task.status, 'CANCELLED', 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
   redis.call('RPUSH', task.history, History.entry('cancel', task.status, 'CANCELLED', task.attempt, ''))
   if task.linked then
-    Ending.settle(task.key, task.id, 'CANCELLED')
+    Ending.release_and_notify(task.key, task.id, 'CANCELLED')
   end
   if task.watches then
     Watches.wake(task.id, task.key, task.watches, true)

@@ -36,7 +36,7 @@ local function start(task, last_attempt)
   if task.watches then
     Watches.wake(task.id, task.key, task.watches)
   end
-  redis.call('RPUSH', task.history, History.entry('assign', 'PENDING', 'SCHEDULED', attempt, History.where_of(agent, boot)),
+  redis.call('RPUSH', task.history, History.entry('assign', 'PENDING', 'SCHEDULED', attempt, History.agent_json(agent, boot)),
     History.start_entry('SCHEDULED', attempt, agent, boot))
   return redis.call('HGETALL', task.key)
 end

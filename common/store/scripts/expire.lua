@@ -18,11 +18,11 @@ for _, id in ipairs(late) do
   local status, stored_attempt, stored_id, started_at, expires_at =
     hmget(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt')
   local attempt = Attempts.last_attempt(id, stored_id, stored_attempt)
-  local before_start = status == 'PENDING' or Status.begin[status]
+  local before_start = status == 'PENDING' or Status.startable[status]
   local at = attempt and before_start and Deadlines.deadline(started_at, expires_at)
   if at and at > Time.now then
     redis.call('ZADD', expiring, at, id)
-  elseif at and Status.begin[status] then
+  elseif at and Status.startable[status] then
     -- Its agent may have started it. It expires at the start gate, or when it is taken back.
     redis.call('ZADD', expiring, Time.now + AGAIN, id)
   else

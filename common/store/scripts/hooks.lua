@@ -69,7 +69,7 @@ Hooks.fields.requeue = { 'maxLost' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
   'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning', 'when', 'tracked' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost', 'rates' }
-Hooks.fields.settle = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry', 'behind',
+Hooks.fields.ending = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry', 'behind',
   'inLineSince', 'rates', 'job', 'tracked' }
 Hooks.fields.claim = { 'stage5', 'project' }
 Hooks.fields.promote = { 'unapproved', 'unresolved', 'ancestry' }
@@ -674,7 +674,7 @@ function Hooks.ended.task(task, after)
     SubtaskWarnings.on_end(task, after)
   end
   if task.itemsMade then
-    Items.skip_waiting_items(task.id, after, Ending.settle)
+    Items.skip_waiting_items(task.id, after, Ending.release_and_notify)
   end
   if Status.final[after] and (task.behind or task.inLineSince) then
     RunOrder.on_end(task)
@@ -693,7 +693,7 @@ function Hooks.ended.places(task, after)
     Rates.stop_expecting(task)
   end
   if task.group then
-    Groups.leave_group(task.key, task.id, after, task.group, Ending.settle)
+    Groups.leave_group(task.key, task.id, after, task.group, Ending.release_and_notify)
   end
 end
 

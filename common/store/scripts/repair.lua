@@ -123,7 +123,7 @@ local function mend(task, history, request_key, id, seen)
   else
     leaves(cancelling, id)
   end
-  local at = (status == 'PENDING' or Status.begin[status]) and Deadlines.deadline(started, expires)
+  local at = (status == 'PENDING' or Status.startable[status]) and Deadlines.deadline(started, expires)
   if at then
     enters(expiring, id, at)
   end

@@ -59,7 +59,7 @@ local function refusal(task, result)
     return 'STALE_ATTEMPT'
   elseif not mine then
     return 'FENCED'
-  elseif task.status ~= 'RUNNING' and (result.began_ago == '' or not Status.begin[task.status]) then
+  elseif task.status ~= 'RUNNING' and (result.began_ago == '' or not Status.startable[task.status]) then
     -- An agent that uses the start gate can report only on a RUNNING task.
     return 'STALE_STATE'
   end
@@ -76,7 +76,7 @@ end
 
 -- Returns the fields and values that only some results have, as a flat list.
 local function rare_fields(task, result)
-  local list = task.status ~= 'RUNNING' and { 'startedAt', Time.began(result.began_ago) } or {}
+  local list = task.status ~= 'RUNNING' and { 'startedAt', Time.iso_ago(result.began_ago) } or {}
   if result.background_ended ~= '' then
     list[#list + 1], list[#list + 2] = 'backgroundEnded', result.background_ended
   end
@@ -159,7 +159,7 @@ local function report(task, result)
     Attempts.record_dead_task(dead, task.id, task.lost)
   end
   if task.linked then
-    Ending.settle(task.key, task.id, after)
+    Ending.release_and_notify(task.key, task.id, after)
   end
   if task.watches then
     Watches.wake(task.id, task.key, task.watches, is_final)

@@ -111,11 +111,11 @@ local function requeue(task, seen)
   if task.cancelRequested == '1' then
     redis.call('ZREM', cancelling, id)
   end
-  local detail = ',"reason":' .. cjson.encode(reason) .. History.where_of(task.agent, task.boot)
+  local detail = ',"reason":' .. cjson.encode(reason) .. History.agent_json(task.agent, task.boot)
     .. (epoch ~= '' and ',"epoch":' .. epoch or '') .. (proof and ',"proof":' .. proof or '') .. release.detail
   redis.call('RPUSH', task.history, History.entry('requeue', status, after, task.attempt, detail))
   if task.linked then
-    Ending.settle(key, id, after)
+    Ending.release_and_notify(key, id, after)
   end
   if task.watches then
     Watches.wake(id, key, task.watches, Status.final[after])

@@ -45,7 +45,7 @@ local function start(task, attempt)
     return 'FULL'
   elseif task.status == 'RUNNING' then
     return 'SAME'
-  elseif stopped or not Status.begin[task.status] or not Hooks.may_start.task(task) then
+  elseif stopped or not Status.startable[task.status] or not Hooks.may_start.task(task) then
     return 'STALE_STATE'
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Attempts.remove_in_flight(agent.in_flight, task.id)

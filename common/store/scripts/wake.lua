@@ -20,7 +20,7 @@ local function wake(line, wanted, reason)
   local front = wanted > 0 and Parking.front(line, wanted) or {}
   local woken = 0
   for _, task in ipairs(front) do
-    if Parking.wake(task) then
+    if Parking.unpark(task) then
       woken = woken + 1
     end
   end

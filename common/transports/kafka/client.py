@@ -62,21 +62,21 @@ _QUIET: Mapping[str, Any] = {
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """A topic with its settings. `keep` is the retention of its messages, in seconds.
+    """A topic with its settings. `retention` is the retention of its messages, in seconds.
 
-    Kafka refuses a topic whose name differs from that of another only in '.' and '_'. Then `otherwise` is its name.
+    Kafka refuses a topic whose name differs from that of another only in '.' and '_'. Then `fallback_name` is its name.
     """
 
     name: str
     partitions: int
-    keep: float
-    otherwise: str = ""
-    keep_bytes: int = field(default=0, kw_only=True)
+    retention: float
+    fallback_name: str = ""
+    retention_bytes: int = field(default=0, kw_only=True)
     """The size of a partition beyond which its oldest messages are deleted; 0 for the default of the broker."""
 
     @property
     def settings(self) -> dict[str, Any]:
-        retention_ms = int(self.keep * 1000)
+        retention_ms = int(self.retention * 1000)
         return {
             "num_partitions": self.partitions,
             # Use the broker's default, because the possible replication factor depends on the cluster.
@@ -87,7 +87,7 @@ class Topic:
                 # Kafka deletes whole segments, so with segments of a week, messages would be kept for a week.
                 "segment.ms": max(60_000, retention_ms // 4),
                 "max.message.bytes": MAX_MESSAGE_BYTES,
-                **size_limit(self.keep_bytes),
+                **size_limit(self.retention_bytes),
             },
         }
 
@@ -203,9 +203,9 @@ class KafkaConnections:
         if not missing:
             return
         with self.admin() as admin:
-            if any(topic.otherwise for topic in missing):
+            if any(topic.fallback_name for topic in missing):
                 self._called |= _renamed(missing, admin.list_topics())
-            names = [self.called(topic) for topic in missing]
+            names = [self.actual_name(topic) for topic in missing]
             # Kafka checks the permission to create a topic before it checks whether the topic exists.
             described = admin.describe_topics(names)
             existing = [found["name"] for found in described if found["partitions"]]
@@ -218,7 +218,7 @@ class KafkaConnections:
             if existing:
                 correct_settings(admin, existing, MAX_MESSAGE_BYTES, self._servers[0])
             for topic in missing:
-                if topic.keep_bytes and topic.name in existing:
+                if topic.retention_bytes and topic.name in existing:
                     add_size_limit(admin, topic.name, topic.settings["configs"], self._servers[0])
         self._made.update(topic.name for topic in missing)
 
@@ -245,7 +245,7 @@ class KafkaConnections:
         """Let the next `ensure_topics` check this topic again, because it may have been deleted."""
         self._made.discard(topic.name)
 
-    def called(self, topic: Topic) -> str:
+    def actual_name(self, topic: Topic) -> str:
         """Return the topic's name in this cluster, after `ensure_topics`."""
         return self._called.get(topic.name, topic.name)
 
@@ -254,7 +254,7 @@ class KafkaConnections:
 
         Raises Unavailable.
         """
-        name = self.called(topic)
+        name = self.actual_name(topic)
         with self.admin() as admin:
             [found] = admin.describe_topics([name])
         return [TopicPartition(name, number) for number in range(len(found["partitions"]) or topic.partitions)]
@@ -349,8 +349,8 @@ def _renamed(topics: Sequence[Topic], there: Collection[str]) -> dict[str, str]:
     renamed = {}
     for topic in topics:
         others = like.setdefault(topic.name.replace(".", "_"), set())
-        if topic.otherwise and (topic.otherwise in there or others - {topic.name}):
-            renamed[topic.name] = topic.otherwise
+        if topic.fallback_name and (topic.fallback_name in there or others - {topic.name}):
+            renamed[topic.name] = topic.fallback_name
         else:
             others.add(topic.name)
     return renamed

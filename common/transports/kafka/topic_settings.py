@@ -22,26 +22,28 @@ REQUIRED_SETTINGS: Mapping[str, str] = {
 }
 
 
-def correct_settings(admin: KafkaAdminClient, names: Sequence[str], largest: int, broker: str = "BROKER") -> None:
+def correct_settings(
+    admin: KafkaAdminClient, names: Sequence[str], max_message_bytes: int, broker: str = "BROKER"
+) -> None:
     """Set REQUIRED_SETTINGS on existing topics, and log a warning where Kafka does not allow that. Raises KafkaError.
 
-    Topics without their own limit also get `largest` as the size of their largest message, in bytes.
+    Topics without their own limit also get `max_message_bytes` as the size of their largest message, in bytes.
     `broker` is the address in the command that the warning suggests.
     """
     queries = [ConfigResource("topic", name, [*REQUIRED_SETTINGS, "max.message.bytes"]) for name in names]
     # A topic whose settings we may not read is listed without any.
     found = admin.describe_configs(queries, config_filter="all").get("topic", {})
-    changes = {name: wanted for name, has in found.items() if has and (wanted := _changes(has, largest))}
+    changes = {name: wanted for name, has in found.items() if has and (wanted := _changes(has, max_message_bytes))}
     if changes:
         _alter(admin, changes, broker)
 
 
-def size_limit(keep_bytes: int) -> dict[str, int]:
+def size_limit(retention_bytes: int) -> dict[str, int]:
     """Return the settings that limit each partition to about this size; none for 0. Internal."""
-    if not keep_bytes:
+    if not retention_bytes:
         return {}
     # Kafka deletes whole segments, so a partition exceeds its limit by up to one segment.
-    return {"retention.bytes": keep_bytes, "segment.bytes": keep_bytes // 8}
+    return {"retention.bytes": retention_bytes, "segment.bytes": retention_bytes // 8}
 
 
 def add_size_limit(admin: KafkaAdminClient, name: str, wanted: Mapping[str, Any], broker: str) -> None:
@@ -80,9 +82,9 @@ def _alter(admin: KafkaAdminClient, changes: Mapping[str, dict[str, str]], broke
             log.warning("dts can't change the settings of the topic %s (%s); run: %s", name, answer, advice)
 
 
-def _changes(has: Mapping[str, Mapping[str, Any]], largest: int) -> dict[str, str]:
+def _changes(has: Mapping[str, Mapping[str, Any]], max_message_bytes: int) -> dict[str, str]:
     changes = {key: value for key, value in REQUIRED_SETTINGS.items() if key in has and has[key]["value"] != value}
     limit = has.get("max.message.bytes")
-    if limit and limit["config_source"] != "DYNAMIC_TOPIC_CONFIG" and int(limit["value"]) < largest:
-        changes["max.message.bytes"] = str(largest)
+    if limit and limit["config_source"] != "DYNAMIC_TOPIC_CONFIG" and int(limit["value"]) < max_message_bytes:
+        changes["max.message.bytes"] = str(max_message_bytes)
     return changes

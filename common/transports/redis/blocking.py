@@ -30,7 +30,7 @@ class Interruption:
                 socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
     @contextmanager
-    def of(self, connection: Any) -> Iterator[None]:
+    def applied_to(self, connection: Any) -> Iterator[None]:
         """Allow interruptions of this connection. The block then ends without an error."""
         with self._lock:
             self._connection, self._interrupted = connection, False
@@ -69,4 +69,4 @@ class BlockingCommands:
 
     def _run(self, interruption: Interruption, *words: Any) -> Any:
         """Returns None if `interruption` ends the block."""
-        return self._redis.execute_command(*words, within=interruption.of)  # type: ignore[no-untyped-call]
+        return self._redis.execute_command(*words, within=interruption.applied_to)  # type: ignore[no-untyped-call]

@@ -60,7 +60,7 @@ def connect(
         # The URL is not shown: it may have a password, which could even be mistaken for the port.
         why = PORT_WRONG if str(error).startswith("Port ") else error
         raise BadSetting(f"not a Redis url: {why}") from None
-    client.copies, client.copied_within = copies, answer_within / 2
+    client.copies, client.replication_timeout = copies, answer_within / 2
     return client
 
 

@@ -20,10 +20,10 @@ class DirectExecutor:
     decide about logging in, TLS, time limits and repeats. Closing the pool disconnects them.
     """
 
-    def __init__(self, pool: ConnectionPool, *, keeps: bool = True) -> None:
+    def __init__(self, pool: ConnectionPool, *, keeps_connections: bool = True) -> None:
         self._pool = pool
         # Other pools may have to decide each time, like that of connections to the current master (sentinel.py).
-        self._keeps = keeps and type(pool) is ConnectionPool
+        self._keeps = keeps_connections and type(pool) is ConnectionPool
         self._idle: deque[Any] = deque()
 
     def __getattr__(self, name: str) -> Any:
@@ -31,14 +31,14 @@ class DirectExecutor:
         return getattr(self._pool, name)
 
     def run(
-        self, words: Sequence[Any], after: Sequence[Any] = (), meanwhile: Callable[[], object] | None = None
+        self, command: Sequence[Any], after: Sequence[Any] = (), meanwhile: Callable[[], object] | None = None
     ) -> Any:
         """Send a command, and return its answer. Raises what redis-py raises.
 
-        With `after`, a blocking command, both are sent at once. So the server runs `words` as soon as `after` is done,
+        With `after`, a blocking command, both are sent at once. So the server runs `command` as soon as `after` is done,
         whatever its answer was. `meanwhile` is called while the server works, and again if the command is repeated.
         """
-        answers = self.run_all([after, words] if after else [words], meanwhile)
+        answers = self.run_all([after, command] if after else [command], meanwhile)
         for answer in reversed(answers):
             if isinstance(answer, exceptions.ResponseError):
                 raise answer
@@ -105,9 +105,9 @@ class DirectExecutor:
         return connection
 
 
-def run_alone(pool: ConnectionPool, words: Sequence[Any]) -> Any:
+def run_alone(pool: ConnectionPool, command: Sequence[Any]) -> Any:
     """Send one command on a connection that goes back to the pool, and return the answer."""
-    return DirectExecutor(pool, keeps=False).run(words)
+    return DirectExecutor(pool, keeps_connections=False).run(command)
 
 
 def _is_ready(connection: Any) -> bool:

@@ -25,7 +25,7 @@ class KeyWatch:
 
     def __init__(self, redis: Redis, clock: Clock) -> None:
         self._redis, self._clock, self._ask_at = redis, clock, 0.0
-        self._interruption, self.has_hints = Interruption(), False
+        self._interruption, self.has_notifications = Interruption(), False
         self._changed: set[str] = set()
         self._hints: Any = None
         # The clients of fakeredis and of the simulation have no sockets, and the older protocol has no such messages.
@@ -37,7 +37,7 @@ class KeyWatch:
         with redis_errors():
             return bool(keys and self._redis.exists(*keys))
 
-    def seconds_until(self, keys: Sequence[str]) -> dict[str, float]:
+    def seconds_until_due(self, keys: Sequence[str]) -> dict[str, float]:
         """Return the seconds until the first time of each sorted set that exists, by the store's clock."""
         if not keys:
             return {}
@@ -53,34 +53,34 @@ class KeyWatch:
         """Ask for one hint for each key, at its next change. Further changes cost nothing."""
         if keys and self._hints and self._clock.monotonic() >= self._ask_at:
             with self._listening():
-                if not self.has_hints:
+                if not self.has_notifications:
                     self._hints.send_command("CLIENT", "TRACKING", "ON")
                     self._hints.read_response()
                     on_invalidation(self._hints, self._changed.update)
                 # A health check could reconnect, which would end the tracking unnoticed.
                 self._hints.send_command("EXISTS", *keys, check_health=False)
                 self._hints.read_response()
-                self.has_hints = True
+                self.has_notifications = True
 
-    def wait_for_changes(self, within: float) -> set[str]:
+    def wait_for_changes(self, timeout: float) -> set[str]:
         """Wait for hints, and return their keys. Returns at once if Redis gives no hints."""
-        if self.has_hints:
+        if self.has_notifications:
             with self._listening():
-                while self._hints.can_read(0 if self._changed else within):
+                while self._hints.can_read(0 if self._changed else timeout):
                     self._hints.read_response(push_request=True)
-                    within = 0
+                    timeout = 0
         changed = set(self._changed)
         self._changed.clear()
         return changed
 
     def close(self) -> None:
-        self.has_hints = False
+        self.has_notifications = False
         if self._hints:
             self._hints.disconnect()
 
     @contextmanager
     def _listening(self) -> Iterator[None]:
-        with self._interruption.of(self._hints):
+        with self._interruption.applied_to(self._hints):
             try:
                 yield
             except (RedisError, OSError) as error:

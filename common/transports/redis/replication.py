@@ -56,7 +56,7 @@ class ReplicatedClient(Redis):
     """A client with the number of replicas that must confirm its writes."""
 
     copies = 0
-    copied_within = 1.0
+    replication_timeout = 1.0
     """The time limit for the replicas, in seconds."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -168,7 +168,7 @@ def run_confirmed(client: ReplicatedClient, key: str, commands: Sequence[Sequenc
         answers, marked, copies, needed = _wait_as_primary_says(client, pipe)
     else:
         pipe.execute_command(*_marker(client, f"{key}:replicated"))  # type: ignore[no-untyped-call]
-        pipe.wait(needed := client.copies, int(client.copied_within * 1000))
+        pipe.wait(needed := client.copies, int(client.replication_timeout * 1000))
         *answers, marked, copies = pipe.execute(raise_on_error=False)
     if _all_refused(answers):
         return answers
@@ -207,7 +207,7 @@ def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any
                 # The pipeline was repeated on a new primary.
                 connection.send_command("EVAL", _COUNT_CHANGE, 0, connection.epoch)
                 connection.read_response()
-            connection.send_command("WAIT", needed, int(client.copied_within * 1000))
+            connection.send_command("WAIT", needed, int(client.replication_timeout * 1000))
             return answers, marked, connection.read_response(), needed
         except ResponseError as error:
             return answers, marked, error, needed

@@ -129,7 +129,7 @@ class Observer:
                 pipe.zcard(key)
                 pipe.zrange(key, 0, HEAD - 1)
             pipe.scan(self._cursor, match=keys.agent("*"), count=AGENTS_A_LOOK)
-            pipe.hgetall(keys.refused)
+            pipe.hgetall(keys.refused_updates)
             replies = pipe.execute()
         counted, queued, (self._cursor, agent_keys) = replies[:14], replies[14:22], replies[22]
         tasks = self._tasks([*_newest(counted[1::2]), *self.names.ids])
@@ -205,7 +205,7 @@ class Observer:
 
 
 def _election(registry: Registry) -> list[ElectionNode]:
-    """Return the schedulers' nodes. ZooKeeper does not report watches to clients: these follow Election.stand."""
+    """Return the schedulers' nodes. ZooKeeper does not report watches to clients: these follow Election.try_to_lead."""
     # Imported here, because the other profile does not need the ZooKeeper client.
     from common.registries.zookeeper.registry import ZooKeeperRegistry
 
@@ -213,7 +213,7 @@ def _election(registry: Registry) -> list[ElectionNode]:
         return []
     found: list[ElectionNode] = []
     for name, node in registry.election("scheduler").items():
-        found.append(ElectionNode(name, node.text.decode(errors="replace"), [earlier.name for earlier in found]))
+        found.append(ElectionNode(name, node.data.decode(errors="replace"), [earlier.name for earlier in found]))
     return found
 
 

@@ -95,7 +95,7 @@ def refused(*answers: str, times: int = 1) -> Probe:
     return Probe(
         lambda picture: sorted(answer for answer in answers if picture.refused.get(answer, 0) >= times),
         sorted(at_least_one(answers)),
-        lambda names: names.redis_cli("HGETALL", names.keys.refused),
+        lambda names: names.redis_cli("HGETALL", names.keys.refused_updates),
     )
 
 

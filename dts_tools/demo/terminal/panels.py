@@ -123,7 +123,7 @@ def _tasks(picture: SystemSnapshot, statuses: int, words: Texts) -> Panel:
     names = picture.names
     newest = next(iter(picture.tasks), "<taskId>")
     commands = (
-        names.redis_cli("ZRANGE", names.keys.all, 0, 7, "REV"),
+        names.redis_cli("ZRANGE", names.keys.all_tasks, 0, 7, "REV"),
         names.redis_cli("HGETALL", names.keys.task(newest)),
         names.redis_cli("LRANGE", names.keys.history(newest), 0, -1),
     )

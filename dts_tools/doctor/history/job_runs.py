@@ -76,7 +76,7 @@ def _may_be_pinned(redis: Redis, keys: Keys, task: Fields) -> bool:
 
 def _runs(redis: Redis, keys: Keys) -> Iterator[tuple[str, Fields]]:
     seen: set[str] = set()
-    for found in scan_members(redis, keys.all, BATCH):
+    for found in scan_members(redis, keys.all_tasks, BATCH):
         with redis_errors(), redis.pipeline(transaction=False) as pipe:
             for task_id in found:
                 pipe.hmget(keys.task(task_id), *_READ)

@@ -88,12 +88,12 @@ class TaskRecordsReader:
     def count(self) -> int:
         """Return about how many tasks exist."""
         with redis_errors():
-            return int(self._redis.zcard(self._keys.all))
+            return int(self._redis.zcard(self._keys.all_tasks))
 
     def all(self) -> Iterator[TaskRecords]:
         """Yield all tasks in Redis once. New ones can be missed."""
         seen: set[str] = set()
-        for found in scan_members(self._redis, self._keys.all, BATCH):
+        for found in scan_members(self._redis, self._keys.all_tasks, BATCH):
             fresh = [task_id for task_id in found if task_id not in seen]
             seen.update(fresh)
             yield from self.of(fresh)

@@ -177,7 +177,7 @@ class BusTap:
     def _lock_holders(self) -> dict[str, list[str]]:
         queues = {"status": self._keys.status_queue, "logs": self._keys.logs_queue}
         with redis_errors():
-            holders = self._redis.mget([self._keys.reader(queue) for queue in queues.values()])
+            holders = self._redis.mget([self._keys.reader_lock(queue) for queue in queues.values()])
         return {kind: [str(holder)] if holder else [] for kind, holder in zip(queues, holders, strict=True)}
 
     def _kafka(self) -> "tuple[KafkaConnections, Topic]":

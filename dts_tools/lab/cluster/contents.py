@@ -42,7 +42,7 @@ def _count(url: str) -> Contents | None:
             databases = [name.removeprefix("db") for name in redis.info("keyspace")]
         for database in databases:
             with connect(f"{url.rpartition('/')[0]}/{database}", repeats=0) as redis:
-                tasks += sum(map(redis.zcard, set(redis.scan_iter(anywhere.all, 10_000, "zset"))))
+                tasks += sum(map(redis.zcard, set(redis.scan_iter(anywhere.all_tasks, 10_000, "zset"))))
                 schedules += sum(map(redis.zcard, set(redis.scan_iter(anywhere.schedules, 10_000, "zset"))))
     except RedisError:
         return None

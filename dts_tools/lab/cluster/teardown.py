@@ -45,7 +45,7 @@ def tear_down(home: Home, *, keep_data: bool = False, owner: int | None = None) 
 
 def discard(temporary: Path) -> None:
     """Stop whatever runs in a temporary home, then delete it with all its files. Internal."""
-    from common.executors.directory import remove_dangling, remove_directory
+    from common.executors.directory import remove_dangling_links, remove_directory
 
     with contextlib.suppress(FileNotFoundError):
         # After it was deleted, another user may have created one with its name.
@@ -54,7 +54,7 @@ def discard(temporary: Path) -> None:
             tear_down(Home(temporary))
             _kill_tasks(temporary)
             remove_directory(temporary)
-            remove_dangling()
+            remove_dangling_links()
 
 
 def _kill_tasks(home: Path) -> None:

@@ -74,21 +74,21 @@ class _WatchResult:
 class Fence:
     """Starts the agent, watches its deadline, and starts it again if it dies.
 
-    `ended` describes the last boot that the fence has ended, so that the next boot can prove that no process of that
-    boot is left. `children` is the descriptor of a file that lists the children of the fence, for agents that can't see
-    the fence in /proc. It is None if the kernel has no such list. `subreaper` is False if the system does not let
+    `last_kill` describes the last boot that the fence has ended, so that the next boot can prove that no process of that
+    boot is left. `children_fd` is the descriptor of a file that lists the children of the fence, for agents that can't see
+    the fence in /proc. It is None if the kernel has no such list. `is_subreaper` is False if the system does not let
     the fence adopt orphans. Then no proof is certain.
     """
 
     def __init__(self) -> None:
-        self.subreaper = become_subreaper()
-        self.ended: KillResult | None = None
+        self.is_subreaper = become_subreaper()
+        self.last_kill: KillResult | None = None
         self._boot_id = ""
         self._stopping = False
         self._agent_pid = 0
-        self.children: int | None = None
+        self.children_fd: int | None = None
         with contextlib.suppress(OSError):
-            self.children = os.open(CHILDREN_FILE, os.O_RDONLY | os.O_CLOEXEC)
+            self.children_fd = os.open(CHILDREN_FILE, os.O_RDONLY | os.O_CLOEXEC)
         # Signals arrive as bytes in a pipe, so that one `select` waits for them, the agent and the deadline.
         self._signal_reader, self._signal_writer = os.pipe()
         os.set_blocking(self._signal_reader, False)
@@ -115,7 +115,7 @@ class Fence:
                 return link
             agent = self._watch(link)
             known_children = {self._agent_pid} if agent.is_alive else set()
-            proof = end_descendants(known_children)
+            proof = kill_descendants(known_children)
             link.close()
             proof = self._check_certainty(proof)
             if agent.exit_code is not None:
@@ -135,17 +135,17 @@ class Fence:
         """Log an error if processes have survived. Returns the proof, which is never certain without a subreaper."""
         if not proof.certain:
             log.error("some processes of tasks still run, because this user can't kill them")
-        if not self.subreaper:
+        if not self.is_subreaper:
             # Orphans were adopted by another process, so the fence may have missed them.
             return replace(proof, certain=False)
         return proof
 
     def _record_kill(self, proof: TerminationProof) -> None:
-        """Keep the proof for the next boot, which inherits `ended` when it is forked."""
+        """Keep the proof for the next boot, which inherits `last_kill` when it is forked."""
         if not self._boot_id:
-            # The agent died before it sent its boot id, so it ran no tasks. `ended` still describes the previous boot.
+            # The agent died before it sent its boot id, so it ran no tasks. `last_kill` still describes the previous boot.
             return
-        self.ended = KillResult(self._boot_id, proof)
+        self.last_kill = KillResult(self._boot_id, proof)
         self._boot_id = ""
 
     def _fork_agent(self) -> socket.socket:
@@ -245,17 +245,17 @@ def _timeout_until(deadline: float) -> float | None:
     return max(0.0, deadline - time.monotonic())
 
 
-def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
+def kill_descendants(known_children: Set[int] = frozenset()) -> TerminationProof:
     """Kill all descendants of this process until none is left. Blocks for up to KILL_TIMEOUT seconds.
 
-    `known` are the ids of children to kill first, before the slower search of /proc.
+    `known_children` are the ids of children to kill first, before the slower search of /proc.
 
     The proof that no descendant is left comes from the kernel, which reports that this process, the subreaper, has no
     child. /proc would not prove that, because it can hide processes (hidepid).
     """
     killed: set[int] = set()
     began = time.monotonic()
-    alive = set(known)
+    alive = set(known_children)
     while True:
         all_gone = _reap_and_check_childless()
         if all_gone or time.monotonic() >= began + KILL_TIMEOUT:

@@ -23,16 +23,16 @@ class FenceLink:
     def __init__(
         self,
         fence_socket: socket.socket | None = None,
-        ended: fence.KillResult | None = None,
-        children: int | None = None,
+        last_kill: fence.KillResult | None = None,
+        children_fd: int | None = None,
         *,
-        subreaper: bool = True,
+        is_subreaper: bool = True,
     ) -> None:
-        """`fence_socket` is the socket to the fence. For `ended`, `children` and `subreaper` see Fence."""
-        self.subreaper = subreaper
+        """`fence_socket` is the socket to the fence. For `last_kill`, `children_fd` and `is_subreaper` see Fence."""
+        self.is_subreaper = is_subreaper
         self._socket = fence_socket
-        self.ended = ended
-        self.children = children
+        self.last_kill = last_kill
+        self.children_fd = children_fd
         self._on_disconnect: Callable[[], None] = lambda: None
         self._lock = threading.Lock()
         self._disconnected = False
@@ -46,10 +46,10 @@ class FenceLink:
     @property
     def pid(self) -> int:
         """The id of the process to signal in order to stop the agent: the fence, or this process if it has none."""
-        return self.fence or os.getpid()
+        return self.fence_pid or os.getpid()
 
     @property
-    def fence(self) -> int | None:
+    def fence_pid(self) -> int | None:
         """The process id of the fence; None without a fence."""
         if self._socket is None:
             return None
@@ -71,13 +71,13 @@ class FenceLink:
         """Return whether the fence has died."""
         return self._disconnected
 
-    def on_disconnect(self, act: Callable[[], None]) -> None:
-        """Set the function to call when the fence dies. If the fence has died already, `act` is called at once."""
+    def on_disconnect(self, callback: Callable[[], None]) -> None:
+        """Set the function to call when the fence dies. If the fence has died already, `callback` is called at once."""
         with self._lock:
-            self._on_disconnect = act
+            self._on_disconnect = callback
             already_disconnected = self._disconnected
         if already_disconnected:
-            act()
+            callback()
 
     def _send(self, message: bytes) -> None:
         if self._socket is not None:
@@ -115,7 +115,7 @@ def start_fence() -> FenceLink:
     socket_or_exit_code = parent.run()
     if isinstance(socket_or_exit_code, socket.socket):
         # This process is an agent.
-        link = FenceLink(socket_or_exit_code, parent.ended, parent.children, subreaper=parent.subreaper)
+        link = FenceLink(socket_or_exit_code, parent.last_kill, parent.children_fd, is_subreaper=parent.is_subreaper)
         # Until a boot sets its own action, there are no tasks to end.
         link.on_disconnect(lambda: os._exit(1))
         return link

@@ -42,20 +42,20 @@ class Survivor(Protocol):
 class LeaseTiming:
     """The duration of a lease, and the time limits and pauses of its requests, in seconds."""
 
-    seconds: float
+    duration: float
     request_timeout: float
     """The time limit of a request."""
-    renew_after: float
+    renew_interval: float
     """The pause after a renewal, whether it succeeded or not."""
-    take_after: float = 0.2
+    acquire_retry_interval: float = 0.2
     """The pause after the lease could not be taken."""
 
     @property
-    def margin(self) -> float:
+    def safety_margin(self) -> float:
         """How many seconds before the end of the lease all tasks must have ended."""
-        margin = max(0.5, self.seconds / 10)
+        margin = max(0.5, self.duration / 10)
         # A very short lease must still leave time for its renewal.
-        return min(margin, self.seconds / 3)
+        return min(margin, self.duration / 3)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ class LeaseHolder:
     agent: str
     boot_id: str
     info: Mapping[str, str | int]
-    seconds: float
+    duration: float
     """The duration of the lease."""
 
 
@@ -78,13 +78,13 @@ class _Obstacle:
 
 
 class LeaseKeeper(Service):
-    """Takes the lease, renews it, and calls `lost` once if it can't prove any more that it holds the lease.
+    """Takes the lease, renews it, and calls `on_lost` once if it can't prove any more that it holds the lease.
 
     `on_deadline` is called with each new deadline: the monotonic time after which no task of this boot may run. The
     deadline is the lease's duration minus a margin, counted from the moment before the request was sent. So it passes
     before other processes see the lease expire. A request takes at most `request_timeout` seconds.
 
-    `also` returns the monotonic time until which something else, such as a registration, proves that this boot is
+    `registered_until` returns the monotonic time until which something else, such as a registration, proves that this boot is
     alive. Schedulers check both the lease and the registration. So if only the lease expires, tasks keep running, and
     the lease is taken again.
 
@@ -100,19 +100,19 @@ class LeaseKeeper(Service):
         clock: Clock,
         *,
         request_timeout: float,
-        lost: Callable[[], None],
+        on_lost: Callable[[], None],
         on_deadline: Callable[[float], None],
-        also: Callable[[], float] = lambda: 0.0,
+        registered_until: Callable[[], float] = lambda: 0.0,
         timing: Callable[[], LeaseTiming] | None = None,
     ) -> None:
         self._leases = leases
         self._holder = holder
         self.survivor: Survivor | None = None
-        self._timing = timing or (lambda: LeaseTiming(holder.seconds, request_timeout, holder.seconds / 5))
+        self._timing = timing or (lambda: LeaseTiming(holder.duration, request_timeout, holder.duration / 5))
         self._clock = clock
-        self._on_lost = lost
+        self._on_lost = on_lost
         self._on_deadline = on_deadline
-        self._registered_until = also
+        self._registered_until = registered_until
         self._deadline = 0.0
         self._gave_up = False
         self.was_killed: Callable[[], bool] = lambda: False
@@ -137,7 +137,7 @@ class LeaseKeeper(Service):
             if obstacle.store_unavailable:
                 # An outage does not show that another boot holds the lease, so the count starts again.
                 refused_since = self._clock.monotonic()
-            elif self._clock.monotonic() > refused_since + timing.seconds + timing.margin:
+            elif self._clock.monotonic() > refused_since + timing.duration + timing.safety_margin:
                 raise DuplicateAgent(
                     f"another live process is agent {self._holder.agent!r}; "
                     "stop it, or give this one another id with --id"
@@ -145,7 +145,7 @@ class LeaseKeeper(Service):
             if obstacle.message != last_logged:
                 last_logged = obstacle.message
                 log.warning("waiting: %s", obstacle.message)
-            should_stop = pause(timing.take_after)
+            should_stop = pause(timing.acquire_retry_interval)
             if should_stop:
                 return False
         self._log_server_change()
@@ -169,7 +169,7 @@ class LeaseKeeper(Service):
             # Other services log that Redis is unavailable.
             if too_late:
                 # Only a boot that outlives its lease gets here, and it has no deadline to meet.
-                return self._timing().renew_after
+                return self._timing().renew_interval
             return self._pause_before_retry(deadline)
         if not holds_lease:
             self._give_up("it has expired, or another boot has it")
@@ -179,7 +179,7 @@ class LeaseKeeper(Service):
         if self.survivor:
             self.survivor.on_lease_renewed()
         self._log_server_change()
-        return self._timing().renew_after
+        return self._timing().renew_interval
 
     def deadline(self) -> float:
         """Return the monotonic time until which tasks may run. Thread-safe."""
@@ -198,11 +198,11 @@ class LeaseKeeper(Service):
         holder = self._holder
         sent_at = self._clock.monotonic()
         try:
-            taken = self._leases.take(holder.agent, holder.boot_id, holder.seconds, holder.info)
+            taken = self._leases.take(holder.agent, holder.boot_id, holder.duration, holder.info)
         except Unavailable as error:
             return _Obstacle(str(error), store_unavailable=True)
         if not taken:
-            seconds = self._timing().seconds
+            seconds = self._timing().duration
             return _Obstacle(f"the lease of agent {holder.agent!r} is still held; it ends within {seconds:g} s")
         self._extend_deadline(sent_at)
         return None
@@ -212,19 +212,19 @@ class LeaseKeeper(Service):
         timing = self._timing()
         last_chance = deadline - timing.request_timeout
         seconds_left = max(0.0, last_chance - self._clock.monotonic())
-        return min(timing.renew_after, seconds_left)
+        return min(timing.renew_interval, seconds_left)
 
     def _renew_or_retake(self, now: float) -> bool:
         """Renew the lease, or take an expired lease again if that is safe. Returns whether this boot holds it."""
         holder = self._holder
-        if self._leases.renew(holder.agent, holder.boot_id, holder.seconds):
+        if self._leases.renew(holder.agent, holder.boot_id, holder.duration):
             return True
         # While this boot is registered, no scheduler gives its tasks to another agent.
         stays_registered = self._registered_until() > now + self._timing().request_timeout
         may_retake = stays_registered or self._survives()
         if not may_retake:
             return False
-        taken = self._leases.take(holder.agent, holder.boot_id, holder.seconds, holder.info)
+        taken = self._leases.take(holder.agent, holder.boot_id, holder.duration, holder.info)
         if taken:
             log.warning("the lease had expired, and was taken again")
         return taken
@@ -246,7 +246,7 @@ class LeaseKeeper(Service):
     def _extend_deadline(self, sent_at: float) -> None:
         """Set the deadline after a successful request. It counts from `sent_at`, because answers can be delayed."""
         timing = self._timing()
-        self._deadline = sent_at + timing.seconds - timing.margin
+        self._deadline = sent_at + timing.duration - timing.safety_margin
         self._announce_deadline()
 
     def _announce_deadline(self) -> float:

@@ -48,25 +48,25 @@ class Spool:
         self._all_stored = True
         self._failing = False
 
-    def keep(self, results: Sequence[FinishedAttempt]) -> None:
+    def append(self, results: Sequence[FinishedAttempt]) -> None:
         """Append results to the file.
 
         They survive a crash of this process, but not of the machine (there is no fsync).
         """
         lines = b"".join(to_json(encode_finished(finished)) + b"\n" for finished in results)
         if self._all_stored and self._size:
-            # Write the mark that `settle` has put off, so that a later boot skips the older results.
+            # Write the mark that `mark_all_stored` has put off, so that a later boot skips the older results.
             lines = ALL_STORED_MARKER + lines
         self._all_stored = False
         try:
-            self._append(lines)
+            self._write_lines(lines)
             self._failing = False
         except OSError as error:
             if not self._failing:
                 self._failing = True
                 log.warning("results can't be written to disk: %s: %s", self._path, error.strerror)
 
-    def _append(self, lines: bytes) -> None:
+    def _write_lines(self, lines: bytes) -> None:
         """Write whole lines to the file. The first call creates and locks the file. Raises OSError."""
         if self._file is None:
             self.directory.mkdir(0o700, parents=True, exist_ok=True)
@@ -87,13 +87,13 @@ class Spool:
         """Whether the file should be emptied even if the agent is busy."""
         return self._size > MAX_FILE_BYTES
 
-    def settle(self) -> None:
-        """Note that all results are stored. The file records that later: with the next results, or in `tidy`."""
+    def mark_all_stored(self) -> None:
+        """Note that all results are stored. The file records that later: with the next results, or in `truncate_if_all_stored`."""
         self._all_stored = True
         if self.is_oversized:
-            self.tidy()
+            self.truncate_if_all_stored()
 
-    def tidy(self) -> None:
+    def truncate_if_all_stored(self) -> None:
         """Empty the file if all its results are stored. Call it when there is nothing else to do."""
         if self._all_stored and self._size and self._file is not None:
             try:
@@ -128,7 +128,7 @@ class Spool:
                 log_fields = task_fields((finished.task.task_id, finished.task.attempt) for finished in results)
                 log.warning("%d results of an earlier boot are reported now", len(results), extra=log_fields)
 
-    def unreported(self) -> list[FinishedAttempt]:
+    def read_unreported_results(self) -> list[FinishedAttempt]:
         """Return the results that earlier boots have left for `replay`. Raises OSError."""
         results: list[FinishedAttempt] = []
         for path in self._files_of_other_boots():

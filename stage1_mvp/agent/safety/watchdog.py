@@ -65,14 +65,14 @@ class Watchdog(Service):
 
     def __init__(self, running_attempts: RunningAttempts, types: Collection[str], grace: float) -> None:
         self._running_attempts = running_attempts
-        self.types = types
+        self.watched_types = types
         self._grace = grace
         self._calls: dict[RunningAttempt, _Call] = {}
         self.wakeup = threading.Event()
 
     def watch(self, attempt: RunningAttempt, execute: Callable[[], Result]) -> Result:
         """Call `execute` in this thread, and return its result. Never returns if the thread is parked."""
-        if attempt.task.spec.type not in self.types:
+        if attempt.task.spec.type not in self.watched_types:
             return execute()
         call = _Call(threading.current_thread())
         self._calls[attempt] = call
@@ -90,7 +90,7 @@ class Watchdog(Service):
 
     def step(self) -> float:
         for attempt, call in self._calls.copy().items():
-            if attempt.seconds >= attempt.task.spec.timeout:
+            if attempt.elapsed_seconds >= attempt.task.spec.timeout:
                 attempt.cancelled.set(Reason.TIMEOUT)
             with call.lock:
                 # Check `_calls` again, because the executor may have returned since the copy was made.
@@ -129,7 +129,7 @@ class Watchdog(Service):
 
 def _interrupt(attempt: RunningAttempt, thread: threading.Thread, error: type[BaseException]) -> None:
     """Raise `error` in the executor's thread, and kill the processes that the thread has started for this attempt."""
-    processes = _processes_of(thread, attempt.seconds)
+    processes = _processes_of(thread, attempt.elapsed_seconds)
     raise_in(thread, error)
     send_signal(processes, signal.SIGKILL)
 

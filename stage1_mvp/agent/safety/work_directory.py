@@ -46,7 +46,7 @@ class WorkDirectory:
         try:
             if not self._exists_and_is_locked():
                 # Release the lock of a deleted directory first.
-                self.leave()
+                self.unlock()
                 self.path.mkdir(0o700, parents=True, exist_ok=True)
                 self._lock = lock_directory(self.path)
                 record_groups(self.path, self._cgroups)
@@ -67,7 +67,7 @@ class WorkDirectory:
             return phrase("directory.full", "the disk of the directory {} (DTS_WORK_DIR) is full", str(self._parent))
         return ""
 
-    def clear(self) -> None:
+    def clean_up_dead_boots(self) -> None:
         """End the processes of dead boots, and delete their directories. May block for seconds."""
         for directory in self._directories_of_other_boots():
             try:
@@ -77,7 +77,7 @@ class WorkDirectory:
                 continue
             # Find the processes in two ways: by the boot's control groups, and by its id in their environment.
             kill_recorded_groups(directory)
-            kill_marked({"DTS_BOOT": directory.name}, spare=os.getpid())
+            kill_marked({"DTS_BOOT": directory.name}, except_pid=os.getpid())
             ShortPathLink(directory.absolute()).remove()
             remove_directory(directory)
             os.close(lock)
@@ -87,9 +87,9 @@ class WorkDirectory:
         if self._lock is not None:
             ShortPathLink(self.path.absolute()).remove()
             remove_directory(self.path)
-            self.leave()
+            self.unlock()
 
-    def leave(self) -> None:
+    def unlock(self) -> None:
         """Unlock the directory and keep it."""
         if self._lock is not None:
             os.close(self._lock)
@@ -116,23 +116,23 @@ class BootRecovery(Service):
 
     name = "inherit"
 
-    def __init__(self, workplace: WorkDirectory, spool: Spool, report: Report) -> None:
-        self._workplace = workplace
+    def __init__(self, work_directory: WorkDirectory, spool: Spool, report: Report) -> None:
+        self._work_directory = work_directory
         self._spool = spool
         self._report = report
         self.done = threading.Event()
 
     def step(self) -> float:
         if not self.done.is_set():
-            self._workplace.clear()
+            self._work_directory.clean_up_dead_boots()
             self._spool.replay(self._report)
             self.done.set()
         return 60.0
 
-    def unreported(self) -> list[FinishedAttempt]:
+    def read_unreported_results(self) -> list[FinishedAttempt]:
         """Internal. Return the results that this service has yet to report. Thread-safe."""
         try:
-            return [] if self.done.is_set() else self._spool.unreported()
+            return [] if self.done.is_set() else self._spool.read_unreported_results()
         except OSError:
             # `step` gets the same error, and logs it.
             return []

@@ -51,14 +51,14 @@ class LostAgentScan(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock | None = None,
-        settled: Callable[[Sequence[Task]], list[Task]] = list,
+        without_pending_results: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """`settled` gets the tasks of lost boots, and returns the tasks that may be taken back now.
+        """`without_pending_results` gets the tasks of lost boots, and returns the tasks that may be taken back now.
 
-        From stage 3 on, results wait in a queue, and `settled` leaves out each task whose result may still be there.
+        From stage 3 on, results wait in a queue, and `without_pending_results` leaves out each task whose result may still be there.
         To find that out, it sends markers through the queue (BlameCheck).
         """
-        self._settled = settled
+        self._without_pending_results = without_pending_results
         self._store = store
         self._registry = registry
         self._term = term
@@ -151,7 +151,7 @@ class LostAgentScan(Service):
         gone = [task for task in unleased if task.boot != _registered_boot(registered, task.agent)]
         if not gone:
             return []
-        return self._settled(gone)
+        return self._without_pending_results(gone)
 
     def _take_back(self, tasks: Sequence[Task]) -> set[str]:
         """Requeue the tasks. Returns the ids of the tasks whose attempts are over now, whoever ended them."""

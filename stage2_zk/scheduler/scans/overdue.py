@@ -67,7 +67,7 @@ class OverdueTaskScan(Service):
     def _find_overdue(self, attempts: list[tuple[str, float]], now: float) -> list[Task]:
         """Read these tasks, note when their time limits end, and return the overdue ones."""
         overdue = []
-        tasks = self._store.each([task_id for task_id, _ in attempts])
+        tasks = self._store.get_many_or_errors([task_id for task_id, _ in attempts])
         for attempt, task in zip(attempts, tasks, strict=True):
             if isinstance(task, Task) and task.status is Status.RUNNING:
                 self._read_at[attempt] = overdue_at(task, self._extra_time)

@@ -14,10 +14,10 @@ from common.domain.term import Term
 from common.features.queries.waiting import WaitQueue
 from common.process.service import Service
 from common.store import SCRIPT_BATCH_SIZE
-from common.store.assign import Wake
+from common.store.assign import WakeRequest
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.parking import Parking
-from stage2_zk.scheduler.placement import Narrow, Placement, digest_of
+from stage2_zk.scheduler.placement import AddRequiredLabels, Placement, requirements_digest
 
 SCAN_INTERVAL = 1.0
 """Seconds between two checks of the agents. If they have changed, all lines are checked."""
@@ -39,7 +39,7 @@ class ParkedTaskScan(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
-        narrow: Narrow | None = None,
+        add_required_labels: AddRequiredLabels | None = None,
     ) -> None:
         self._store = store
         self._term = term
@@ -47,7 +47,7 @@ class ParkedTaskScan(Service):
         self._agents = agents
         self._clock = clock
         # This Placement only tests which agents fit, and never chooses one, so it needs no strategies.
-        self._placement = Placement(store, self._copied_agents, {}, "", clock, narrow=narrow)
+        self._placement = Placement(store, self._copied_agents, {}, "", clock, add_required_labels=add_required_labels)
         self._live: Sequence[Candidate] = ()
         self._copies: Sequence[Candidate] = ()
         self._cursor = ""
@@ -78,25 +78,25 @@ class ParkedTaskScan(Service):
             results = self._store.wake(wakes, self._term.leader, self._term.epoch)
             self._term.check([result.answer for result in results])
 
-    def _judge(self, wait_queues: Sequence[WaitQueue]) -> list[Wake]:
+    def _judge(self, wait_queues: Sequence[WaitQueue]) -> list[WakeRequest]:
         """Open the lines that an agent fits. Returns the requests to wake tasks, or to store a line's new reason."""
         samples = self._read_samples(wait_queues)
-        obstacles = self._placement.obstacles(list(samples.values()))
-        requirements = self._placement.requirements(list(samples.values()))
+        obstacles = self._placement.unplaceable_reasons(list(samples.values()))
+        requirements = self._placement.requirements_by_task(list(samples.values()))
         wakes = []
         for wait_queue in wait_queues:
             why = obstacles.get(wait_queue.first.task_id)
             if wait_queue.name not in samples:
                 # Its first task has changed or left. The assigner parks the woken tasks in the right lines.
-                wakes.append(Wake(wait_queue.name, SCRIPT_BATCH_SIZE, wait_queue.why))
+                wakes.append(WakeRequest(wait_queue.name, SCRIPT_BATCH_SIZE, wait_queue.why))
                 self._check_at = 0.0
             elif not why:
-                self._parking.open(wait_queue.name, requirements[wait_queue.first.task_id])
+                self._parking.mark_placeable(wait_queue.name, requirements[wait_queue.first.task_id])
                 # One task in the queue makes the assigner run, and it wakes as many more as can start.
-                wakes.append(Wake(wait_queue.name, 1))
+                wakes.append(WakeRequest(wait_queue.name, 1))
             elif why != wait_queue.why:
                 # This wakes no task, and only stores the new reason.
-                wakes.append(Wake(wait_queue.name, 0, why))
+                wakes.append(WakeRequest(wait_queue.name, 0, why))
         return wakes
 
     def _read_samples(self, wait_queues: Sequence[WaitQueue]) -> dict[str, Task]:
@@ -109,11 +109,13 @@ class ParkedTaskScan(Service):
         samples = {
             wait_queue.name: wait_queue.first
             for wait_queue in waiting
-            if digest_of(wait_queue.first) in wait_queue.name
+            if requirements_digest(wait_queue.first) in wait_queue.name
         }
         if others := [wait_queue for wait_queue in waiting if wait_queue.name not in samples]:
             detailed = zip(others, self._store.read_details([wait_queue.first for wait_queue in others]), strict=True)
-            samples |= {wait_queue.name: task for wait_queue, task in detailed if digest_of(task) in wait_queue.name}
+            samples |= {
+                wait_queue.name: task for wait_queue, task in detailed if requirements_digest(task) in wait_queue.name
+            }
         return samples
 
     def _copied_agents(self) -> Sequence[Candidate]:

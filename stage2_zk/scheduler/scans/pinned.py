@@ -37,7 +37,7 @@ class _Absence(NamedTuple):
 
 
 class PinnedTaskScan(Service):
-    """Fails the tasks that are pinned to an agent which has been away for `patience` seconds.
+    """Fails the tasks that are pinned to an agent which has been away for `grace_period` seconds.
 
     It checks only tasks that no agent can run. The tasks of a workflow with `onEach` name their agent in a label.
     """
@@ -51,13 +51,13 @@ class PinnedTaskScan(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
-        patience: float = GRACE_PERIOD,
+        grace_period: float = GRACE_PERIOD,
     ) -> None:
         self._store = store
         self._term = term
         self._agents = agents
         self._clock = clock
-        self._grace_period = patience
+        self._grace_period = grace_period
         self._absent_since: dict[_Absence, float] = {}
 
     def step(self) -> float:

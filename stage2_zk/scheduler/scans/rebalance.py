@@ -12,7 +12,7 @@ from common.process.service import Service
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
 from common.strategies.pool import fits, requirements_of
-from stage2_zk.scheduler.placement import Narrow
+from stage2_zk.scheduler.placement import AddRequiredLabels
 
 log = logging.getLogger("dts.scans")
 
@@ -42,23 +42,23 @@ class RebalanceScan(Service):
         term: Term,
         *,
         agents: Callable[[], Sequence[Candidate]],
-        taking_back: Callable[[str], None] = lambda _: None,
-        narrow: Narrow = lambda _: {},
+        pause_prefetch: Callable[[str], None] = lambda _: None,
+        add_required_labels: AddRequiredLabels = lambda _: {},
         server_delay: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`taking_back` is called with each agent before its tasks are taken back. For `narrow` see Placement.
+        """`pause_prefetch` is called with each agent before its tasks are taken back. For `add_required_labels` see Placement.
 
         For `server_delay` see OverdueTaskScan. An agent seems full until its results are stored.
         """
         self._server_delay = server_delay
-        self._narrow = narrow
+        self._add_required_labels = add_required_labels
         self._store = store
         self._term = term
         self._agents = agents
-        self._taking_back = taking_back
+        self._pause_prefetch = pause_prefetch
 
     def step(self) -> float:
-        late = self._store.lingering(Status.DISPATCHED, MAX_WAIT + self._server_delay(), SCRIPT_BATCH_SIZE)
+        late = self._store.in_status_longer_than(Status.DISPATCHED, MAX_WAIT + self._server_delay(), SCRIPT_BATCH_SIZE)
         if not late:
             return SCAN_INTERVAL
         full_agents = self._full_agents({task.agent for task in late})
@@ -69,10 +69,12 @@ class RebalanceScan(Service):
     def _choose_tasks(self, late: Sequence[Task], full_agents: set[str]) -> list[Task]:
         """Return the late tasks of full agents that fit another agent, or have waited for MAX_WAIT_WITHOUT_ALTERNATIVE seconds."""
         other_agents = [agent for agent in self._agents() if agent.agent not in full_agents and not agent.shut]
-        narrowed = self._narrow(late)
+        narrowed = self._add_required_labels(late)
         overdue_ids = {
             task.task_id
-            for task in self._store.lingering(Status.DISPATCHED, MAX_WAIT_WITHOUT_ALTERNATIVE, SCRIPT_BATCH_SIZE)
+            for task in self._store.in_status_longer_than(
+                Status.DISPATCHED, MAX_WAIT_WITHOUT_ALTERNATIVE, SCRIPT_BATCH_SIZE
+            )
         }
         chosen = []
         for stored in late:
@@ -99,7 +101,7 @@ class RebalanceScan(Service):
         if not tasks:
             return
         for agent in {task.agent for task in tasks}:
-            self._taking_back(agent)
+            self._pause_prefetch(agent)
         answers = self._store.requeue(tasks, "MOVED", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
         moved = [task for task, (answer, _) in zip(tasks, answers, strict=True) if answer is Answer.OK]

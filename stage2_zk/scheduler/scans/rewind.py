@@ -53,7 +53,7 @@ class Rewinder:
         del self._unchecked[:SCRIPT_BATCH_SIZE]
         return bool(ahead or self._unchecked)
 
-    def undo(self, all_due: Sequence[DueSchedule], now: float) -> bool:
+    def undo_rewinds(self, all_due: Sequence[DueSchedule], now: float) -> bool:
         """Undo the rewinding of schedules if the clock was set back by mistake and is right again.
 
         Returns whether any schedule was moved. Without this, all scheduled times between the wrong time and now,

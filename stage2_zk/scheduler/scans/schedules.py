@@ -65,7 +65,7 @@ class ScheduleScan(Service):
         # After a jump of the clock, correct the schedules first. That may change which are due, so read them again.
         if self._rewinder.step(now):
             return 0
-        if self._rewinder.undo(all_due, now):
+        if self._rewinder.undo_rewinds(all_due, now):
             return 0
         if all_due:
             self._act(all_due, now)

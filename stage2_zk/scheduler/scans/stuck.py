@@ -33,7 +33,7 @@ QUARANTINE_DURATION = 30.0
 class StuckTaskScan(Service):
     """Checks SCHEDULED and DISPATCHED tasks. Sending twice is harmless, because each attempt is granted only once.
 
-    An agent that starts nothing for `take_back` seconds gets no tasks for a while.
+    An agent that starts nothing for `requeue_after` seconds gets no tasks for a while.
     """
 
     name = "stuck"
@@ -44,12 +44,12 @@ class StuckTaskScan(Service):
         dispatches: Dispatches,
         term: Term,
         *,
-        tell_again: float = RESEND_AFTER,
-        take_back: float = REQUEUE_AFTER,
-        spare: Callable[[Task], bool] = lambda _: False,
+        resend_after: float = RESEND_AFTER,
+        requeue_after: float = REQUEUE_AFTER,
+        may_have_started: Callable[[Task], bool] = lambda _: False,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """`spare` returns whether the agent may have started a task. Such a task is not taken back.
+        """`may_have_started` returns whether the agent may have started a task. Such a task is not taken back.
 
         For `may_blame` see OverdueTaskScan.
         """
@@ -57,19 +57,19 @@ class StuckTaskScan(Service):
         self._dispatches = dispatches
         self._term = term
         self._may_blame = may_blame
-        self._resend_after = tell_again
-        self._take_back_after = take_back
-        self._may_have_started = spare
+        self._resend_after = resend_after
+        self._requeue_after = requeue_after
+        self._may_have_started = may_have_started
         self._resent: set[tuple[str, int]] = set()
         """DISPATCHED attempts that were sent again already."""
 
     def step(self) -> float:
-        unsent = self._store.lingering(Status.SCHEDULED, self._resend_after, SCRIPT_BATCH_SIZE)
-        unstarted = self._store.lingering(Status.DISPATCHED, self._resend_after, SCRIPT_BATCH_SIZE)
+        unsent = self._store.in_status_longer_than(Status.SCHEDULED, self._resend_after, SCRIPT_BATCH_SIZE)
+        unstarted = self._store.in_status_longer_than(Status.DISPATCHED, self._resend_after, SCRIPT_BATCH_SIZE)
         sent_once = [task for task in unstarted if (task.task_id, task.attempt) not in self._resent]
         self._send([*unsent, *sent_once])
         self._resent = {(task.task_id, task.attempt) for task in unstarted}
-        late = self._store.lingering(Status.DISPATCHED, self._take_back_after, SCRIPT_BATCH_SIZE)
+        late = self._store.in_status_longer_than(Status.DISPATCHED, self._requeue_after, SCRIPT_BATCH_SIZE)
         # Ask before the tasks are late, because the answer takes some seconds.
         blamed = self._may_blame([task for task in unstarted + late if not self._may_have_started(task)])
         attempts = set(map(Attempt.of, blamed))
@@ -104,7 +104,7 @@ class StuckTaskScan(Service):
                 log.warning(
                     "not started by %s within %g s: now %s",
                     task.agent,
-                    self._take_back_after,
+                    self._requeue_after,
                     new_status,
                     extra=task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch),
                 )

@@ -32,17 +32,23 @@ class QueueWarmer(Service):
 
 
 class QueueJanitor(Service):
-    """Deletes the queues of agents that have had neither a registration nor a lease for `after` seconds."""
+    """Deletes the queues of agents that have had neither a registration nor a lease for `delete_after` seconds."""
 
     name = "janitor"
 
     def __init__(
-        self, bus: Bus, store: TaskStore, *, agents: Callable[[], Sequence[Candidate]], after: float, clock: Clock
+        self,
+        bus: Bus,
+        store: TaskStore,
+        *,
+        agents: Callable[[], Sequence[Candidate]],
+        delete_after: float,
+        clock: Clock,
     ) -> None:
         self._bus = bus
         self._store = store
         self._agents = agents
-        self._after = after
+        self._delete_after = delete_after
         self._clock = clock
         self._gone_since: dict[str, float] = {}
 
@@ -55,13 +61,15 @@ class QueueJanitor(Service):
         # The bus in Redis lists it here, because it lists all senders of heartbeats.
         gone = [agent for agent in with_queue if agent not in live and not leases[agent] and not agent.startswith("~")]
         # Only agents that the last step missed too: after a long stop of the whole system, they need time to start.
-        old = [agent for agent, since in self._gone_since.items() if agent in gone and now - since >= self._after]
+        old = [
+            agent for agent, since in self._gone_since.items() if agent in gone and now - since >= self._delete_after
+        ]
         self._gone_since = {agent: since for agent, since in self._gone_since.items() if agent in gone}
         self._note_gone([agent for agent in gone if agent not in self._gone_since], now)
         if old:
             self._bus.forget(old)
             log.info("deleted the queues of agents that are gone: %s", ", ".join(old))
-        return min(60.0, self._after / 4)
+        return min(60.0, self._delete_after / 4)
 
     def _note_gone(self, agents: Sequence[str], now: float) -> None:
         """Count each absence from the last renewal of the agent's lease, so that an election does not restart it."""

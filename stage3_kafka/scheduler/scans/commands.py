@@ -65,13 +65,13 @@ class CommandSender(Service):
         return messages
 
     def _collect_drains(self, now: float) -> list[Order]:
-        if now < self._drains_at or not self._heartbeats.fresh():
+        if now < self._drains_at or not self._heartbeats.fresh_heartbeats():
             return []
         self._drains_at = now + DRAIN_SCAN_INTERVAL
         # For each agent that gets no new tasks, this has the reason: "drained" or "quarantined".
         cordoned = self._store.cordoned_agents()
         messages: list[Order] = []
-        for agent, beat in self._heartbeats.fresh().items():
+        for agent, beat in self._heartbeats.fresh_heartbeats().items():
             has_obeyed = beat.draining and not beat.waiting
             if cordoned.get(agent) == "drained" and not has_obeyed and self._is_due(agent, now):
                 self._sent_at[agent] = now

@@ -86,7 +86,7 @@ class ReconciliationScan(Service):
         self._stray: dict[_StrayAttempt, _FirstSeen] = {}
 
     def step(self) -> float:
-        beats = self._heartbeats.fresh()
+        beats = self._heartbeats.fresh_heartbeats()
         now = self._clock.monotonic()
         ids_by_agent = self._store.in_flight_ids(list(beats))
         missing: dict[_MissingTask, Heartbeat] = {}
@@ -109,7 +109,7 @@ class ReconciliationScan(Service):
     def _take_back(self, suspects: list[_MissingTask]) -> None:
         if not suspects:
             return
-        found = self._store.each([suspect.task_id for suspect in suspects])
+        found = self._store.get_many_or_errors([suspect.task_id for suspect in suspects])
         now = self._store.now()
         lost = [
             task
@@ -131,7 +131,7 @@ class ReconciliationScan(Service):
     def _stop(self, suspects: list[_StrayAttempt]) -> None:
         if not suspects:
             return
-        found = self._store.each([suspect.task_id for suspect in suspects])
+        found = self._store.get_many_or_errors([suspect.task_id for suspect in suspects])
         cancels = []
         for suspect, task in zip(suspects, found, strict=True):
             # The suspects come from the store's lists of each agent's tasks, but the task's hash decides.

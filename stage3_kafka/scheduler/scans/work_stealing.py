@@ -41,10 +41,10 @@ class WorkStealing(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
-        taking_back: Callable[[str], None] = lambda _: None,
+        on_steal: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """`taking_back` is called with each agent before it is asked for its waiting tasks."""
-        self._taking_back = taking_back
+        """`on_steal` is called with each agent before it is asked for its waiting tasks."""
+        self._on_steal = on_steal
         self._dispatches = dispatches
         self._heartbeats = heartbeats
         self._agents = agents
@@ -57,7 +57,7 @@ class WorkStealing(Service):
     def step(self) -> float:
         now = self._clock.monotonic()
         live = {agent.agent: agent for agent in self._agents()}
-        beats = {agent: beat for agent, beat in self._heartbeats.fresh().items() if agent in live}
+        beats = {agent: beat for agent, beat in self._heartbeats.fresh_heartbeats().items() if agent in live}
         waiting = {attempt for beat in beats.values() for attempt in beat.waiting}
         self._waiting_since = {attempt: self._waiting_since.get(attempt, now) for attempt in waiting}
         overloaded = {agent for agent, beat in beats.items() if beat.free == 0 and self._waits_long(beat, now)}
@@ -74,7 +74,7 @@ class WorkStealing(Service):
 
     def _ask_to_return(self, targets: Sequence[Heartbeat], now: float) -> None:
         for beat in targets:
-            self._taking_back(beat.agent)
+            self._on_steal(beat.agent)
         self._dispatches.publish([Drain(beat.agent, beat.boot) for beat in targets])
         for beat in targets:
             self._requested_at[beat.agent] = now

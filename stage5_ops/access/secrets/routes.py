@@ -56,7 +56,7 @@ def put_secret(context: Context, request: Request) -> Reply:
             + advice(flask.request.environ),
         )
     with _refusals():
-        stored = StoreSecrets.on(context.service).put_secret(name, request.body, request.by)
+        stored = StoreSecrets.on(context.service).put_secret(name, request.body, request.actor)
     if stored is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}; a new one needs a value")
     access, own = current_api().access, [stored.get("project") or DEFAULT_PROJECT]
@@ -68,7 +68,7 @@ def remove_secret(context: Context, request: Request) -> Reply:
     """Remove a secret. Tasks that have it already keep running; those that start later fail."""
     name = request.path["name"]
     with _refusals():
-        result = StoreSecrets.on(context.service).remove_secret(name, request.query.force == "true", request.by)
+        result = StoreSecrets.on(context.service).remove_secret(name, request.query.force == "true", request.actor)
     if result is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}")
     users: dict[str, Any] = {kind: ids for kind, ids in result.items() if kind in ("jobs", "schedules", "projects")}
@@ -81,7 +81,7 @@ def remove_secret(context: Context, request: Request) -> Reply:
 def rotate_secret_key(context: Context, request: Request) -> Reply:
     """Encrypt all secrets with a new key. Repeat the request with the answer's `key` until its `state` is done."""
     with _refusals():
-        return Reply(StoreSecrets.on(context.service).rotate_secret_key(request.body.key, request.by))
+        return Reply(StoreSecrets.on(context.service).rotate_secret_key(request.body.key, request.actor))
 
 
 def _parse(raw: bytes) -> SecretChange:

@@ -96,7 +96,7 @@ def create_token(context: Context, request: Request) -> Reply:
             wanted.name,
             wanted.role,
             wanted.days,
-            request.by,
+            request.actor,
             jobs=jobs,
             projects=wanted.projects or (own if len(own) == 1 else ()),
         )
@@ -110,7 +110,7 @@ def create_token(context: Context, request: Request) -> Reply:
 def revoke_token(context: Context, request: Request) -> Reply:
     """Revoke a token. All APIs refuse it within a second. Its sessions end, as do the links that it created."""
     name = request.path["name"]
-    if not revoke(context.service, name, request.by):
+    if not revoke(context.service, name, request.actor):
         raise Problem(NOT_FOUND, f"the store has no token named {name!r}; for one in a token file, use --file")
     return Reply({"name": name})
 
@@ -120,7 +120,7 @@ def create_login_link(context: Context, request: Request) -> Reply:
     name = request.path["name"]
     if not request.token:
         raise Problem(OPEN_API, "this API requires no token, so its console needs no login")
-    if not (link := issue_link(context.service, name, request.by)):
+    if not (link := issue_link(context.service, name, request.actor)):
         raise Problem(NOT_FOUND, f"the store has no valid token named {name!r}; create one with `dts token add`")
     return Reply(link, 201, {"Cache-Control": "no-store"})
 

@@ -9,7 +9,7 @@ from common.domain.result import Result
 from common.domain.task import Task
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
-from common.executors.needs import with_warning
+from common.executors.needs import with_input_warnings
 from common.features.admission.variable_mistakes import relies_on
 from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from stage5_ops.agents.artifacts.collector import Collector
@@ -85,4 +85,4 @@ class ArtifactsExecutor:
 
 def _dropped(result: Result, message: str) -> Result:
     """The error has the message too, because a failed attempt keeps no warnings."""
-    return with_warning(result, [message]).warn(ARTIFACT_DROPPED, message) if message else result
+    return with_input_warnings(result, [message]).warn(ARTIFACT_DROPPED, message) if message else result

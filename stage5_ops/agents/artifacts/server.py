@@ -36,7 +36,7 @@ class ManagerServer:
         """The time limit is that of all calls to task-managers."""
         # By its name in RPC, because RemoteService would load all plug-ins into the agent.
         payload = {"name": call.name, "agent": self._agent, "body": request.model_dump_json()}
-        code, text = self._managers.call("artifactRequest", payload, again=True)
+        code, text = self._managers.call("artifactRequest", payload, repeatable=True)
         if code:
             raise Refused(code, text)
         return call.answer.model_validate_json(text)

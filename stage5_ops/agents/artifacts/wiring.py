@@ -25,7 +25,7 @@ def support_artifacts(process: AgentProcess, users: AgentUsers, transfers: Serve
     folder = settings.home / "artifacts" / resources.member
     spool = resources.close_later(ArtifactSpool(folder, resources.boot_id, settings.artifacts_spool))
     limits = KnownLimits(questions, settings, clock)
-    directories = DirectoryPool(process.workplace.path, "artifacts")
+    directories = DirectoryPool(process.work_directory.path, "artifacts")
     owner = partial(owner_of, users)
     process.executors = {
         type_: ArtifactsExecutor(executor, owner, directories, spool, limits)

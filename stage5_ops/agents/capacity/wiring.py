@@ -22,11 +22,11 @@ def support_capacity(process: AgentProcess, users: AgentUsers) -> None:
     if warning := slots_warning(process.resources.settings, container):
         log.warning("%s", warning)
     if fields := _unenforceable_fields(process, users, container):
-        process.fields.extend(CANT_LIMIT[field] for field in fields)
+        process.supported_task_fields.extend(CANT_LIMIT[field] for field in fields)
         log.info("this agent accepts no tasks with `%s`: it has no control groups for that", "` or `".join(fields))
     if limit := container.memory():
         kills = process.resources.close_later(MemoryKills(limit, process.resources.clock))
-        if process.fence_link.ended and kills.counts().reached:
+        if process.fence_link.last_kill and kills.counts().reached:
             log.warning("this agent was restarted, perhaps because %s", kills.cause)
         process.executors = {type_: MemoryCause(executor, kills) for type_, executor in process.executors.items()}
 
@@ -36,7 +36,7 @@ def _unenforceable_fields(process: AgentProcess, users: AgentUsers, container: C
     if LIMITED_TYPES & custom_types(users.loaded):
         # An executor that replaces a built-in one may have its own way to enforce limits.
         return []
-    fence = process.fence_link.fence
+    fence = process.fence_link.fence_pid
     if settings.cgroups != "auto" or fence is None:
         return list(_CONTROLLERS)
     controllers = container.controllers_for_tasks({os.getpid(), fence})

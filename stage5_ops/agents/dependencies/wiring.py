@@ -36,7 +36,7 @@ def support_dependencies(process: AgentProcess, users: AgentUsers) -> Service:
     Call it after `support_secrets`, so that a task's secret files don't exist yet while uv runs. Raises BadSetting.
     """
     settings = process.resources.settings
-    root = process.workplace.path.absolute().parent.parent / FOLDER
+    root = process.work_directory.path.absolute().parent.parent / FOLDER
     if (uv := find_uv(settings)) and users.has_built_in_scripts():
 
         def load(inner: Executor) -> Executor:
@@ -45,9 +45,9 @@ def support_dependencies(process: AgentProcess, users: AgentUsers) -> Service:
             return DependenciesExecutor(inner, users.context_of, uv, root, python_is_set=bool(settings.python))
 
         process.executors = {type_: _OnDemand(inner, load) for type_, inner in process.executors.items()}
-        process.fields.append(DEPENDENCIES)
+        process.supported_task_fields.append(DEPENDENCIES)
         if isinstance(users.loaded["CALL"], CallExecutor):
-            process.fields.append(PROJECT)
+            process.supported_task_fields.append(PROJECT)
     return EnvironmentJanitor(root, settings.uv_retention)
 
 

@@ -91,7 +91,7 @@ def join(context: Context, request: Request) -> Reply:
     service = Enrollment.on(context.service)
     # Anybody can call this, so it must not start more calls to task-managers than other requests can.
     with context.hold_worker_slot():
-        result = retry_once(lambda: service.join_agent(body.agent, digest, body.credential_hash, request.by))
+        result = retry_once(lambda: service.join_agent(body.agent, digest, body.credential_hash, request.actor))
     if refusal := _REFUSALS.get(result["answer"]):
         raise audited_refusal(refusal[0], refusal[1].format(agent=body.agent, own=result.get("agent")))
     return Reply({"agent": result["agent"], "labels": result["labels"]}, headers={"Cache-Control": "no-store"})

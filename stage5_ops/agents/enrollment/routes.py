@@ -66,7 +66,7 @@ def label_agent(context: Context, request: Request) -> Reply:
     """Set and remove labels of a joined agent, also while it runs. Its other labels stay."""
     agent = request.path["agent"]
     try:
-        labels = relabel(context.service, agent, request.body, request.by)
+        labels = relabel(context.service, agent, request.body, request.actor)
     except LabelsRefused as error:
         raise Problem(LABELS_REFUSED, str(error)) from None
     if labels is None:
@@ -77,7 +77,7 @@ def label_agent(context: Context, request: Request) -> Reply:
 def create_join_token(context: Context, request: Request) -> Reply:
     """Create a token with which a machine joins as an agent or a server. Only this answer contains its secret."""
     try:
-        created = issue(context.service, request.body, request.by)
+        created = issue(context.service, request.body, request.actor)
     except TooManyTokens as error:
         raise Problem(TOKEN_REFUSED, str(error)) from None
     return Reply(created, 201, {"Cache-Control": "no-store"})

@@ -13,4 +13,4 @@ def support_http(process: AgentProcess, users: AgentUsers) -> None:
         # That executor may allow only some commands, or confine them. A call would get around it.
         return
     process.executors = {**process.executors, "SHELL": HttpExecutor(process.executors["SHELL"], users.context_of)}
-    process.fields.append(HTTP)
+    process.supported_task_fields.append(HTTP)

@@ -61,7 +61,7 @@ class GatewayBackend:
         except (KeyError, TypeError, ValueError) as error:
             raise CorruptTask(f"the server's description of the task can't be read: {error!r}") from error
 
-    def needed(self, task: Task) -> list[NeededResult]:
+    def needed_results(self, task: Task) -> list[NeededResult]:
         results: list[NeededResult] = []
         first: int | None = 0
         while first is not None:

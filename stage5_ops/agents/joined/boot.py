@@ -63,7 +63,7 @@ def compose(
 
     def revoked() -> None:
         on_revoked()
-        process.running_attempts.end_all(Reason.FENCED)
+        process.running_attempts.cancel_all(Reason.FENCED)
         signals.stop.set()
         signals.hurry.set()
 
@@ -90,7 +90,7 @@ def compose(
     poller = DesiredStatePoller(polling, boot, state_sync.follow, clock)
     state_sync.hang_up, process.readiness.release_waiting_tasks = poller.hang_up, state_sync.release_unstarted
     leases.heartbeat = partial(
-        _heartbeat, process, assigned, state_sync, LoadMeter(fence_link.pid, process.workplace.path)
+        _heartbeat, process, assigned, state_sync, LoadMeter(fence_link.pid, process.work_directory.path)
     )
     leases.on_servers = on_servers
     # The server reports its overload once, and not for each agent.
@@ -107,7 +107,7 @@ def compose(
     wait = support_wait(process, assigned, exchange.start, backend.confirm)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
     # results are reported, and newly assigned tasks are returned.
-    return process.serve(
+    return process.with_services(
         uploader,
         janitor,
         *wait.services,
@@ -115,7 +115,7 @@ def compose(
         spooler,
         reporter,
         *wait.reporting(report),
-        BootRecovery(process.workplace, process.spool, report),
+        BootRecovery(process.work_directory, process.spool, report),
         poller,
         state_sync,
         process.create_task_runner(AssignedInbox(assigned, wait.start, report, decode=backend.decode)),
@@ -129,7 +129,7 @@ def _heartbeat(
     waiting, in_flight, running, load = (
         assigned.waiting(),
         running_attempts.in_flight_keys(),
-        running_attempts.busy(),
+        running_attempts.busy_slots(),
         meter.measure(),
     )
     return Heartbeat(

@@ -50,7 +50,7 @@ class Exchange:
             grants = read_grants(answer) if answer else self._backend.start(attempts, agent, boot)
             another_follows = len(self._assigned) > 0 and self._running_attempts.has_capacity_for(len(attempts) + 1)
             if another_follows and all(task.get("reuse") for _, task in grants):
-                self._running_attempts.expect_short()
+                self._running_attempts.expect_short_attempts()
             left = len(self._assigned)
             if not left or left <= BACKLOG_THRESHOLD < left + len(attempts):
                 self.on_few_left()
@@ -62,7 +62,7 @@ class Exchange:
         """Returns None if the start gate has to be asked without results."""
         if self._backend.takes_results and len(attempts) <= MAX_BATCH:
             with suppress(_NotStored, Refused, Revoked):
-                return self._reporter.deliver_by(lambda results: self._send(attempts, boot, results))
+                return self._reporter.piggyback_results(lambda results: self._send(attempts, boot, results))
             self._reporter.hold_results(hold=False)
         return None
 

@@ -49,7 +49,9 @@ class GatewayLeases:
     def timing(self) -> LeaseTiming:
         """Return the times that the server has named. After a failure, the pauses are those of the back-off."""
         pause = min(self._client.pause, LONGEST_PAUSE)
-        timing = LeaseTiming(self._seconds, max(0.2, self._seconds / 10), self._renew_every, take_after=max(0.2, pause))
+        timing = LeaseTiming(
+            self._seconds, max(0.2, self._seconds / 10), self._renew_every, acquire_retry_interval=max(0.2, pause)
+        )
         if not pause:
             return timing
         if self._several_servers:
@@ -57,7 +59,7 @@ class GatewayLeases:
         if (left := self._until_last_try(timing)) > 0:
             # Whatever the server asks for, several tries must fit into the rest of the lease.
             pause = min(pause, max(FIRST_PAUSE, left / 3))
-        return replace(timing, renew_after=min(pause, self._renew_every / 2))
+        return replace(timing, renew_interval=min(pause, self._renew_every / 2))
 
     def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool:
         """Raises Revoked. A new boot waits for the lease of another boot; one that has had the lease gives up."""
@@ -123,12 +125,12 @@ class GatewayLeases:
     def _time_left(self) -> float:
         """Return the time limit of a renewal: generous, but over before the fence's deadline."""
         timing = self.timing()
-        usual = timing.seconds / (10 if self._several_servers else 5)
+        usual = timing.duration / (10 if self._several_servers else 5)
         return max(timing.request_timeout, min(self._until_last_try(timing), max(SLOW_ANSWER, usual)))
 
     def _until_last_try(self, timing: LeaseTiming) -> float:
         """Return for how many more seconds a renewal can begin, and be answered before the fence's deadline."""
-        deadline = (self._renewed_at or 0.0) + timing.seconds - timing.margin
+        deadline = (self._renewed_at or 0.0) + timing.duration - timing.safety_margin
         return deadline - timing.request_timeout - self._clock.monotonic()
 
 

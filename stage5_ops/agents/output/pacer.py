@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.domain.attempt import LogChunk
-from stage1_mvp.agent.outbox import characters
+from stage1_mvp.agent.outbox import chunk_length
 
 MUCH = 65_536
 """So many characters of output don't wait any longer."""
@@ -33,7 +33,7 @@ class OutputPacer:
         positions = [(chunk.task.task_id, chunk.task.attempt, chunk.offset) for chunk in chunks]
         self._since = {position: self._since.get(position, now) for position in positions}
         due_at = min(self._since.values(), default=now) + self._jitter * self._every()
-        if now < due_at and not self._watched() and sum(map(characters, chunks)) < MUCH:
+        if now < due_at and not self._watched() and sum(map(chunk_length, chunks)) < MUCH:
             return False
         # The next progress, or part of a live tail, has the same offset, and has to wait again.
         for position, chunk in zip(positions, chunks, strict=True):

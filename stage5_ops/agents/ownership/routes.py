@@ -53,7 +53,7 @@ def machine_route(operation: Callable[..., Changed], body: type[ApiModel]) -> Ro
 
     def handle(context: Context, request: Request) -> Reply:
         agent = request.path["agent"]
-        changed = change_machine(context.service, verb, agent, request.body.project, request.by)
+        changed = change_machine(context.service, verb, agent, request.body.project, request.actor)
         return Reply({"agent": agent, "project": project_or_problem(changed), "warnings": list(changed.warnings)})
 
     return route_for(

@@ -22,7 +22,7 @@ def support_sandbox(process: AgentProcess, users: AgentUsers) -> None:
     policy: str = settings.untrusted
     try:
         users.sandboxed = SandboxExecutors(users, settings)
-        process.fields.extend((versions.SANDBOX, versions.GUESTS))
+        process.supported_task_fields.extend((versions.SANDBOX, versions.GUESTS))
     except NoSandbox as error:
         if policy == SANDBOX:
             policy = REFUSE

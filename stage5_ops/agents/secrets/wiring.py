@@ -15,12 +15,12 @@ from stage5_ops.agents.users.task_users import AgentUsers
 def support_secrets(process: AgentProcess, users: AgentUsers) -> None:
     """Let this boot run tasks with secrets. Call it before `process.lease` and `process.task_runner`."""
     remove_abandoned_files()
-    owner, work_dir = partial(owner_of, users), process.workplace.path
+    owner, work_dir = partial(owner_of, users), process.work_directory.path
     process.executors = {
         type_: SecretsExecutor(executor, owner, work_dir) for type_, executor in process.executors.items()
     }
-    process.fields += [SECRETS, SECRET_FILES]
-    process.progress.has_secret = _has_secret
+    process.supported_task_fields += [SECRETS, SECRET_FILES]
+    process.progress_files.has_secret = _has_secret
 
 
 def _has_secret(task: Task, text: str) -> bool:

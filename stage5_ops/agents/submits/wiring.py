@@ -12,11 +12,11 @@ from stage5_ops.agents.submits.executor import FindApi, SubmitsExecutor
 
 def support_submits(process: AgentProcess, find_api: FindApi | None = None) -> None:
     """Let this boot run tasks with `submits`. Call it before `support_secrets`, which then masks the token."""
-    find_api, work_dir = find_api or partial(_configured, process.resources.settings), process.workplace.path
+    find_api, work_dir = find_api or partial(_configured, process.resources.settings), process.work_directory.path
     process.executors = {
         type_: SubmitsExecutor(executor, find_api, work_dir) for type_, executor in process.executors.items()
     }
-    process.fields.append(SUBMITS)
+    process.supported_task_fields.append(SUBMITS)
 
 
 def _configured(settings: Settings) -> tuple[str, str]:

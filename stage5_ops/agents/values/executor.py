@@ -13,7 +13,7 @@ from common.domain.status import Status
 from common.domain.task import CALL, Task
 from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.failures import machine_failure
-from common.executors.needs import with_warning
+from common.executors.needs import with_input_warnings
 from common.features.admission.variable_mistakes import return_warning
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.phrases import in_sequence
@@ -38,7 +38,7 @@ class ValuesExecutor:
         if getattr(result, "reason", None) is Reason.EXIT_CODE and (warning := return_warning(task.spec)):
             return replace(result, error=in_sequence([result.error, warning]))
         if getattr(result, "status", None) is Status.SUCCESS and (warning := return_warning(task.spec)):
-            return with_warning(result, [warning])
+            return with_input_warnings(result, [warning])
         return result
 
     def _run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:

@@ -12,8 +12,8 @@ from stage5_ops.agents.values.executor import ValuesExecutor
 
 def support_values(process: AgentProcess, users: AgentUsers) -> None:
     """Call it before `support_secrets`, which then masks the values. The agent must report through ValuesReport."""
-    owner, work_dir = partial(owner_of, users), process.workplace.path.absolute()
+    owner, work_dir = partial(owner_of, users), process.work_directory.path.absolute()
     process.executors = {
         type_: ValuesExecutor(executor, owner, work_dir) for type_, executor in process.executors.items()
     }
-    process.fields += [RETURNS, PARAM_FILES]
+    process.supported_task_fields += [RETURNS, PARAM_FILES]

@@ -16,7 +16,7 @@ def apply_files(context: Context, request: Request) -> Reply:
     """Make the jobs and schedules of a source equal to its files. All files are checked first: with any error nothing
     is changed, and `errors` in the problem has each `file`, `line` and `message`. After another failure, repeat it.
     """
-    return Reply(Applying(context, request.body, request.by, admin=request.admin).run())
+    return Reply(Applying(context, request.body, request.actor, admin=request.admin).run())
 
 
 def get_apply_progress(context: Context, _: Request) -> Reply:

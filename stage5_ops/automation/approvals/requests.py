@@ -44,7 +44,9 @@ class RequestReader:
 
     def summaries(self, task_ids: Sequence[str]) -> list[RequestDocument]:
         """Return the requests of these tasks, without what they run."""
-        tasks = (task for task in self._store.each(task_ids) if isinstance(task, Task) and approval_of(task))
+        tasks = (
+            task for task in self._store.get_many_or_errors(task_ids) if isinstance(task, Task) and approval_of(task)
+        )
         return [
             self._summary(task, self._sharing(task) if approval_of(task)["retriedBy"] else [task]) for task in tasks
         ]

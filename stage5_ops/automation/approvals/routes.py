@@ -93,7 +93,7 @@ class ApprovalDecision(ApiModel):
 def list_approvals(context: Context, request: Request) -> Reply:
     """List the requests that wait for approval, oldest first."""
     query = request.query
-    page = StoreApprovals.on(context.service).approvals(query.limit, query.cursor, request.by, request.admin)
+    page = StoreApprovals.on(context.service).approvals(query.limit, query.cursor, request.actor, request.admin)
     shown = list(map(_for_role, page["approvals"]))
     return Reply({"approvals": shown, "total": page["total"], "nextCursor": page["cursor"] or None})
 
@@ -103,7 +103,7 @@ def get_approval(context: Context, request: Request) -> Reply:
     also be that of a workflow with one open request.
     """
     task_id = request.path["taskId"]
-    found = StoreApprovals.on(context.service).approval(task_id, request.by, request.admin)
+    found = StoreApprovals.on(context.service).approval(task_id, request.actor, request.admin)
     return Reply(_for_role(request_of(found, task_id)))
 
 
@@ -133,7 +133,7 @@ def _decide(context: Context, request: Request, decide: Callable[..., ApprovalOu
     if not asked_at and (seen := StoreApprovals.on(context.service).approval(task_id).get("request")):
         # So that the call can be repeated.
         task_id, asked_at = seen["taskId"], seen["askedAt"] or ""
-    call = partial(decide, task_id, request.by, request.body.comment, asked_at, request.admin)
+    call = partial(decide, task_id, request.actor, request.body.comment, asked_at, request.admin)
     try:
         return Reply(request_of(retry_once(call) if asked_at else call(), task_id))
     except InvalidTask as error:

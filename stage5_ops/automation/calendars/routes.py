@@ -49,7 +49,7 @@ def put_calendar(context: Context, request: Request) -> Reply:
     calendars = StoreCalendars.on(context.service)
     seen = expected_revision(request, lambda: calendars.calendar(name), request.query.revision)
     fields = request.body.document() | {"calendarId": request.body.calendar_id}
-    changed = retry_once(lambda: calendars.put_calendar(name, fields, request.by, seen))
+    changed = retry_once(lambda: calendars.put_calendar(name, fields, request.actor, seen))
     if changed.document is None:
         raise conflict(request, unknown(name))
     if not changed.answer.done:
@@ -64,9 +64,9 @@ def delete_calendar(context: Context, request: Request) -> Reply:
     name = request.path["calendarId"]
     calendars = StoreCalendars.on(context.service)
     if seen := expected_revision(request, lambda: calendars.calendar(name)):
-        changed = retry_once(lambda: calendars.delete_unchanged_calendar(name, request.by, seen))
+        changed = retry_once(lambda: calendars.delete_unchanged_calendar(name, request.actor, seen))
     else:
-        changed = retry_once(lambda: calendars.delete_calendar(name, request.by))
+        changed = retry_once(lambda: calendars.delete_calendar(name, request.actor))
     if changed.answer is Answer.CONFLICT:
         detail = f"the calendar {name!r} has changed; read it again before you delete it"
         raise conflict(request, Problem(problems.CALENDAR_CHANGED, detail))

@@ -25,7 +25,7 @@ def descends(
     ancestor, *stored = read_tasks(store, [ancestor_id, *tasks], *fields, strict=False)
     places = {task_id: (task.ancestry, task.workflow_id) for task_id, task in zip(tasks, stored, strict=True)}
     missing = [task_id for task_id, task in zip(tasks, stored, strict=True) if not task.created_at]
-    for task in store.each(missing) if missing else ():
+    for task in store.get_many_or_errors(missing) if missing else ():
         # After a restore, the archive can have older tasks whose paths were given out again.
         if isinstance(task, Task) and task.created_at >= ancestor.created_at:
             places[task.task_id] = task.family.path, task.workflow

@@ -31,7 +31,11 @@ def cancelled_children(store: TaskStore, parent: str, tasks: Sequence[str], work
         steps = [step for run in store.workflows(workflows) if run for step in run.only_steps().task_ids]
         ids = [*tasks, *steps]
         # An id may belong to other work by now.
-        found = [task for task in compress(store.each(ids), descends(store, parent, ids)) if isinstance(task, Task)]
+        found = [
+            task
+            for task in compress(store.get_many_or_errors(ids), descends(store, parent, ids))
+            if isinstance(task, Task)
+        ]
         yield from (task.task_id for task in found if _was_cancelled(store, task, time))
         done = [task.family for task in found if task.status is Status.SUCCESS]
         tasks = [child for family in done for child in family.tasks]

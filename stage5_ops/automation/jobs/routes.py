@@ -68,7 +68,7 @@ def put_job(context: Context, request: Request) -> Reply:
         detail = f"jobId: it is {request.body.job_id!r} in the body, but {job_id!r} in the path; use one id"
         raise Problem(problems.INVALID_JOB, detail)
     seen = _seen(context, request)
-    changed = retry_once(lambda: jobs.put_job(job_id, request.body, request.by, seen, admin=request.admin))
+    changed = retry_once(lambda: jobs.put_job(job_id, request.body, request.actor, seen, admin=request.admin))
     if changed.document is None:
         raise conflict(request, no_job(job_id))
     if not changed.answer.done:
@@ -84,7 +84,7 @@ def delete_job(context: Context, request: Request) -> Reply:
     """
     job_id, jobs = request.path["jobId"], StoreJobs.on(context.service)
     seen = _seen(context, request)
-    answer = retry_once(lambda: jobs.delete_job(job_id, request.by, seen, admin=request.admin))
+    answer = retry_once(lambda: jobs.delete_job(job_id, request.actor, seen, admin=request.admin))
     if answer is Answer.OK:
         return Reply({"jobId": job_id})
     now = jobs.job(job_id) if answer is Answer.CONFLICT else None

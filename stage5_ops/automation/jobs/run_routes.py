@@ -38,7 +38,7 @@ def run_job(context: Context, request: Request) -> Reply:
     run_id = context.ids.new()
     start = StoreJobs.on(context.service).run_job
     try:
-        started = retry_once(lambda: start(job_id, request.body.params, request.by, request_id, run_id))
+        started = retry_once(lambda: start(job_id, request.body.params, request.actor, request_id, run_id))
         run = _run_of(started, job_id)
         # An id that was made here was never answered before, so the run is new to the client.
         new = started["answer"] == Answer.OK or not request_id

@@ -66,9 +66,9 @@ def test_notification(context: Context, request: Request) -> Reply:
     service, notification_id = StoreNotifications.on(context.service), context.ids.new()
     url, headers = request.body.url or "", request.body.headers
     if headers:
-        found = retry_once(lambda: service.test_receiver(notification_id, url, headers, request.by))
+        found = retry_once(lambda: service.test_receiver(notification_id, url, headers, request.actor))
     else:
-        found = retry_once(lambda: service.test_notification(notification_id, url, request.by))
+        found = retry_once(lambda: service.test_notification(notification_id, url, request.actor))
     return Reply(found, 202, {"Location": f"{PATH}/{notification_id}"})
 
 

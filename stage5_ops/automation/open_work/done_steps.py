@@ -35,7 +35,7 @@ def _undone_jobs(store: TaskStore, workflow_id: str) -> Iterator[tuple[str, JobR
     if not run or not run.workflow.jobs:
         return
     undone = [member for member in store.members(run) if member.status is not Status.SUCCESS]
-    tasks = store.each([task_id_of(workflow_id, member.name) for member in undone])
+    tasks = store.get_many_or_errors([task_id_of(workflow_id, member.name) for member in undone])
     for member, task in zip(undone, tasks, strict=True):
         if member.child:
             (child,) = store.workflows([member.child])

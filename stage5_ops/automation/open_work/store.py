@@ -72,7 +72,7 @@ class OpenWorkStore:
         Runs outside of jobs and schedules are left out. `doneBy` and `running` can be the run itself.
         """
         task_refs = [ref for ref in refs if ref.kind == "task"]
-        found = zip(task_refs, self._store.each([ref.id for ref in task_refs]), strict=True)
+        found = zip(task_refs, self._store.get_many_or_errors([ref.id for ref in task_refs]), strict=True)
         tasks = {ref: task for ref, task in found if isinstance(task, Task)}
         outer = {ref: ref.id for ref in refs if ref.kind == "workflow"}
         outer |= {ref: task.workflow for ref, task in tasks.items() if task.workflow}

@@ -71,7 +71,7 @@ class ProjectStore:
         keys = self._store.keys
         args = [old.id, old.text, json.dumps(entry, sort_keys=True) if entry else "", str(int(checked_at * 1000) or "")]
         scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
-        return Answer(scripts.call("put_project", "", [keys.projects, keys.all, keys.workflows], args))
+        return Answer(scripts.call("put_project", "", [keys.projects, keys.all_tasks, keys.workflows], args))
 
     def update_defaults(self) -> None:
         """Derive each `maxWaiting` that nobody has set from the present DTS_PENDING_BOUND."""

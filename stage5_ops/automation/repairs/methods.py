@@ -49,7 +49,7 @@ class Methods:
         self._runs = read_job_runs(store, [RunRef.parse(item.run) for item in items if item.run])
         self._tasks = {
             task.task_id: task
-            for task in store.each([ref.id for ref in self._runs if ref.kind == "task"])
+            for task in store.get_many_or_errors([ref.id for ref in self._runs if ref.kind == "task"])
             if isinstance(task, Task)
         }
         self._known: dict[Hashable, Method] = {}
@@ -145,7 +145,7 @@ def _refusal(why: str, ref: RunRef, step: str) -> str:
 
 def read_job_runs(store: TaskStore, refs: Sequence[RunRef]) -> dict[RunRef, JobRun | None]:
     """Return the job of each of these runs that still exists; None for that of a schedule without a job."""
-    tasks = store.each([ref.id for ref in refs if ref.kind == "task"])
+    tasks = store.get_many_or_errors([ref.id for ref in refs if ref.kind == "task"])
     workflows = store.workflows([ref.id for ref in refs if ref.kind == "workflow"])
     found = {RunRef("task", task.task_id): task.job for task in tasks if isinstance(task, Task)}
     return found | {RunRef("workflow", run.workflow_id): run.job for run in workflows if run}

@@ -52,7 +52,7 @@ class Obstacles:
         members = self._store.members(run.only_steps())
         unfinished = {member.name for member in members if not member.status.final}
         names = [member.name for member in members if member.name in unfinished and unfinished.isdisjoint(member.needs)]
-        found = self._store.each([task_id_of(run.workflow_id, name) for name in names[:MOST_STEPS]])
+        found = self._store.get_many_or_errors([task_id_of(run.workflow_id, name) for name in names[:MOST_STEPS]])
         return [task for task in found if isinstance(task, Task)]
 
     def _behind(self, other: str) -> str:

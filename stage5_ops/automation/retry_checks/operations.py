@@ -34,7 +34,7 @@ class StoreRetryChecks(Operations):
         """Return for each task which other run has done its work, and why it can't start."""
         obstacles = Obstacles(self._store)
         changed = ChangedParams(self._store)
-        tasks = [task for task in self._store.each(task_ids) if isinstance(task, Task)]
+        tasks = [task for task in self._store.get_many_or_errors(task_ids) if isinstance(task, Task)]
         states = OpenWorkStore(self._store, scope()).of_runs(
             [RunRef("task", task.task_id) for task in tasks if task.job]
         )

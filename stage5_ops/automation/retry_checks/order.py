@@ -16,7 +16,7 @@ Age = tuple[str, float, int]
 
 def retry_in_order(store: TaskStore, task_ids: Sequence[str], by: str) -> list[Answer]:
     """Retry tasks, those of one job oldest first. The answers are in the order of `task_ids`."""
-    order = task_order(list(store.each(task_ids)))
+    order = task_order(list(store.get_many_or_errors(task_ids)))
     answers = dict(zip(order, store.retry([task_ids[at] for at in order], by), strict=True))
     return [answers[at] for at in range(len(task_ids))]
 

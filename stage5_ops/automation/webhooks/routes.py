@@ -46,7 +46,7 @@ def deliver_hook(context: Context, request: Request) -> Reply:
         raise Problem(problems.UNAVAILABLE, _NOT_NOW)
     begun, hooks, arrival_id = context.clock.monotonic(), StoreHooks.on(context.service), context.ids.new()
     try:
-        answer = retry_once(lambda: hooks.deliver_hook(request.path["jobId"], delivery, request.by, arrival_id))
+        answer = retry_once(lambda: hooks.deliver_hook(request.path["jobId"], delivery, request.actor, arrival_id))
     except Unavailable as error:
         # The error's own text has addresses of the system, which are not for strangers.
         kind = problems.UNANSWERED if error.may_have_happened else problems.UNAVAILABLE

@@ -41,7 +41,9 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     archiver.follow_settings = follow_settings
     restorer, work = NeedsRestorer(store, archive), resources.waker.work
     return [
-        work(ArchiveKeys(store.keys).queue).wakes(archiver, archiver.scan_every, alone=min(8, 2 * archiver.scan_every)),
+        work(ArchiveKeys(store.keys).queue).wakes(
+            archiver, archiver.scan_every, standalone_sleep=min(8, 2 * archiver.scan_every)
+        ),
         work(restorer.work_key).wakes(restorer),
     ]
 

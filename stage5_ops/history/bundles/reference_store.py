@@ -31,7 +31,7 @@ def named_in_store(store: TaskStore) -> Iterator[list[str]]:
         yield from _named_by_jobs(store)
         for source in (
             (keys.schedules, keys.schedule, StoredSchedule.spec_json),
-            (keys.all, keys.task, StoredTask.files),
+            (keys.all_tasks, keys.task, StoredTask.files),
         ):
             yield from (_ids_in(" ".join(batch.values())) for batch in _field_of_each(store, *source))
 

@@ -37,7 +37,9 @@ def replace_files(store: TaskStore, task: Task, bundle_id: str, by: str) -> Repl
     if task.spec.files != bundle_id and task.status in (Status.RUNNING, Status.SUCCESS):
         raise InvalidTask(_REFUSALS[Answer.TERMINAL if task.status.final else Answer.STALE_STATE])
     admit_retry(store, [task.task_id])
-    steps = [step for step in store.each(run.only_steps().task_ids) if isinstance(step, Task)] if run else []
+    steps = (
+        [step for step in store.get_many_or_errors(run.only_steps().task_ids) if isinstance(step, Task)] if run else []
+    )
     given = run.new_files if run else {}
 
     def next_files(step: Task) -> str:

@@ -50,7 +50,9 @@ class LiveSearch:
             after = entry_of(cursor)
             entries = [at for at in entries if (at > after if self._request.query.oldest_first else at < after)]
         for batch in batches(entries, MAX_TASKS_PER_READ):
-            for entry, task in zip(batch, self._store.each([task_id for _, task_id in batch]), strict=True):
+            for entry, task in zip(
+                batch, self._store.get_many_or_errors([task_id for _, task_id in batch]), strict=True
+            ):
                 if isinstance(task, Task) and self._is_selected(task) and (match := self._match(task)):
                     found.append(match)
                 if entry != entries[-1] and (len(found) == limit or self._seconds_left() <= 0):
@@ -66,7 +68,9 @@ class LiveSearch:
             ids = [task_id for task_id, origin in zip(ids, origins, strict=True) if scope.has(origin)]
         if patterns is not None:
             # Not even a cursor may name a task of another job.
-            tasks = [task for batch in batches(ids, MAX_TASKS_PER_READ) for task in self._store.each(batch)]
+            tasks = [
+                task for batch in batches(ids, MAX_TASKS_PER_READ) for task in self._store.get_many_or_errors(batch)
+            ]
             jobs = {task.task_id: task.job.job_id for task in tasks if isinstance(task, Task) and task.job}
             ids = [task_id for task_id, job in jobs.items() if matches(patterns, job)]
         return sorted(((int(scores[id_]), id_) for id_ in ids), reverse=not self._request.query.oldest_first)

@@ -85,7 +85,7 @@ class OutputSearch:
 
     def _in_archive(self, limit: int, cursor: str) -> tuple[list[Match], str]:
         hits, following = self._archived.step(limit, cursor)
-        tasks = self._store.each([key.task_id for key, _ in hits])
+        tasks = self._store.get_many_or_errors([key.task_id for key, _ in hits])
         return [
             Match(task, found)
             for (key, found), task in zip(hits, tasks, strict=True)

@@ -209,7 +209,7 @@ def failures(
 ) -> Iterator[Failure]:
     """Describe each group of failed tasks, which has the newest first. Errors can name what runners must not see."""
     newest = [_of_newest_run(group) for group in groups]
-    tasks = store.each([failed[-1].cause or failed[-1].task_id for failed in newest])
+    tasks = store.get_many_or_errors([failed[-1].cause or failed[-1].task_id for failed in newest])
     runs = read_runs(store, [group[0].run for group in groups], StoredTask.job_number_text, strict=False)
     unnumbered = [group[0].run for group, stored in zip(groups, runs, strict=True) if not stored.job_number_text]
     workflows = _workflows(store, unnumbered)

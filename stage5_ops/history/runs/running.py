@@ -74,7 +74,7 @@ def _rows(store: TaskStore, groups: Sequence[Sequence[Sequence[RecentTask]]]) ->
     # A step with items has no agent.
     working = [[task for task in runs[0] if task.agent] or runs[0] for runs in groups]
     now = store.now()
-    tasks = store.each([members[0].task_id for members in working])
+    tasks = store.get_many_or_errors([members[0].task_id for members in working])
     for runs, members, task in zip(groups, working, tasks, strict=True):
         if not isinstance(task, Task):
             continue

@@ -25,7 +25,7 @@ def store_waiting_updates(store: TaskStore, client: Callable[..., Redis]) -> int
     `client` creates a client of the store's Redis. Raises Unavailable.
     """
     keys, clock = store.keys, SystemClock()
-    with closing(RedisBus(client, keys, IdGenerator(clock), session=0)) as bus:
+    with closing(RedisBus(client, keys, IdGenerator(clock), session_timeout=0)) as bus:
 
         def waiting(queue: str) -> int:
             status, logs = (

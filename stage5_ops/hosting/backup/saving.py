@@ -112,9 +112,9 @@ def _export(
     total, tasks, schedules, workflows, held, restoring, fenced, current, archive_id, left, projects = reader.ask(
         [
             ("DBSIZE",),
-            *(("ZCOUNT", key, "-inf", "+inf") for key in (keys.all, keys.schedules, keys.workflows)),
-            ("EXISTS", keys.hold),
-            ("HEXISTS", keys.hold, "restoring"),
+            *(("ZCOUNT", key, "-inf", "+inf") for key in (keys.all_tasks, keys.schedules, keys.workflows)),
+            ("EXISTS", keys.restore_hold),
+            ("HEXISTS", keys.restore_hold, "restoring"),
             *(("EXISTS", key) for key in (keys.epoch, keys.current_epoch)),
             ("GET", ArchiveKeys(keys).id),
             ("HVALS", ArchiveKeys(keys).counts),

@@ -29,7 +29,7 @@ class KeySelection:
         self.pattern = self._space.pattern
         self._logins = (LoginKeys(keys).prefix, TokenKeys(keys).links)
         self._transient = {
-            *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.hold, keys.clock),
+            *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.restore_hold, keys.clock),
             *(
                 keys.pending_wakeup,
                 keys.needs_wakeup,
@@ -37,7 +37,7 @@ class KeySelection:
                 keys.retry_reserved,
                 ArchiveKeys(keys).lock,
             ),
-            *(keys.reader(keys.status_queue), keys.reader(keys.logs_queue)),
+            *(keys.reader_lock(keys.status_queue), keys.reader_lock(keys.logs_queue)),
             *(keys.namespace + name for name in _OF_DIRECTORIES),
         }
 

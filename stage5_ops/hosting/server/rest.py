@@ -35,12 +35,19 @@ class Rest:
         """Return the resources of a boot in which the readers of queues and bells rest, too."""
         resources = with_long_sessions(settings, client, member)
         keys, tasks = resources.keys, resources.waker.tasks
-        resources.waker.alone = True
+        resources.waker.is_standalone = True
         tasks.keys += [keys.tasks_queue, keys.status_queue, keys.logs_queue, keys.needs_wakeup, keys.cancelling]
         # A running task is no work. Its end changes an index, and the loss of its agent changes joined:boots.
         tasks.keys.remove(keys.index(Status.RUNNING))
         # The audit log stands for all that people change.
-        tasks.changes += [keys.audit, keys.used_features, keys.joined("boots"), keys.drained, keys.hold, *keys.indexes]
+        tasks.change_keys += [
+            keys.audit,
+            keys.used_features,
+            keys.joined("boots"),
+            keys.drained,
+            keys.restore_hold,
+            *keys.indexes,
+        ]
         self._boots[resources.boot_id] = resources
         return resources
 
@@ -62,7 +69,7 @@ class RestWatch(Service):
         self._works, self._hz = (resources.waker.tasks, resources.waker.schedules), 0
         self._clock_offset = self._clock.time() - self._clock.monotonic()
         for work in self._works:
-            work.wakes(self, INTERRUPTIBLE_WAIT, alone=INTERRUPTIBLE_WAIT)
+            work.wakes(self, INTERRUPTIBLE_WAIT, standalone_sleep=INTERRUPTIBLE_WAIT)
 
     def step(self) -> float:
         before, self._clock_offset = self._clock_offset, self._clock.time() - self._clock.monotonic()

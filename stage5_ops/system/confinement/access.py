@@ -55,10 +55,10 @@ class Rules(RunnerRules):
         # The caller has roles in projects, so its requests get only a share of the API's workers and streams.
         if rights.limited:
             projects = {grant.project for grant in rights.grants if grant.project}
-            working = ProjectWorkers(context.working, projects)
-            streams = ProjectStreams(context.streams, projects)
+            working = ProjectWorkers(context.worker_slots, projects)
+            streams = ProjectStreams(context.waiting_slots, projects)
             # A team that waits for its own share is no overload, and must not delay the tasks of other teams.
-            context = replace(context, working=working, streams=streams, record_wait=lambda _: None)
+            context = replace(context, worker_slots=working, waiting_slots=streams, record_wait=lambda _: None)
         # It is the token of an attempt, with which a task submits tasks and reads them. It has exactly one grant.
         if token and token.task_id:
             if project not in ("", token.grants[0].project):
@@ -71,7 +71,7 @@ class Rules(RunnerRules):
         service = ConfinedService(context.service, rights, project, name)
         placing = self._placing_for(rights, project)
         project = project or _only_project_of_operator(rights)
-        return replace(context, service=service, project=project, shared_placing=placing)
+        return replace(context, service=service, project=project, shared_placement_check=placing)
 
     def _new_placing(self, rights: Rights, project: str) -> PlacementCheck:
         # A ConfinedService remembers the projects, so each read gets a new one.

@@ -70,7 +70,7 @@ class AgentMetrics(ResultMetrics):
         super().__init__(own)
         self._clock, self._until = clock, 0.0
         _gauge(own, "dts_agent_slots", GAUGES["dts_agent_slots"], lambda: settings.slots)
-        _gauge(own, "dts_agent_running", GAUGES["dts_agent_running"], running_attempts.busy)
+        _gauge(own, "dts_agent_running", GAUGES["dts_agent_running"], running_attempts.busy_slots)
         _gauge(
             own,
             "dts_agent_unreported",

@@ -144,7 +144,7 @@ class SystemCollector(Service):
 
 def traffic_poller(bus: Bus, clock: Clock) -> Poller[Sequence[Traffic]]:
     """Return the service for the argument `traffic` of SystemCollector. Internal."""
-    return Poller("traffic", bus.traffic, clock, first=FIRST_WITHIN / 2)
+    return Poller("traffic", bus.traffic, clock, first_read_timeout=FIRST_WITHIN / 2)
 
 
 class _OnRequest(Collector):

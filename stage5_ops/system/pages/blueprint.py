@@ -136,7 +136,7 @@ def add_to(app: Api, settings: Settings) -> Console:
     """Serve the console at `/` of the API."""
     service = CachingService(app.context.service, app.context.clock)
     # Pages have their own slots, so that they are served while requests of the API wait for a server that is away.
-    context = replace(app.context, service=service, working=BoundedSemaphore(settings.api_threads))
+    context = replace(app.context, service=service, worker_slots=BoundedSemaphore(settings.api_threads))
     alerts = None
     if settings.prometheus_url:
         # Imported here, because other pages need no HTTP client.
@@ -145,7 +145,7 @@ def add_to(app: Api, settings: Settings) -> Console:
         alerts = alert_poller(settings.prometheus_url, context.clock)
     sheets, marks = RenderCache(context.clock), PageVersions(service, context.clock)
     follower = TaskWatcher(marks.read, context.clock, LOOK)
-    app.followers.append(follower)
+    app.watchers.append(follower)
     seal = Signer(settings.rpc_secret)
     console = Console(
         context, app.access, settings, seal, _templates(), sheets, marks, follower, alerts, _late_runs,

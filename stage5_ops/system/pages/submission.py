@@ -57,7 +57,7 @@ def submit(visit: PageRequest) -> Response:
     if submitted.answer not in (Answer.OK, Answer.SAME):
         refused = REFUSED["submit", submitted.answer]
         return _form(visit, given, request_id, {"": submitted.reason or refused.detail}, refused.kind.status)
-    warning = visit.context.warning(submission) if submitted.answer is Answer.OK else None
+    warning = visit.context.placement_warning(submission) if submitted.answer is Answer.OK else None
     notes = visit.warnings(as_warnings(mistakes_of_task(submission)))
     if warning:
         return visit.then(
@@ -72,7 +72,7 @@ def placement(visit: PageRequest) -> Response:
     """Return a warning if no live agent can run a task with this type and these labels."""
     asked = {"content": "true"} | {name: request.args.get(name, "") for name in ("type", "labels")}
     submission, _ = submission_of(asked, "")
-    return visit.page("placement.html", warning=visit.context.warning(submission) if submission else "")
+    return visit.page("placement.html", warning=visit.context.placement_warning(submission) if submission else "")
 
 
 def _form(

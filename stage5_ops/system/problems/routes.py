@@ -62,7 +62,7 @@ class Silence(ApiModel):
 def silence_problem(context: Context, request: Request) -> Reply:
     """Send no messages about a problem for a time, also before it begins. It stays in the list."""
     asked, service = request.body, StoreProblems.on(context.service)
-    if retry_once(lambda: service.silence_problem(asked.problem_id, asked.seconds, request.by)) is Answer.NOT_FOUND:
+    if retry_once(lambda: service.silence_problem(asked.problem_id, asked.seconds, request.actor)) is Answer.NOT_FOUND:
         raise Problem(NOT_FOUND, why_not_silenced(asked.problem_id))
     return Reply(asked.model_dump(by_alias=True))
 

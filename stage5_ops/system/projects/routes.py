@@ -66,7 +66,7 @@ def add_project(context: Context, request: Request) -> Reply:
     """
     new, name, service = request.body, request.body.project_id, StoreProjects.on(context.service)
     changed = retry_once(
-        lambda: service.add_project(name, new.document(), request.by, new.agents, new.dry_run, borrow=new.borrow)
+        lambda: service.add_project(name, new.document(), request.actor, new.agents, new.dry_run, borrow=new.borrow)
     )
     if changed.answer is Answer.CONFLICT:
         raise Problem(PROJECT_REFUSED, f"the project {name} exists already; `dts project set` changes it")
@@ -84,7 +84,7 @@ def add_project(context: Context, request: Request) -> Reply:
 def set_project(context: Context, request: Request) -> Reply:
     """Change the given settings of a project; null resets one. Only admins of the server can change quotas."""
     name, fields = request.path["projectId"], request.body.model_dump(by_alias=True, exclude_unset=True)
-    changed = retry_once(lambda: StoreProjects.on(context.service).set_project(name, fields, request.by))
+    changed = retry_once(lambda: StoreProjects.on(context.service).set_project(name, fields, request.actor))
     _check_found(name, changed)
     return Reply(_with_warnings(context, changed.document or {}))
 
@@ -92,7 +92,7 @@ def set_project(context: Context, request: Request) -> Reply:
 def remove_project(context: Context, request: Request) -> Reply:
     """Remove an empty project, and revoke its tokens. If it is not empty, `obstacles` says what to do."""
     name = request.path["projectId"]
-    changed = retry_once(lambda: StoreProjects.on(context.service).remove_project(name, request.by))
+    changed = retry_once(lambda: StoreProjects.on(context.service).remove_project(name, request.actor))
     _check_found(name, changed)
     removed = changed.document or {}
     if changed.answer is Answer.FENCED:

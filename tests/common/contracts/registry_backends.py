@@ -31,7 +31,7 @@ class _Handles:
 
     def keep(self, registry: PollingRegistry, cut: Cut) -> Registry:
         # With a long session, too, a renewal soon shows what has changed.
-        registry._pace = lambda: SESSION / 8  # type: ignore[method-assign]
+        registry._renewal_interval = lambda: SESSION / 8  # type: ignore[method-assign]
         self._cuts[id(registry)] = cut
         self.at_the_end.callback(registry.close)
         return registry

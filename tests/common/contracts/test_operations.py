@@ -29,7 +29,7 @@ from stage4_api.api.app import create_app
 from stage4_api.api.operation_routes import plain_route
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, ResponseSpec
-from stage4_api.manager.service import RemoteService, methods
+from stage4_api.manager.service import RemoteService, rpc_methods
 
 PATH = "/api/v1/lamps/{lampId}"
 LAMPS: dict[str, str] = {}
@@ -118,7 +118,7 @@ def service(redis: Redis, install: Callable[[type[Operations]], None]) -> Iterat
     install(Lamps)
     clock = SystemClock()
     local = StoreService(TaskStore(redis), IdGenerator(clock))
-    server = RpcServer("127.0.0.1:0", "secret", "tests", methods(local), clock)
+    server = RpcServer("127.0.0.1:0", "secret", "tests", rpc_methods(local), clock)
     host = ServiceHost([server], clock)
     host.start()
     caller = RpcClient(lambda: [server.address], lambda at: RpcConnection(at, "secret", "tests", 5), 5, clock)

@@ -38,7 +38,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from stage4_api.manager.cluster_state import ClusterState, Sources
-from stage4_api.manager.service import RemoteService, methods
+from stage4_api.manager.service import RemoteService, rpc_methods
 
 BOOT = "b"
 
@@ -60,7 +60,7 @@ class ServiceHarness:
         pollers.start()
         cleanup.callback(pollers.stop)
         local = StoreService(self.store, ids, cluster.latest, "manager-1", lambda: letters)
-        server = RpcServer("127.0.0.1:0", "secret", "tests", methods(local), clock)
+        server = RpcServer("127.0.0.1:0", "secret", "tests", rpc_methods(local), clock)
         host = ServiceHost([server], clock)
         host.start()
         cleanup.callback(host.stop)

@@ -135,7 +135,7 @@ def test_only_an_untouched_directory_is_used_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, changes: str, reused: bool, by: str
 ) -> None:
     library = _compiled() if by == "launch.c" else None
-    monkeypatch.setattr("common.executors.directory.loaded", lambda: library)
+    monkeypatch.setattr("common.executors.directory.loaded_library", lambda: library)
     directories = AttemptDirectories(tmp_path)
     directory = directories.make(task_of("x"), {"script": "text"})
     number = directory.stat().st_ino

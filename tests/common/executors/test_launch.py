@@ -57,10 +57,10 @@ def test_one_call_runs_a_short_program_to_its_proved_end(tmp_path: Path, groups:
         launched = process_group.launch(command, token.fileno())
         assert launched
         if launched.ended:
-            return launched.code, launched.output, process_group.release(code)
+            return launched.exit_code, launched.output_fd, process_group.release(code)
         # If the group or the pipe is still in use at the moment of the exit, the proof is left to the caller.
         os.waitpid(launched.pid, 0)
-        os.close(launched.output)
+        os.close(launched.output_fd)
         os.close(launched.exit_fd)
         process_group.release(code)
         return None

@@ -220,7 +220,9 @@ def test_an_idle_worker_does_not_count_as_a_running_task(workers: Workers) -> No
     # Processes of an unknown task are only killed when no task runs.
     workers.pid()
     process_groups: Any = workers.context.enclosures
-    assert not (process_groups._at_work if isinstance(process_groups, ControlGroups) else process_groups.at_work)
+    assert not (
+        process_groups._running_attempts if isinstance(process_groups, ControlGroups) else process_groups.active_trees
+    )
 
 
 def test_the_path_of_a_secret_file_stays_valid_and_another_value_gets_another_worker(

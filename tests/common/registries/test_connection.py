@@ -53,7 +53,7 @@ def test_a_server_that_only_lags_keeps_the_session_and_the_epoch(
     registry = in_zookeeper.handle()
     assert isinstance(registry, ZooKeeperRegistry)
     link = registry._link
-    session = link.session(within=30)
+    session = link.session(timeout=30)
     link.create("/scheduler/election/first-", b"first", sequence=True)
     leader = registry.leader("scheduler")
     assert leader
@@ -63,6 +63,6 @@ def test_a_server_that_only_lags_keeps_the_session_and_the_epoch(
     until(lambda: link.zk.why, what="the server to refuse a client that is ahead")
     monkeypatch.setattr(link.zk._connection, "_heard_at", -math.inf)
 
-    assert link.session(within=30) == session
+    assert link.session(timeout=30) == session
     registry.raise_epochs("scheduler", above=leader[1])
     assert registry.leader("scheduler") == leader

@@ -100,7 +100,7 @@ def test_another_installation_is_refused_even_if_it_had_a_process_of_the_same_na
     with pytest.raises(BadSetting, match=r"scheduler host on .* own path, like DTS_ZOOKEEPER=\S+/dts-2"):
         Pauses().until_admitted(second)
     assert [check.verdict for check in broker_checks(second.settings, second.store(), second.registry)] == ["bad"]
-    second.redis().hset(second.keys.hold, "since", "2020-01-01T00:00:00.000Z")
+    second.redis().hset(second.keys.restore_hold, "since", "2020-01-01T00:00:00.000Z")
     with pytest.raises(BadSetting, match="To rehearse a restore, unset DTS_ZOOKEEPER"):
         Pauses().until_admitted(second)
 

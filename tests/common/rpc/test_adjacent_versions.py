@@ -20,7 +20,7 @@ from common.service.tasks import TaskService
 from common.store.start import Attempt
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
-from stage4_api.manager.service import RemoteService, methods
+from stage4_api.manager.service import RemoteService, rpc_methods
 
 QUERY = {"statuses": ["FAILED"], "types": [], "name": "n", "agents": [], "tags": {"a": "b"}, "oldestFirst": True}
 AT = "2026-01-01T00:00:00.000Z"
@@ -76,8 +76,8 @@ class StubManager:
     def __init__(self, answer: Any) -> None:
         self.answer = answer
 
-    def call(self, method: str, arguments: Mapping[str, Any], *, again: bool, private: bool = False) -> Any:
-        self.called = method, as_json(arguments), again
+    def call(self, method: str, arguments: Mapping[str, Any], *, repeatable: bool, private: bool = False) -> Any:
+        self.called = method, as_json(arguments), repeatable
         return self.answer
 
 
@@ -99,7 +99,7 @@ def test_a_manager_of_the_last_version_understands_and_is_understood(
 
 def test_a_caller_of_the_last_version_gets_what_it_can_read(redis: Redis) -> None:
     store = TaskStore(redis)
-    answers = methods(StoreService(store, IdGenerator(SystemClock())))
+    answers = rpc_methods(StoreService(store, IdGenerator(SystemClock())))
     assert as_json(answers["submit"]({"tasks": [{"content": "true", "taskId": "t"}], "by": "api"})) == [["t", "OK"]]
     (task,) = answers["tasks"]({"tasks": ["t"]})
     stored = store.get("t")

@@ -33,7 +33,7 @@ class StoppedClock(SystemClock):
 class PatientConnection(RpcConnection):
     """A connection that ignores the time limit of its client."""
 
-    def call(self, method: str, arguments: dict[str, Any], within: float) -> Any:
+    def call(self, method: str, arguments: dict[str, Any], timeout: float) -> Any:
         return super().call(method, arguments, 30)
 
 
@@ -52,7 +52,7 @@ class RecordingClient:
         return kind(address, SECRET, SERVICE, 30)
 
     def ask(self, method: str = "who", *, again: bool = True, **arguments: Any) -> Any:
-        return self.caller.call(method, arguments, again=again)
+        return self.caller.call(method, arguments, repeatable=again)
 
     def close(self) -> None:
         self.caller.close()

@@ -30,7 +30,7 @@ def test_a_task_behind_a_long_wait_is_checked_twice_a_minute_and_follows_at_once
     assert sum(checks[120:]) == 4
     store.cancel(["tomorrow"], "ann")
     store.promote("leader")
-    assert [task.task_id for task in store.ready()] == ["then"]
+    assert [task.task_id for task in store.ready_tasks()] == ["then"]
 
 
 def test_among_very_many_waiting_tasks_the_checks_become_rare(harness: ScheduleHarness) -> None:
@@ -45,4 +45,4 @@ def test_among_very_many_waiting_tasks_the_checks_become_rare(harness: ScheduleH
     assert checks == [1, 0, 0, 1]
     store.cancel(["tomorrow"], "ann")
     store.promote("leader")
-    assert [task.task_id for task in store.ready()] == ["then"]
+    assert [task.task_id for task in store.ready_tasks()] == ["then"]

@@ -31,7 +31,7 @@ def test_an_invalid_entry_in_the_queue_is_removed_by_an_assignment(
     wrongly = [driver.running(), driver.cancelled()]
     redis.zadd("queue:pending", dict.fromkeys(wrongly, 0))
     assert give(driver, *wrongly) == [Answer.STALE_STATE, Answer.TERMINAL]
-    assert store.ready() == []
+    assert store.ready_tasks() == []
 
 
 def test_a_drained_agent_gets_no_tasks_until_it_is_resumed(driver: TaskDriver, store: TaskStore) -> None:
@@ -62,13 +62,13 @@ def test_a_task_without_a_matching_agent_is_deferred_and_returns(
 ) -> None:
     odd, usual = driver.submit(), driver.submit()
     why = json.dumps({"because": "no agent runs it"})
-    assert store.defer([Deferral(odd, why, aside=60)], "leader", EPOCH) is Answer.OK
-    assert [task.task_id for task in store.ready()] == [usual]
+    assert store.defer([Deferral(odd, why, delay=60)], "leader", EPOCH) is Answer.OK
+    assert [task.task_id for task in store.ready_tasks()] == [usual]
     assert store.waiting(odd) == why
     assert_consistent(redis, store.keys)
     redis.zincrby("queue:delayed", -61_000, odd)
     store.promote("leader")
-    assert [task.task_id for task in store.ready()] == [usual, odd]
+    assert [task.task_id for task in store.ready_tasks()] == [usual, odd]
     assert give(driver, odd) == [Answer.OK]
     assert store.waiting(odd) == "", "what it waited for is over"
 
@@ -76,7 +76,7 @@ def test_a_task_without_a_matching_agent_is_deferred_and_returns(
 def test_a_task_with_a_reason_keeps_its_place(driver: TaskDriver, store: TaskStore) -> None:
     first, second = driver.submit(), driver.submit()
     store.defer([Deferral(first, "{}")], "leader", EPOCH)
-    assert [task.task_id for task in store.ready()] == [first, second]
+    assert [task.task_id for task in store.ready_tasks()] == [first, second]
     assert store.waiting(first) == "{}"
 
 

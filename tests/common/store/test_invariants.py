@@ -25,7 +25,7 @@ def rewrite_last_entry(**changed: object) -> Spoil:
 
 
 SPOILED: dict[str, Spoil] = {
-    "tasks:all is not the tasks": lambda redis, keys: redis.zrem(keys.all, "ended"),
+    "tasks:all is not the tasks": lambda redis, keys: redis.zrem(keys.all_tasks, "ended"),
     "ended: SUCCESS, but not in its index": lambda redis, keys: redis.zrem(keys.index(Status.SUCCESS), "ended"),
     "ended: not FAILED, but in its index": lambda redis, keys: redis.zadd(keys.index(Status.FAILED), {"ended": 1}),
     "waiting: PENDING, but in no queue": lambda redis, keys: redis.delete(keys.pending),

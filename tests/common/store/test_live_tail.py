@@ -12,7 +12,7 @@ from common.domain.messages import LogUpdate
 from common.domain.output import MARK_WITHIN, TailPart, decoded_part, gap_marker
 from common.domain.status import Answer
 from stage1_mvp.agent.live_tails import BYTES_AFTER_GAP, MAX_BYTES_PER_SECOND
-from stage1_mvp.agent.outbox import characters
+from stage1_mvp.agent.outbox import chunk_length
 from tests.support.loud_attempt import LoudAttempt
 from tests.support.task_driver import AGENT, TaskDriver
 
@@ -77,7 +77,7 @@ def test_a_flood_sends_little(driver: TaskDriver) -> None:
     attempt = loud(driver, 1_000_000)
     attempt.prints(b"x" * 2_000_000)
     for _ in range(4):
-        assert list(map(characters, attempt.prints(b"x" * 400_000))) == [BYTES_AFTER_GAP]
+        assert list(map(chunk_length, attempt.prints(b"x" * 400_000))) == [BYTES_AFTER_GAP]
     attempt.is_lost()
     assert driver.store.read_log("t", 1, -1).lost == 3_100_000 - BYTES_AFTER_GAP
 
@@ -97,8 +97,8 @@ def test_a_task_that_has_calmed_down_fills_the_gap_of_its_flood(driver: TaskDriv
 def test_a_loud_task_sends_all_only_while_it_is_watched(driver: TaskDriver) -> None:
     attempt = loud(driver, 1_000_000)
     attempt.prints(b"x" * 1_000_000)
-    assert list(map(characters, attempt.prints(b"x" * 200_000, watched=False))) == [BYTES_AFTER_GAP]
-    assert characters(attempt.prints(b"x" * 200_000, watched=True)[0]) == 200_000
+    assert list(map(chunk_length, attempt.prints(b"x" * 200_000, watched=False))) == [BYTES_AFTER_GAP]
+    assert chunk_length(attempt.prints(b"x" * 200_000, watched=True)[0]) == 200_000
 
 
 def test_positions_beyond_four_gigabytes_are_exact(driver: TaskDriver) -> None:

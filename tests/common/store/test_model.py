@@ -424,7 +424,9 @@ class Callers(RuleBasedStateMachine):
             self.redis.delete(self.keys.pending, self.keys.pending_wakeup)
 
         def answered() -> tuple[int, int]:
-            parts = self._queued([self.store.enqueue("scan", 0, 1), self.store.enqueue("scan", 1)])
+            parts = self._queued(
+                [self.store.restore_queue_entries("scan", 0, 1), self.store.restore_queue_entries("scan", 1)]
+            )
             return sum(back for back, _ in parts), sum(looked for _, looked in parts)
 
         def expected() -> tuple[int, int]:
@@ -478,7 +480,7 @@ class Callers(RuleBasedStateMachine):
         if names:
             self.redis.zadd(self.keys.in_flight_tasks(agent), dict.fromkeys(names, 0), nx=True)
         strays = sum(not self.model.is_with(name, agent) for name in names)
-        assert self.store.tidy(agent, list(names), "scan") == strays
+        assert self.store.prune_agent_tasks(agent, list(names), "scan") == strays
 
     @invariant()
     def the_store_is_as_the_model_says(self) -> None:

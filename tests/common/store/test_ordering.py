@@ -28,7 +28,7 @@ def turn(redis: Redis, task_id: str) -> float:
 def test_the_highest_priority_comes_first_and_then_the_oldest(driver: TaskDriver) -> None:
     for name, priority in [("a", 0), ("b", 9), ("c", 4), ("d", 9), ("e", 5), ("f", 4)]:
         driver.submit(task_id=name, priority=priority)
-    assert [task.task_id for task in driver.store.ready()] == list("bdecfa")
+    assert [task.task_id for task in driver.store.ready_tasks()] == list("bdecfa")
     assert claimed(driver.store) == list("bdecfa")
 
 
@@ -66,7 +66,7 @@ def test_the_order_depends_on_the_ready_time_and_the_priority(priority: int, red
         assert turn(redis, task_id) == millis(driver.task(task_id).updated_at) - steps
     redis.delete("queue:pending")
     before = 1000 * redis.time()[0]
-    driver.store.enqueue("scan")
+    driver.store.restore_queue_entries("scan")
     driver.submit(task_id="waits", delay=1000, **spec)
     redis.zadd("queue:delayed", {"waits": 1})
     driver.store.promote("scan")
@@ -78,7 +78,7 @@ def test_an_invalid_priority_counts_as_the_default(redis: Redis, driver: TaskDri
     driver.submit(task_id="t")
     redis.hset("task:t", "priority", "urgent")
     redis.delete("queue:pending")
-    assert driver.store.enqueue("scan") == (1, 1)
+    assert driver.store.restore_queue_entries("scan") == (1, 1)
     assert abs(turn(redis, "t") - 1000 * redis.time()[0]) < STEP * 1000
 
 
@@ -123,7 +123,7 @@ def test_a_repeated_request_does_not_restart_the_delay(driver: TaskDriver) -> No
 def test_rebuilding_a_lost_queue_starts_nothing_early(redis: Redis, driver: TaskDriver) -> None:
     driver.submit(task_id="t", start_at=LATER)
     redis.delete("queue:delayed")
-    assert driver.store.enqueue("scan") == (1, 1)
+    assert driver.store.restore_queue_entries("scan") == (1, 1)
     assert redis.zscore("queue:delayed", "t") == millis(LATER)
     assert claimed(driver.store) == []
 

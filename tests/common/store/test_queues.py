@@ -39,8 +39,8 @@ def test_the_queue_is_rebuilt_from_the_pending_tasks(redis: Redis, driver: TaskD
     ready = [driver.submit() for _ in range(3)]
     delayed = driver.reported(failure(Reason.EXIT_CODE, "no"), retries=1, retry_delay=1000)
     redis.delete("queue:pending", "bell:pending")
-    assert driver.store.enqueue("scan") == (3, 4)
-    assert driver.store.enqueue("scan") == (0, 4)
+    assert driver.store.restore_queue_entries("scan") == (3, 4)
+    assert driver.store.restore_queue_entries("scan") == (0, 4)
     assert redis.llen("bell:pending") == 1
     assert redis.zscore("queue:delayed", delayed)
     assert sorted(claimed(driver.store, 10)) == ready
@@ -50,10 +50,10 @@ def test_a_rebuild_checks_a_limited_number_at_a_time(redis: Redis, driver: TaskD
     for _ in range(5):
         driver.submit()
     redis.delete("queue:pending")
-    assert driver.store.enqueue("scan", first=3, limit=10) == (2, 2)
-    assert driver.store.enqueue("scan", first=0, limit=2) == (2, 2)
-    assert driver.store.enqueue("scan", first=5) == (0, 0)
-    assert driver.store.enqueue("scan") == (1, 5)
+    assert driver.store.restore_queue_entries("scan", first=3, limit=10) == (2, 2)
+    assert driver.store.restore_queue_entries("scan", first=0, limit=2) == (2, 2)
+    assert driver.store.restore_queue_entries("scan", first=5) == (0, 0)
+    assert driver.store.restore_queue_entries("scan") == (1, 5)
 
 
 def test_a_task_is_ready_after_its_delay_and_not_before(redis: Redis, driver: TaskDriver) -> None:
@@ -109,7 +109,7 @@ def test_an_id_without_a_task_is_removed_from_the_queue(redis: Redis, driver: Ta
     redis.set("task:text", "somebody's")
     redis.hdel("task:no-attempt", "attempt")
     assert claimed(driver.store, 10) == [whole]
-    assert driver.store.enqueue("scan") == (0, 0)
+    assert driver.store.restore_queue_entries("scan") == (0, 0)
     redis.delete("task:text", "task:no-attempt", "task:no-attempt:history")
     redis.zrem("tasks:all", "gone", "text", "no-attempt")
 

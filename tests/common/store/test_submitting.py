@@ -140,7 +140,9 @@ def test_after_a_failed_part_of_a_batch_the_rest_is_not_sent(
     with pytest.raises(Unanswered, match="just now"):
         driver.store.submit(tasks, "client", driver.ids)
     assert asked == 3
-    assert redis.zrange(driver.store.keys.all, 0, -1) == [f"t-{number:04}" for number in range(2 * SCRIPT_BATCH_SIZE)]
+    assert redis.zrange(driver.store.keys.all_tasks, 0, -1) == [
+        f"t-{number:04}" for number in range(2 * SCRIPT_BATCH_SIZE)
+    ]
 
 
 def test_namespaces_are_independent(redis: Redis, driver: TaskDriver) -> None:

@@ -17,13 +17,13 @@ def test_a_page_skips_no_task_and_reads_few(
     redis: Redis, keys: Keys, oldest_first: bool, position: int, removed: int
 ) -> None:
     times = {"older": 6, **{f"w.{number:04}": 7 for number in range(3000)}, "newer": 8}
-    redis.zadd(keys.all, times)
+    redis.zadd(keys.all_tasks, times)
     ids, sizes = list(times)[:: 1 if oldest_first else -1], list[int]()
 
     class Disturbed(TaskFinder):
         def _offset_of(self, *args: Any, **options: Any) -> int:
             offset = super()._offset_of(*args, **options)
-            redis.zrem(keys.all, *ids[: removed + 1])
+            redis.zrem(keys.all_tasks, *ids[: removed + 1])
             return offset
 
         def _slices(self, *args: Any) -> Any:

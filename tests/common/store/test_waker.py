@@ -61,9 +61,9 @@ def test_a_busy_store_sends_one_hint_and_is_not_checked(own_redis: Callable[...,
     with resting(redis := connect(own_redis().url)) as scan:
         redis.set("other", 1)
         redis.set("work", 1)
-        assert scan.waker.store.wait_for_changes(within=60) == {"work"}
+        assert scan.waker.store.wait_for_changes(timeout=60) == {"work"}
         redis.set("work", 2)
-        assert not scan.waker.store.wait_for_changes(within=0.01)
+        assert not scan.waker.store.wait_for_changes(timeout=0.01)
         assert not scan.rests_after(0)
         redis.config_resetstat()
         assert not scan.rests_after(AWAKE_MARGIN / 2)

@@ -175,4 +175,4 @@ def test_a_topic_has_the_id_of_its_agent() -> None:
     assert inbox_topic("", "agent-1", 1) == Topic("agent-1", 1, 1)
     for agent in ("web_1", "a.dlq", "agent-1"):
         topic = inbox_topic("", agent, 1)
-        assert agent_of(topic.otherwise or topic.name) == agent
+        assert agent_of(topic.fallback_name or topic.name) == agent

@@ -122,7 +122,7 @@ def test_a_user_needs_no_permission_to_read_the_settings_of_a_topic(broker: Brok
     broker.operator.ensure_topics([broker.topic])
     broker.forbid(ACLOperation.DESCRIBE_CONFIGS)
     broker.operator.mark_unchecked(broker.topic)
-    broker.operator.ensure_topics([replace(broker.topic, keep_bytes=2**30)])
+    broker.operator.ensure_topics([replace(broker.topic, retention_bytes=2**30)])
     assert broker.round_trip(["hello"]) == ["hello"]
 
 
@@ -145,7 +145,7 @@ def test_an_old_topic_gets_a_size_limit_unless_somebody_else_manages_it(
     broker.create_by_hand(configs=configs)
     if forbidden:
         broker.forbid(forbidden)
-    broker.operator.ensure_topics([replace(broker.topic, keep_bytes=2**30)])
+    broker.operator.ensure_topics([replace(broker.topic, retention_bytes=2**30)])
     # A broker applies changes in their order, so with this topic it also has any new limit.
     broker.operator.ensure_topics([Topic(f"{broker.topic.name}-later", 1, 60.0)])
     assert broker.setting("retention.bytes") == str(limit)

@@ -43,7 +43,7 @@ class Replicated:
     def client(self, patience: float = 15) -> Redis:
         """Return a client that waits `patience` seconds for the replica."""
         client = connect(f"redis://dts:secret@{LOOPBACK}:{self.master.port}?replicas=1", answer_within=20)
-        client.copied_within = patience
+        client.replication_timeout = patience
         return client
 
 
@@ -183,7 +183,7 @@ def test_a_read_that_confirms_a_change_waits_for_the_replica(pair: Replicated) -
 def test_a_change_without_a_replica_is_not_confirmed(own_redis: OwnRedis) -> None:
     server = own_redis()
     with connect(f"{server.url}?replicas=1") as client:
-        client.copied_within = 0.1
+        client.replication_timeout = 0.1
         store, task = TaskStore(client), Submission(type="SHELL", content="true", task_id="alone")
         with pytest.raises(Unanswered, match="1 of its replicas must confirm it, and 0 did"):
             store.submit([task], "test", IdGenerator(SystemClock()))

@@ -28,7 +28,7 @@ def test_shards_are_ready_in_the_order_of_their_numbers(flow: WorkflowHarness, n
     flow.store.claim(AGENT, "boot-1", 1)
     flow.ends("first")
     flow.judges()
-    assert [task.task_id for task in flow.store.ready()] == [f"nightly.part.{number}" for number in range(12)]
+    assert [task.task_id for task in flow.store.ready_tasks()] == [f"nightly.part.{number}" for number in range(12)]
 
 
 def test_each_live_agent_gets_a_task_and_the_others_are_named(flow: WorkflowHarness) -> None:

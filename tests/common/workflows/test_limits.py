@@ -76,10 +76,10 @@ def test_waiting_tasks_have_no_timers_and_an_end_wakes_one(flow: WorkflowHarness
     for name in "abcd":
         flow.life.submit(name, limits={"key": 1})
     flow.takes()
-    assert flow.store.enqueue("leader") == (0, 3)
+    assert flow.store.restore_queue_entries("leader") == (0, 3)
     assert not flow.redis.exists("queue:delayed", "queue:pending")
     flow.life.report("a", success())
-    assert [task.task_id for task in flow.store.ready()] == ["b"]
+    assert [task.task_id for task in flow.store.ready_tasks()] == ["b"]
 
 
 def test_a_check_wakes_a_task_for_a_free_place_and_more_only_if_that_stays_free(flow: WorkflowHarness) -> None:
@@ -91,7 +91,7 @@ def test_a_check_wakes_a_task_for_a_free_place_and_more_only_if_that_stays_free(
     for due, woken in ((at_a_tick, ["b"]), (a_second_later, ["b", "c", "d"])):
         flow.redis.zadd("parking:limits", {"limits:1:key": due}, xx=True)
         flow.store.promote("leader")
-        assert [task.task_id for task in flow.store.ready()] == woken
+        assert [task.task_id for task in flow.store.ready_tasks()] == woken
 
 
 def test_a_task_that_allows_more_places_passes_those_that_allow_fewer(flow: WorkflowHarness) -> None:

@@ -195,14 +195,14 @@ def test_waiting_needs_no_more_than_the_documented_redis_user_and_works_with_les
         api = ApiClient(backend.service, Settings.load({}), lambda: "")
         task_id = api.submit()
         asked = ask(api, f"{TASKS}/{task_id}")
-        until(lambda: backend.redis.hexists(f"task:{task_id}", "watches") or not api.app.context.follower.hints.working)
+        until(lambda: backend.redis.hexists(f"task:{task_id}", "watches") or not api.app.context.watcher.hints.working)
         backend.ends(backend.run(task_id))
         assert asked.result(WITHIN).json["status"] == "SUCCESS"
         api.close()
 
 
 def test_clients_pause_if_the_api_does_not_let_them_wait(api: ApiClient) -> None:
-    while api.app.context.streams.acquire(blocking=False):
+    while api.app.context.waiting_slots.acquire(blocking=False):
         pass
     clock = SteppedClock()
     with Client(api.server.url, clock=clock) as client:

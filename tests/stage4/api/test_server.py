@@ -202,7 +202,7 @@ def test_it_stops_within_seconds_whatever_clients_do(api: ApiClient) -> None:
     )
     assert answered(stream).status == 200
     assert answered(idle).read()
-    until(lambda: len(api.app.context.follower._waiting.get(task_id, ())) == 2)
+    until(lambda: len(api.app.context.watcher._waiting.get(task_id, ())) == 2)
     ended = threading.Event()
     host = api._host
     assert host

@@ -37,8 +37,8 @@ def waits(api: ApiClient, monkeypatch: pytest.MonkeyPatch) -> list[float]:
         waited.append(seconds)
         return known
 
-    monkeypatch.setattr(api.app.context.follower, "wait", wait)
-    monkeypatch.setattr(api.app.context.follower, "wait_for_end", lambda _, seconds: waited.append(seconds))
+    monkeypatch.setattr(api.app.context.watcher, "wait", wait)
+    monkeypatch.setattr(api.app.context.watcher, "wait_for_end", lambda _, seconds: waited.append(seconds))
     monkeypatch.setattr(api.app.context.clock, "monotonic", lambda: sum(waited))
     return waited
 
@@ -62,7 +62,7 @@ def test_an_answer_waits_until_the_task_has_changed(api: ApiClient, backend: Api
         asked = pool.submit(
             api, "GET", f"{TASKS}/{task_id}", headers={"If-None-Match": tag, "Prefer": "respond-async, wait=30"}
         )
-        until(lambda: api.app.context.follower._waiting)
+        until(lambda: api.app.context.watcher._waiting)
         backend.run(task_id)
         answer = asked.result(timeout=20)
     # An intermediate status may be returned.
@@ -74,7 +74,7 @@ def test_without_an_etag_the_answer_waits_for_the_end_of_the_task(api: ApiClient
     task_id = api.submit()
     with ThreadPoolExecutor() as pool:
         asked = pool.submit(api, "GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=30"})
-        until(lambda: api.app.context.follower._waiting)
+        until(lambda: api.app.context.watcher._waiting)
         held = backend.run(task_id)
         backend.ends(held, None, "done")
         assert asked.result(timeout=20).json["status"] == "SUCCESS"
@@ -122,7 +122,7 @@ def test_a_hundred_waiting_requests_cause_one_read(
         assert set(service.sizes[looks:]) == {100}
         backend.store.cancel(tasks, "tester")
         assert {one.result(timeout=20).json["status"] for one in asked} == {"CANCELLED"}
-    assert not api.app.context.follower._waiting
+    assert not api.app.context.watcher._waiting
 
 
 def test_when_the_process_stops_waiting_requests_are_answered_at_once(api: ApiClient) -> None:
@@ -130,7 +130,7 @@ def test_when_the_process_stops_waiting_requests_are_answered_at_once(api: ApiCl
     threads = threading.active_count()
     with ThreadPoolExecutor() as pool:
         asked = pool.submit(api, "GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=60"})
-        until(lambda: api.app.context.follower._waiting)
+        until(lambda: api.app.context.watcher._waiting)
         api.app.stop()
         assert asked.result(timeout=20).json["status"] == "PENDING"
     until(lambda: threading.active_count() <= threads)
@@ -145,10 +145,10 @@ def test_waiting_requests_leave_threads_for_others(make_api: MakeApi) -> None:
     with ThreadPoolExecutor(WAITING_REQUESTS_PER_THREAD) as pool:
         path, headers = f"{TASKS}/{task_id}", {"Prefer": "wait=30"}
         asked = [pool.submit(api, "GET", path, headers=headers) for _ in range(WAITING_REQUESTS_PER_THREAD)]
-        until(lambda: len(api.app.context.follower._waiting.get(task_id, ())) == WAITING_REQUESTS_PER_THREAD)
+        until(lambda: len(api.app.context.watcher._waiting.get(task_id, ())) == WAITING_REQUESTS_PER_THREAD)
         assert api("GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=30"}).json["status"] == "PENDING"
         assert not any(one.done() for one in asked)
         assert api("DELETE", f"{TASKS}/{task_id}").status == 200
         assert {one.result(timeout=20).json["status"] for one in asked} == {"CANCELLED"}
-    assert api.app.context.working._value == 1
-    assert api.app.context.streams._value == WAITING_REQUESTS_PER_THREAD
+    assert api.app.context.worker_slots._value == 1
+    assert api.app.context.waiting_slots._value == WAITING_REQUESTS_PER_THREAD

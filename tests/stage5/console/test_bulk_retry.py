@@ -55,7 +55,7 @@ def test_repeating_the_command_takes_the_rest(backend: ConsoleBackend, place: ob
         assert (result.exit_code, backend.store.counts()[Status.PENDING]) == (1, 15)
         assert backend.store.get(backend.submit(f"new{left}"))
         assert f"Not retried: {left} of 60 tasks" in result.stderr
-        for task in backend.store.ready():
+        for task in backend.store.ready_tasks():
             backend.ends(backend.run(task.task_id))
     assert CliRunner().invoke(root, ["retry", *ids], obj=place).exit_code == 0
     assert CliRunner().invoke(root, ["retry", "t0", "new15"], obj=place).exit_code == 4

@@ -31,7 +31,7 @@ def test_a_form_from_before_the_login_submits_nothing(
     answer = browser.post("/tasks/new", NEW_KEY, content="date")
 
     assert "Send it now" in answer.text
-    assert not backend.store.redis.exists(backend.keys.all)
+    assert not backend.store.redis.exists(backend.keys.all_tasks)
 
 
 def test_a_connected_agent_is_not_declared_lost(make_api: MakeApi, redis_at: SharedDatabase) -> None:

@@ -110,7 +110,7 @@ def test_chinese_pages_contain_no_english_reasons_and_errors() -> None:
     task = Task("t", Submission.of(content="true", type="SHELL", labels={"gpu": "yes"}), Status.PENDING)
     decisions = [explain_no_agent(task, AGENTS[:count], placeable=count > 1) for count in range(4)]
     reasons = [getattr(strategy, "because", "") for strategy in load_strategies({}).values()]
-    decisions += [explain_choice("x", because, AGENTS[0], AGENTS, missing="y") for because in reasons]
+    decisions += [explain_choice("x", because, AGENTS[0], AGENTS, missing_strategy="y") for because in reasons]
     live = [{"agent": "a", "state": "live", "types": ["SHELL"], "labels": {}}]
     warnings = [placement_warning(task.spec, live), placement_warning(Submission.of(content="x", type="SQL"), live)]
     _, errors = submission_of(FORM, "")

@@ -9,8 +9,8 @@ local Watches = require 'lib.watches'
 
 -- Frees a task's slots of limits and, if it has ended, leaves a hint for the tasks that need it. Scripts call this
 -- for each task with the field `linked` that leaves its agent or ends.
-local function settle(key, id, after)
-  local task = Status.read(id, key, nil, { 'limits', 'limitedBy', unpack(Hooks.fields.settle) })
+local function release_and_notify(key, id, after)
+  local task = Status.read(id, key, nil, { 'limits', 'limitedBy', unpack(Hooks.fields.ending) })
   Hooks.ended.task(task, after)
   if task.limitedBy then
     redis.call('ZREM', space .. 'limit:' .. task.limitedBy .. ':waiting', id)
@@ -36,11 +36,11 @@ local function expire(id, task, history, before, attempt, expires_at, why)
   redis.call('RPUSH', history, History.entry('expire', before, 'FAILED', attempt, ',"reason":"EXPIRED"'))
   local linked, watches = hmget(task, 'linked', 'watches')
   if linked then
-    settle(task, id, 'FAILED')
+    release_and_notify(task, id, 'FAILED')
   end
   if watches then
     Watches.wake(id, task, watches, true)
   end
 end
 
-return { settle = settle, expire = expire }
+return { release_and_notify = release_and_notify, expire = expire }

@@ -6,7 +6,7 @@ local author = { json = cjson.encode(by) }
 
 -- Returns the members of a history entry that name an agent and its boot. Most tasks of a call have the same ones.
 local last_agent, last_boot, last_where
-local function where_of(agent, boot)
+local function agent_json(agent, boot)
   if agent ~= last_agent or boot ~= last_boot then
     last_agent, last_boot = agent, boot
     last_where = ',"agent":' .. cjson.encode(agent) .. ',"boot":' .. cjson.encode(boot)
@@ -22,7 +22,7 @@ end
 
 -- Returns the history entry for the start of an attempt.
 local function start_entry(before, attempt, agent, boot)
-  return entry('start', before, 'RUNNING', attempt, where_of(agent, boot))
+  return entry('start', before, 'RUNNING', attempt, agent_json(agent, boot))
 end
 
 -- Adds the start of an assigned attempt to its history. The start proves that the order was sent, even if the leader
@@ -36,4 +36,4 @@ local function record_start(history, before, attempt, agent, boot)
   end
 end
 
-return { author = author, where_of = where_of, entry = entry, start_entry = start_entry, record_start = record_start }
+return { author = author, agent_json = agent_json, entry = entry, start_entry = start_entry, record_start = record_start }

@@ -64,7 +64,7 @@ local function skip(task, causes)
   redis.call('RPUSH', task.history, History.entry('judge', 'PENDING', 'CANCELLED', task.attempt,
     ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
   if task.linked then
-    Ending.settle(task.key, task.id, 'CANCELLED')
+    Ending.release_and_notify(task.key, task.id, 'CANCELLED')
   end
   if task.watches then
     Watches.wake(task.id, task.key, task.watches, true)

@@ -8,7 +8,7 @@ local Time = require 'lib.time'
 local function store(task, attempt, json)
   local status, current, stored = hmget(task, 'status', 'attempt', 'progressInfo')
   -- Without the start gate, an update can arrive before the start is stored.
-  if current ~= attempt or not (status == 'RUNNING' or Status.begin[status]) then
+  if current ~= attempt or not (status == 'RUNNING' or Status.startable[status]) then
     return
   end
   local update, last = decoded(json), decoded(stored)

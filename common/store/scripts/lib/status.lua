@@ -10,7 +10,7 @@ local index = { PENDING = KEYS[1], SCHEDULED = KEYS[2], DISPATCHED = KEYS[3], RU
 local final = { SUCCESS = true, FAILED = true, CANCELLED = true }
 
 -- The statuses from which an attempt can start.
-local begin = { SCHEDULED = true, DISPATCHED = true }
+local startable = { SCHEDULED = true, DISPATCHED = true }
 
 -- Returns a task as a table: its `id`, the `key` of its hash and of its `history`, and the fields with these names.
 local function read(id, key, history, names)
@@ -37,4 +37,4 @@ local function move(id, task, before, after, ...)
   Hooks.moved.task(id, task, before, after)
 end
 
-return { index = index, final = final, begin = begin, read = read, move = move }
+return { index = index, final = final, startable = startable, read = read, move = move }

@@ -45,8 +45,8 @@ local function instant(text)
 end
 
 -- Returns the time `ago` ms ago as ISO 8601 text.
-local function began(ago)
+local function iso_ago(ago)
   return ago == '0' and stamp or iso(now - (tonumber(ago) or 0))
 end
 
-return { clock = clock, now = now, now_text = now_text, iso = iso, stamp = stamp, instant = instant, began = began }
+return { clock = clock, now = now, now_text = now_text, iso = iso, stamp = stamp, instant = instant, iso_ago = iso_ago }

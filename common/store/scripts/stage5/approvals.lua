@@ -71,7 +71,7 @@ local function end_unapproved(id, task, approval)
     'error', 'rejected by ' .. approval.decidedBy .. (comment and ': ' .. comment or ''))
   redis.call('RPUSH', task .. ':history', History.entry('reject', 'PENDING', 'CANCELLED', attempt, ',"reason":"CANCELLED"'
     .. ',"decidedBy":' .. cjson.encode(approval.decidedBy) .. (comment and ',"comment":' .. cjson.encode(comment) or '')))
-  Ending.settle(task, id, 'CANCELLED')
+  Ending.release_and_notify(task, id, 'CANCELLED')
   if watches then
     Watches.wake(id, task, watches, true)
   end

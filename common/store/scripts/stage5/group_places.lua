@@ -12,7 +12,7 @@ local function repair_group(group, free)
     for _, id in ipairs(ids) do
       local status = hmget(space .. 'task:' .. id, 'status')
       if not status or Status.final[status] then
-        Groups.leave_group(space .. 'task:' .. id, id, status or 'CANCELLED', group, Ending.settle)
+        Groups.leave_group(space .. 'task:' .. id, id, status or 'CANCELLED', group, Ending.release_and_notify)
       end
     end
   end

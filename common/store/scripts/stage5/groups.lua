@@ -125,13 +125,13 @@ local function withdraw_member(id, cause, on_ended)
   end
   redis.call('ZREM', space .. 'queue:pending', id)
   redis.call('ZREM', space .. 'queue:delayed', id)
-  if Status.begin[status] then
+  if Status.startable[status] then
     Attempts.remove_in_flight(space .. 'agent:' .. agent .. ':tasks', id)
   end
   Attempts.forget_result(task)
   Status.move(id, task, status, 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. cause .. ' failed',
     'cause', 'failure ' .. cause, 'finishedAt', Time.stamp)
-  local verb = Status.begin[status] and 'cancel' or 'judge'
+  local verb = Status.startable[status] and 'cancel' or 'judge'
   redis.call('RPUSH', task .. ':history', History.entry(verb, status, 'CANCELLED', attempt,
     ',"reason":"SKIPPED","because":' .. cjson.encode(cause .. ' failed')))
   on_ended(task, id, 'CANCELLED')

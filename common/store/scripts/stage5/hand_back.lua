@@ -18,8 +18,8 @@ local function take_back(id, in_flight, reason)
   Status.move(id, task, status, 'PENDING')
   Attempts.remove_in_flight(in_flight, id)
   redis.call('RPUSH', task .. ':history',
-    History.entry('requeue', status, 'PENDING', attempt, ',"reason":"' .. reason .. '"' .. History.where_of(agent, boot)))
-  Ending.settle(task, id, 'PENDING')
+    History.entry('requeue', status, 'PENDING', attempt, ',"reason":"' .. reason .. '"' .. History.agent_json(agent, boot)))
+  Ending.release_and_notify(task, id, 'PENDING')
   if watches then
     Watches.wake(id, task, watches)
   end

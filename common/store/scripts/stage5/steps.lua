@@ -94,7 +94,7 @@ local function end_step(id, task, status, reason, error_text, ...)
   Status.move(id, task, 'PENDING', status, 'reason', reason, 'error', error_text, 'finishedAt', Time.stamp, ...)
   redis.call('RPUSH', task .. ':history', History.entry('resolve', 'PENDING', status, attempt,
     reason ~= '' and ',"reason":"' .. reason .. '","because":' .. cjson.encode(error_text) or ''))
-  Ending.settle(task, id, status)
+  Ending.release_and_notify(task, id, status)
   Budget.pass_room_on(id)
   if watches then
     Watches.wake(id, task, watches, true)

@@ -89,7 +89,7 @@ def _directory(request: Request) -> SessionDirectory:
     # Not the service of the handler: that of a runner has only jobs and runs.
     service = current_api().context.service
     admin = request.rights.allows(Role.ADMIN, EVERYWHERE) if request.rights else request.admin
-    return SessionDirectory(service, request.token, request.by, admin=admin)
+    return SessionDirectory(service, request.token, request.actor, admin=admin)
 
 
 SESSION_ROUTES = [

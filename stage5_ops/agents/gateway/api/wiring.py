@@ -45,7 +45,7 @@ def add_agent_api(app: Api, settings: Settings, measured: Callable[[str, int, fl
     backpressure = Backpressure(app.context, load, lambda: len(polls))
     app.before_request(backpressure.before_request)
     app.after_request(backpressure.after_request)
-    app.followers += [polls, queue, credentials]
+    app.watchers += [polls, queue, credentials]
     app.worker_class = AgentWorker
     # Threads start only when they are needed. With these, agents never take one that people could have had.
     app.more_threads += MOST_HELD + MOST_WAITING + sum(lane.threads for lane in LANES)

@@ -19,7 +19,7 @@ from common.process.logs import log_by_outcome
 from common.store.pipelining import Pipelined
 from common.store.tasks import TaskStore
 from dts_client.outcomes import returned_json
-from stage1_mvp.agent.reporter import stored
+from stage1_mvp.agent.reporter import stored_result_log_entries
 from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.agents.gateway.manager.needs import JoinedNeeds
 from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
@@ -107,7 +107,7 @@ class JoinedAttempts:
         self, ends: Sequence[FinishedAttempt], results: Sequence[tuple[Answer, Status | None]], agent: str
     ) -> list[str]:
         """Log and count how the store has answered results. Returns the answers for the agent."""
-        log_by_outcome(log, "applied", stored(ends, results))
+        log_by_outcome(log, "applied", stored_result_log_entries(ends, results))
         answers = [answer for answer, _ in results]
         self._store.observe(
             JOINED_RESULTS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK]

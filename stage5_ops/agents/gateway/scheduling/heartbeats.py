@@ -17,7 +17,7 @@ class HeartbeatsWithJoined(HeartbeatReader):
         self._roster = roster
         self._joined_loads: tuple[RosterView | None, dict[str, float]] = None, {}
 
-    def off_the_bus(self, agents: set[str]) -> set[str]:
+    def agents_without_bus(self, agents: set[str]) -> set[str]:
         # An agent that was a direct one before it joined may still have reports on the bus.
         return self._roster.joined(agents) - self._store.last_applied().keys()
 
@@ -25,16 +25,16 @@ class HeartbeatsWithJoined(HeartbeatReader):
         """A joined agent is never evicted for silence: if it does not renew, its lease ends by itself."""
         return 0.0 if agent in self._roster.view.boots else super().age(agent, boot_id)
 
-    def busy(self, one: Candidate) -> float:
+    def machine_load(self, candidate: Candidate) -> float:
         view = self._roster.view
-        if one.agent not in view.boots:
-            return super().busy(one)
+        if candidate.agent not in view.boots:
+            return super().machine_load(candidate)
         of, loads = self._joined_loads
         if of is not view:
             loads = agent_loads([joined.heartbeat for joined in view.boots.values() if joined.heartbeat])
             self._joined_loads = view, loads
-        return loads.get(one.agent, 0.0)
+        return loads.get(candidate.agent, 0.0)
 
-    def may_have(self, task: Task) -> bool:
+    def may_have_started(self, task: Task) -> bool:
         """Return whether to leave a task that has not started. UnstartedScan takes back those of joined agents."""
-        return task.agent in self._roster.view.boots or super().may_have(task)
+        return task.agent in self._roster.view.boots or super().may_have_started(task)

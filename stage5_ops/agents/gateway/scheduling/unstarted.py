@@ -40,7 +40,7 @@ class UnstartedScan(Service):
     def step(self) -> float:
         view = self._roster.view
         patience = REQUEUE_AFTER + view.server_delay
-        late = self._store.lingering(Status.DISPATCHED, patience, SCRIPT_BATCH_SIZE) if view.boots else []
+        late = self._store.in_status_longer_than(Status.DISPATCHED, patience, SCRIPT_BATCH_SIZE) if view.boots else []
         stuck = [task for task in late if _was_in_touch(view, task)]
         agents = [] if view.server_delay else sorted({task.agent for task in stuck})
         paused = [agent for agent in agents if self._pause_if_idle(view.boots[agent], view.now)]

@@ -17,7 +17,7 @@ for _, id in ipairs(redis.call('ZRANGE', in_flight, 0, -1)) do
   local status, its_attempt, agent, its_boot, cancel_requested =
     hmget(task_prefix .. id, 'status', 'attempt', 'agent', 'boot', 'cancelRequested')
   local attempt = agent == by and its_boot == boot and tonumber(its_attempt)
-  if attempt and Status.begin[status] then
+  if attempt and Status.startable[status] then
     assigned[#assigned + 1] = { id, attempt }
   elseif attempt and status == 'RUNNING' and cancel_requested == '1' then
     cancel[#cancel + 1] = { id, attempt }

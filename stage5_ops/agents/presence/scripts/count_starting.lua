@@ -13,7 +13,7 @@ local is_overloaded = math.abs(Time.now - overloaded_at) < lasts_ms
 local oldest = string.format('%d', Time.now - (is_overloaded and overloaded_ms or usual_ms))
 
 local unstarted = {}
-for status in pairs(Status.begin) do
+for status in pairs(Status.startable) do
   for _, id in ipairs(redis.call('ZRANGEBYSCORE', Status.index[status], oldest, Time.now_text, 'LIMIT', 0, most)) do
     local agent = hmget(task_prefix .. id, 'agent') or ''
     unstarted[agent] = (unstarted[agent] or 0) + 1

@@ -149,7 +149,7 @@ class BootRecords:
             # A search in /proc misses processes that have changed their environment.
             return ""
         kill_groups(groups)
-        kill_marked({"DTS_BOOT": boot}, spare=os.getpid())
+        kill_marked({"DTS_BOOT": boot}, except_pid=os.getpid())
         if abandoned := abandoned_processes(began):
             log.warning(
                 "processes of an earlier boot's tasks, like containers, may still run: pid %s. "

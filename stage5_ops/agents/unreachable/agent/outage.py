@@ -25,7 +25,7 @@ from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.process.service import Service, next_tick
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.running_tasks import RunningAttempt
-from stage2_zk.agent.inbox import Start
+from stage2_zk.agent.inbox import RequestStart
 
 log = logging.getLogger("dts.outage")
 
@@ -46,7 +46,7 @@ class OutageGuard(Service):
 
     name = "outage"
 
-    def __init__(self, process: AgentProcess, start: Start, suspended: Callable[[], float]) -> None:
+    def __init__(self, process: AgentProcess, start: RequestStart, suspended: Callable[[], float]) -> None:
         self._process, self._start, self._suspended = process, start, suspended
         self._now, self._grace = process.resources.clock.monotonic, process.resources.settings.grace
         self._lock = threading.Lock()
@@ -234,7 +234,7 @@ def _kill(attempts: Iterable[RunningAttempt]) -> None:
             "TASK_ID": running.task.task_id,
             "TASK_ATTEMPT": str(running.task.attempt),
         }
-        kill_marked(mark, spare=os.getpid())
+        kill_marked(mark, except_pid=os.getpid())
 
 
 def run_limit(spec: TaskSpec, grace: float) -> float:

@@ -15,7 +15,7 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from common.process.service import Service, next_tick
-from stage2_zk.agent.inbox import AssignedAttempts, Start
+from stage2_zk.agent.inbox import AssignedAttempts, RequestStart
 
 CHECK_INTERVAL = 1.0
 """Seconds between two steps."""
@@ -33,7 +33,7 @@ class UnusedGrants(Service):
     _report: Report
 
     def __init__(
-        self, start: Start, assigned: AssignedAttempts, in_flight: Callable[[], set[Attempt]], clock: Clock
+        self, start: RequestStart, assigned: AssignedAttempts, in_flight: Callable[[], set[Attempt]], clock: Clock
     ) -> None:
         self._start, self._assigned, self._in_flight, self._clock = start, assigned, in_flight, clock
         self._lock = threading.Lock()

@@ -9,7 +9,7 @@ from common.contracts import Report
 from common.features.stage5.fields import WAIT
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
-from stage2_zk.agent.inbox import AssignedAttempts, Start
+from stage2_zk.agent.inbox import AssignedAttempts, RequestStart
 from stage5_ops.agents.unreachable.agent.boots import BootRecords
 from stage5_ops.agents.unreachable.agent.machine import machine_identity, seconds_suspended
 from stage5_ops.agents.unreachable.agent.outage import OutageGuard
@@ -23,7 +23,7 @@ log = logging.getLogger("dts.outage")
 class WaitSupport:
     """What the boot must use from now on."""
 
-    start: Start
+    start: RequestStart
     """For its inbox."""
     on_deadline: Callable[[float], None]
     """For `AgentProcess.create_lease_keeper`."""
@@ -33,7 +33,9 @@ class WaitSupport:
     """Returns the services that need the boot's report."""
 
 
-def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start, confirm: Confirm) -> WaitSupport:
+def support_wait(
+    process: AgentProcess, assigned: AssignedAttempts, start: RequestStart, confirm: Confirm
+) -> WaitSupport:
     """Let this boot run `wait` tasks. Call it before `process.lease`. Different threads call `start` and `confirm`.
 
     Kills what dead boots have left running, which may block for seconds.
@@ -46,7 +48,7 @@ def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start
         guard.ended,
     )
     records = BootRecords(settings.home / "boots" / resources.member, resources.boot_id, machine_identity())
-    process.fields.append(WAIT)
+    process.supported_task_fields.append(WAIT)
     process.lease_fields["grace"] = str(settings.grace)
     # Again for each try, because the boot before may be ending just now.
     process.before_retry = lambda: process.lease_fields.update(_earlier_boots(process, records))
@@ -60,10 +62,10 @@ def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start
 
 def _earlier_boots(process: AgentProcess, records: BootRecords) -> dict[str, str]:
     """Return the fields of the lease that say which boots have ended, and which of their tasks have a result."""
-    ended = records.proofs(process.fence_link.ended)
+    ended = records.proofs(process.fence_link.last_kill)
     try:
         # Without this list, the proof could release a finished task before its result arrives, and it would run again.
-        spooled = sorted({finished.task.task_id for finished in process.spool.unreported()})
+        spooled = sorted({finished.task.task_id for finished in process.spool.read_unreported_results()})
     except OSError as error:
         log.warning("the results of earlier boots can't be read: %s", error)
         return {}
@@ -87,7 +89,7 @@ class _Recorder(Service):
 
     def note_end(self) -> None:
         """Record that all tasks have ended, if that is certain. Call it when no task can start any more."""
-        if not self._process.running_attempts.busy() and self._guard.all_certain:
+        if not self._process.running_attempts.busy_slots() and self._guard.all_certain:
             self._records.ended()
 
     def close(self) -> None:

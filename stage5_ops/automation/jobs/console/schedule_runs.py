@@ -15,7 +15,7 @@ def runs_in_history(store: TaskStore, schedule_id: str, entries: int, projects: 
     own = store.run_scope(projects)
     runs = [
         Run.of(task_document(task))
-        for task in store.each([ref.id for ref in refs if ref.kind == "task"])
+        for task in store.get_many_or_errors([ref.id for ref in refs if ref.kind == "task"])
         if isinstance(task, Task) and (own is None or own.has(task))
     ]
     for stored in store.workflows([ref.id for ref in refs if ref.kind == "workflow"]):

@@ -152,7 +152,7 @@ class WaitingRun:
     def _commit(self, plan: Mapping[str, object], rebuilt: Sequence[str] = ()) -> None:
         run, keys, budget = self.run, self._store.keys, self._store.run_budget
         shared = [
-            keys.all,
+            keys.all_tasks,
             keys.pending,
             keys.pending_wakeup,
             keys.delayed,

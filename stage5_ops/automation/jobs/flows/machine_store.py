@@ -74,7 +74,7 @@ class MachineTasks:
                 fields += replace(plan, groups={**plan.groups, **sizes}).fields()
             args += [task.task_id or "", original["taskId"], str(len(fields)), *fields]
         shared = [
-            keys.all,
+            keys.all_tasks,
             keys.pending,
             keys.pending_wakeup,
             keys.delayed,

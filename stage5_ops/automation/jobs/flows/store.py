@@ -104,7 +104,14 @@ class StepStore:
         Raises InvalidWorkflow if the whole list exceeds the budget of the run.
         """
         keys, bound, budget = self._keys, self._store.pending_bound, self._store.run_budget
-        shared = [keys.all, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring, keys.task(step.task_id)]
+        shared = [
+            keys.all_tasks,
+            keys.pending,
+            keys.pending_wakeup,
+            keys.delayed,
+            keys.expiring,
+            keys.task(step.task_id),
+        ]
         args: list[str | int] = [step.task_id, step.stored.created_at, step.round, made, bound, budget]
         for fields in items:
             args += [len(fields), *fields]

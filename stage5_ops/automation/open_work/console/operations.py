@@ -58,7 +58,9 @@ class StoreWorkPages(Operations):
         return OpenCauses(groups=dict(sorted(groups.items(), key=lambda group: -len(group[1]))), total=found["total"])
 
     def _add_errors(self, jobs: Sequence[FailedJob], *, for_runner: bool) -> None:
-        for job, task in zip(jobs, self._store.each([job["cause"]["taskId"] for job in jobs]), strict=True):
+        for job, task in zip(
+            jobs, self._store.get_many_or_errors([job["cause"]["taskId"] for job in jobs]), strict=True
+        ):
             # After its retention, somebody else may have reused the id.
             if not isinstance(task, Task) or task.created_at > _last_failure(job)["failedAt"] or not task.result:
                 continue

@@ -112,7 +112,7 @@ class ReadingStore(TaskStore):
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
         return self._task_reads.get_many(task_ids)
 
-    def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
+    def get_many_or_errors(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
         return self._task_reads.each(task_ids)
 
     def returned_texts(self, task_ids: Sequence[str]) -> list[str]:

@@ -62,10 +62,10 @@ class LiveStore(TaskStore):
         """Return up to `limit` tasks that were created by this time, oldest first."""
         last = "+inf" if math.isinf(time_ms) else f"{time_ms:.0f}"
         if scope:
-            (own,) = self._by_project.slices(scope.since, [self.keys.all], ("-inf", last), limit, rising=True)
+            (own,) = self._by_project.slices(scope.since, [self.keys.all_tasks], ("-inf", last), limit, rising=True)
             return [TaskKey(task_id, int(score)) for score, task_id in own]
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            pipe.zrange(self.keys.all, "-inf", last, byscore=True, withscores=True, offset=0, num=limit)
+            pipe.zrange(self.keys.all_tasks, "-inf", last, byscore=True, withscores=True, offset=0, num=limit)
             (found,) = pipe.execute()
         return [TaskKey(task_id, int(score)) for task_id, score in found]
 
@@ -77,7 +77,7 @@ class LiveStore(TaskStore):
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
             for row in rows:
                 pipe.zscore(self.keys.index(Status(row.status)), row.task_id)
-                pipe.zscore(self.keys.all, row.task_id)
+                pipe.zscore(self.keys.all_tasks, row.task_id)
             scores = pipe.execute()
         places = zip(rows, scores[::2], scores[1::2], strict=True)
         return {row: bool(live) for row, own, live in places if own != row.score}

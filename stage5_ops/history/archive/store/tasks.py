@@ -65,5 +65,5 @@ def read_with_dependents(
 def tasks_by_rank(store: TaskStore, first: int, count: int) -> list[TaskKey]:
     """Return up to `count` of the tasks in Redis, oldest first, from the rank `first` on."""
     with redis_errors():
-        found = store.redis.zrange(store.keys.all, first, first + count - 1, withscores=True)
+        found = store.redis.zrange(store.keys.all_tasks, first, first + count - 1, withscores=True)
     return [TaskKey(task_id, int(created)) for task_id, created in scored_members(found)]

@@ -33,16 +33,16 @@ class RestoreTarget:
     def has_work(self) -> bool:
         """Return whether it has tasks or schedules."""
         with redis_errors():
-            return bool(self._redis.exists(self._keys.all, self._keys.schedules, self._keys.tasks_queue))
+            return bool(self._redis.exists(self._keys.all_tasks, self._keys.schedules, self._keys.tasks_queue))
 
     def interrupted_archive(self) -> str:
         """Return the id of the archive that a restore has begun to fill, or ''."""
         with redis_errors():
-            return str(self._redis.hget(self._keys.hold, ARCHIVE) or "")
+            return str(self._redis.hget(self._keys.restore_hold, ARCHIVE) or "")
 
     def begin_archive(self, archive_id: str) -> None:
         """Bind the store to the archive that this restore is about to fill. Raises BackupError."""
-        self.apply([("HSET", self._keys.hold, ARCHIVE, archive_id), ("SET", self._keys.archive_id, archive_id)])
+        self.apply([("HSET", self._keys.restore_hold, ARCHIVE, archive_id), ("SET", self._keys.archive_id, archive_id)])
 
     def delete(self, names: Sequence[str]) -> None:
         """Delete these keys. Raises BackupError."""
@@ -52,8 +52,8 @@ class RestoreTarget:
         """Run commands in a transaction, if the hold still belongs to this restore. Raises BackupError."""
         with redis_errors(), self._redis.pipeline() as pipe:
             try:
-                pipe.watch(self._keys.hold)  # type: ignore[no-untyped-call]
-                if pipe.hget(self._keys.hold, "restoring") != self._id:
+                pipe.watch(self._keys.restore_hold)  # type: ignore[no-untyped-call]
+                if pipe.hget(self._keys.restore_hold, "restoring") != self._id:
                     raise BackupError(TAKEN_OVER)
                 pipe.multi()
                 for command in commands:

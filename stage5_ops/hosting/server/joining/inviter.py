@@ -103,7 +103,7 @@ class Inviter:
             raise audited_refusal(JOIN_REFUSED, str(error)) from None
         service, server = Enrollment.on(context.service), body.private_address or str(flask.request.remote_addr)
         with context.hold_worker_slot():
-            answer = retry_once(lambda: service.join_server(server, digest, claim, spend, request.by))["answer"]
+            answer = retry_once(lambda: service.join_server(server, digest, claim, spend, request.actor))["answer"]
         if answer != Answer.OK:
             raise audited_refusal(JOIN_REFUSED, f"{TOKEN_REFUSALS[answer]}; create a new one with `dts server token`")
 

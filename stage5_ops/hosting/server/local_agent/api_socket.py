@@ -48,5 +48,5 @@ class ApiSocket(Service):
         if self._worker and self._thread:
             self._worker.stop()
             self._thread.join(SHUTDOWN_TIMEOUT + 3)
-        self._listener.cut()
+        self._listener.close_connections()
         self._listener.close()

@@ -72,7 +72,7 @@ def read_holders(store: TaskStore, full: Sequence[AgentLoad], now: float, projec
 
 def slot_holders(store: TaskStore, task_id: str) -> str:
     """Return what holds the agents that fit a task; '' unless the task waits for a slot. Raises Unavailable."""
-    if not (ready := store.ready(among=[task_id])):
+    if not (ready := store.ready_tasks(among=[task_id])):
         return ""
     loads = _fitting_agents(store, ready[0])
     return read_holders(store, loads, store.now(), ready[0].project).text if all(load.full for load in loads) else ""

@@ -137,4 +137,4 @@ def test_the_slot_of_a_refused_parent_goes_to_the_children_before_further_parent
     flow = office.post(second, "workflows", tasks={"map": PLAIN | {"forEach": [1, 2]}})
     settle(office)
     assert len(wait(with_child(office, first), (second, f"workflows/{flow}"))) == 1
-    assert [task.task_id for task in office.store.ready()][3:] == [queued]
+    assert [task.task_id for task in office.store.ready_tasks()][3:] == [queued]

@@ -140,10 +140,10 @@ def test_the_scheduler_chooses_only_agents_that_may_have_the_secret_and_says_why
     def choose(*agents: Candidate) -> Any:
         store, strategies = backend.store, load_strategies({})
         placement = Placement(
-            store, lambda: agents, strategies, "least-load", SystemClock(), narrow=SecretLabels(store)
+            store, lambda: agents, strategies, "least-load", SystemClock(), add_required_labels=SecretLabels(store)
         )
         placement.refresh()
-        return placement.choose(store.ready())
+        return placement.choose_agents(store.ready_tasks())
 
     assert [one.agent for one in choose(web, db)[0]] == ["z"]
     given, (waiting,) = choose(web)

@@ -130,9 +130,9 @@ def test_an_empty_console_shows_the_first_steps_with_its_own_address(
 def test_a_restored_system_says_what_it_waits_for(
     make_api: MakeApi, backend: ConsoleBackend, complete: bool, command: str
 ) -> None:
-    backend.redis.hset(backend.keys.hold, "since", "2026-01-01T00:00:00.000Z")
+    backend.redis.hset(backend.keys.restore_hold, "since", "2026-01-01T00:00:00.000Z")
     if not complete:
-        backend.redis.hset(backend.keys.hold, "restoring", 1)
+        backend.redis.hset(backend.keys.restore_hold, "restoring", 1)
     backend.service.find_problems(backend.store)
     browser = make_api().browser()
     for language in ("en", "zh"):

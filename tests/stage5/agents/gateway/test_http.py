@@ -173,7 +173,7 @@ def test_renewals_wait_neither_for_output_nor_for_people(rig: Rig, http: Http) -
         return answer(http.send(agent, "output", chunks=[])).get("code") == "RATE_LIMITED"
 
     until(full, what="a full lane")
-    with http.app.context.working:
+    with http.app.context.worker_slots:
         assert answer(http.send(agent, "renew"))["seconds"] == 30
         assert answer(http.send(other, "output", chunks=[])) == {"chunks": []}
     for connection in slow:
@@ -337,7 +337,7 @@ def test_a_person_who_gets_no_turn_is_refused_and_the_overload_is_stored(
     monkeypatch.setattr("stage5_ops.agents.gateway.api.load.OVERLOADED", 0.01)
     monkeypatch.setattr("stage5_ops.agents.gateway.api.load.REMEMBERED", 60)
     person = http.connect()
-    with http.app.context.working:
+    with http.app.context.worker_slots:
         person.request("GET", "/api/v1/counts")
         with person.getresponse() as response:
             assert (response.status, response.headers["Retry-After"]) == (503, "1")
@@ -347,7 +347,7 @@ def test_a_person_who_gets_no_turn_is_refused_and_the_overload_is_stored(
 def test_the_request_of_a_person_who_has_left_is_dropped(http: Http, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage4_api.api.routes.SHORT_WAIT_SECONDS", 0)
     person = http.connect()
-    with http.app.context.working:
+    with http.app.context.worker_slots:
         person.request("GET", "/api/v1/counts")
         person.sock.shutdown(socket.SHUT_WR)
     assert answer(person)["code"] == "UNAVAILABLE"

@@ -35,7 +35,7 @@ class Busy(Joined):
         self.runs, outbox = RunningAttempts(), Outbox()
         spooler = Spooler(self.runs, spool, outbox)
         self.reporter = Reporter(self.runs, self.report, outbox, spooler, clock=self.clock, hurry=threading.Event())
-        self.runs.deliver = self.reporter.deliver
+        self.runs.report_results = self.reporter.report_results
         exchange = Exchange(self.client, self.backend, self.assigned, self.runs, self.reporter)
         self.polls = threading.Event()
         exchange.on_few_left = self.polls.set
@@ -91,7 +91,7 @@ def test_after_a_lost_answer_the_result_is_on_disk_and_the_task_starts_once(agen
     agent.proxy = lose
     with pytest.raises(Unanswered):
         agent.start_next()
-    assert [end.task.task_id for end in Spool(tmp_path, "next-boot").unreported()] == ["a"]
+    assert [end.task.task_id for end in Spool(tmp_path, "next-boot").read_unreported_results()] == ["a"]
     assert agent.task("b").status is Status.RUNNING
     agent.recover()
     assert agent.reports_separately()
@@ -170,7 +170,7 @@ def test_the_reporter_leaves_a_result_to_a_series_of_starts_for_one_step(agent: 
     agent.end()
     agent.reporter.step()
     assert [path for path, _ in agent.sent] == [START.path]
-    assert [end.task.task_id for end in Spool(tmp_path, "next-boot").unreported()] == ["b"]
+    assert [end.task.task_id for end in Spool(tmp_path, "next-boot").read_unreported_results()] == ["b"]
     agent.reporter.step()
     assert agent.task("b").status is Status.SUCCESS
 
@@ -179,7 +179,7 @@ def test_a_series_of_starts_does_not_delay_the_output_of_a_long_task(agent: Busy
     agent.end()
     assert agent.start_next() == ["b"]
     (run,) = agent.runs.running()
-    run.began -= 1
+    run.started_at -= 1
     run.output.write(b"working\n")
     agent.reporter.step()
     assert agent.log("b") == b"working\n"

@@ -23,7 +23,7 @@ class Machine(Joined):
     def __init__(self, redis: Redis, work_dir: Path) -> None:
         super().__init__(redis)
         self.leases.take(AGENT, BOOT, 3600, INFO)
-        self.commands = CommandRunner(ExecutorContext(work_dir, needed=self.backend.needed))
+        self.commands = CommandRunner(ExecutorContext(work_dir, needed=self.backend.needed_results))
 
     def ran(self, task_id: str, output: str, *, ok: bool = True, **fields: object) -> None:
         result = replace(success(), returned_json="[1]") if ok else failure(Reason.EXIT_CODE, "no", exit_code=3)

@@ -51,12 +51,12 @@ class Member(Joined):
         self.reporter = Reporter(
             self.runs, self.report, self.outbox, spooler, clock=self.clock, hurry=threading.Event()
         )
-        self.runs.deliver = self.reporter.deliver
+        self.runs.report_results = self.reporter.report_results
         self.poller = DesiredStatePoller(self.client, BOOT, lambda _: None, self.clock)
         pacer = OutputPacer(lambda: self.leases.output_every, lambda: self.poller.watched, self.clock)
         self.reporter.output_is_due = pacer.is_due
         self.a, self.b = self.runs.add(map(self.running, "ab"))
-        self.a.began = self.b.began = self.a.began - 1
+        self.a.started_at = self.b.started_at = self.a.started_at - 1
         self.sent.clear()
 
     def prints(self, run: RunningAttempt, text: bytes) -> None:
@@ -183,7 +183,7 @@ def test_refused_output_waits_in_few_chunks_and_delays_no_result(agent: Member) 
     for _ in range(100):
         agent.prints(agent.b, b"y")
     assert 8 <= agent.client.output_backoff.left <= 12
-    assert len(agent.outbox.read([])) == 2
+    assert len(agent.outbox.collect_output([])) == 2
     agent.runs.finish(agent.a, success())
     assert (agent.paths(), agent.log("a")) == ([OUTPUT.path, REPORT.path], b"x" * 200_000)
     agent.recover()
@@ -243,7 +243,7 @@ def test_retry_after_never_costs_the_lease(agent: Member) -> None:
         holder,
         agent.clock,
         request_timeout=6,
-        lost=pytest.fail,
+        on_lost=pytest.fail,
         on_deadline=lambda _: None,
         timing=agent.leases.timing,
     )

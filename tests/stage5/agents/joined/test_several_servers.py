@@ -160,7 +160,13 @@ def test_the_lease_outlasts_a_failover_of_15_seconds(begins: float, hangs: float
     leases = GatewayLeases(GatewayClient(lambda: servers, servers), servers)
     holder = LeaseHolder("db1", "first-boot", {"slots": 1, "types": "SHELL"}, 30)
     keeper = LeaseKeeper(
-        leases, holder, servers, request_timeout=3, lost=pytest.fail, on_deadline=lambda _: None, timing=leases.timing
+        leases,
+        holder,
+        servers,
+        request_timeout=3,
+        on_lost=pytest.fail,
+        on_deadline=lambda _: None,
+        timing=leases.timing,
     )
     assert keeper.acquire(lambda _: True)
     while servers.seconds < 60:

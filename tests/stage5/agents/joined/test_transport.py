@@ -94,7 +94,7 @@ def test_the_deadline_counts_the_servers_lease_from_sending(agent: Joined) -> No
     deadlines: list[float] = []
     holder, timing = LeaseHolder(AGENT, BOOT, INFO, 15), agent.leases.timing
     keeper = LeaseKeeper(
-        agent.leases, holder, agent.clock, request_timeout=1, lost=print, on_deadline=deadlines.append, timing=timing
+        agent.leases, holder, agent.clock, request_timeout=1, on_lost=print, on_deadline=deadlines.append, timing=timing
     )
     assert keeper.acquire(lambda _: True)
     agent.proxy, sent = slow, agent.clock.monotonic()

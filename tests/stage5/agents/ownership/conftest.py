@@ -71,7 +71,7 @@ class Teams(Rig):
     def placed(self) -> dict[str, str]:
         """Return the agent that a scheduler chooses for each ready task, or why it waits."""
         self._placement.refresh()
-        chosen, waiting = self._placement.choose(self.store.ready(100))
+        chosen, waiting = self._placement.choose_agents(self.store.ready_tasks(100))
         return {choice.task_id: choice.agent for choice in chosen} | {task.task_id: task.why for task in waiting}
 
 

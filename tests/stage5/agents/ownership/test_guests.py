@@ -40,7 +40,7 @@ def ready(teams: Teams) -> str:
     resolver = StepResolver(teams.store, "m1", create_kinds(teams.store, "m1"))
     while teams.store.promote("leader") or resolver.resolve_due():
         pass
-    return "".join(task.task_id for task in teams.store.ready(1))
+    return "".join(task.task_id for task in teams.store.ready_tasks(1))
 
 
 def finish(teams: Teams, agent: Agent, **result: Any) -> None:
@@ -126,8 +126,8 @@ def test_a_rollout_fails_on_a_machine_that_was_given_away_and_lent_back(teams: T
     teams.machines.change("own", "accept", "shop", "test")
     task_id = ready(teams)
     teams._placement.refresh()
-    teams.store.defer(teams._placement.choose(teams.store.ready(1))[1], "test", 1)
-    scan = PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), patience=1e-6)
+    teams.store.defer(teams._placement.choose_agents(teams.store.ready_tasks(1))[1], "test", 1)
+    scan = PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), grace_period=1e-6)
     for _ in range(2):
         scan.step()
     assert teams.task(task_id).status == "FAILED"

@@ -118,7 +118,7 @@ def test_guests_together_get_neither_the_last_of_several_slots_nor_tasks_in_adva
     for number, project in enumerate(["shop", "web"] * 3):
         teams.submit(f"guest{number}", project)
     teams._placement.refresh()
-    chosen, _ = teams._placement.choose(teams.store.ready(100))
+    chosen, _ = teams._placement.choose_agents(teams.store.ready_tasks(100))
     assert [choice.max_in_flight for choice in chosen] == [for_guests] * for_guests
     teams.store.assign(chosen, "test", 1)
     assert ("last free slot for its owner" in teams.placed()["guest5"]) == (slots > 1)

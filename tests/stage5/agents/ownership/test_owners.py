@@ -147,7 +147,7 @@ def test_a_task_pinned_to_a_foreign_machine_fails_as_for_a_missing_one(teams: Te
     for name in ("foreign", "missing"):
         teams.submit(name, "billing", labels={"dts.agent": name})
     teams.store.defer([Deferral(task_id, why, 60) for task_id, why in teams.placed().items()], "test", 1)
-    PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), patience=0).step()
+    PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), grace_period=0).step()
     assert teams.task("foreign").status == teams.task("missing").status == "FAILED"
 
 
@@ -159,5 +159,5 @@ def test_a_pinned_task_fails_also_behind_the_unplaceable_tasks_of_another_projec
     teams.submit("first", "shop", labels={"no": "such"})
     teams.submit("pinned", "billing", labels={"dts.agent": "missing"})
     teams.store.defer([Deferral(task_id, why, 60) for task_id, why in teams.placed().items()], "test", 1)
-    PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), patience=0).step()
+    PinnedTaskScan(teams.store, Term("test", 1), agents=teams.live, clock=SystemClock(), grace_period=0).step()
     assert (teams.task("first").status, teams.task("pinned").status) == ("PENDING", "FAILED")

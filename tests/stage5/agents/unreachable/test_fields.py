@@ -47,11 +47,11 @@ def test_they_are_refused_until_only_stage_5_runs(outage: Outage, way: str, task
     store.announce("manager m1", FEATURES, [], 60)
     with pytest.raises(Rejected, match="of an earlier stage or release: manager m1"):
         WAYS[way](service, task)
-    assert not outage.redis.exists(outage.keys.all, outage.keys.schedules)
+    assert not outage.redis.exists(outage.keys.all_tasks, outage.keys.schedules)
 
     store.announce("manager m1", FEATURES, [], 0)
     WAYS[way](service, task)
-    assert outage.redis.exists(outage.keys.all, outage.keys.schedules)
+    assert outage.redis.exists(outage.keys.all_tasks, outage.keys.schedules)
     with pytest.raises(Outdated, match="only stage 5 has"):
         FeatureAnnouncer(store, outage.registry, "manager m1", threading.Event()).admit()
 
@@ -64,7 +64,7 @@ def test_a_pushed_task_becomes_a_dead_letter_in_earlier_stages(outage: Outage, t
     Intake(queue, outage.store, "a", outage.ids).step()
     (letter,) = redis.lrange(keys.dead_letters(keys.tasks_queue), 0, -1)
     assert "needs stage 5" in json.loads(letter)["reason"]
-    assert not redis.exists(keys.all)
+    assert not redis.exists(keys.all_tasks)
 
 
 def test_only_an_agent_that_lists_the_field_gets_the_task(outage: Outage) -> None:

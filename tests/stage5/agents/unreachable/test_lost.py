@@ -13,7 +13,7 @@ from dts_client import Client
 from dts_client.errors import NotAllowed
 from dts_client.http import Refused
 from dts_tools.lab.until import until
-from stage4_api.manager.service import methods
+from stage4_api.manager.service import rpc_methods
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.base.confirmation import confirm
 from stage5_ops.hosting.backup.reports import awaited_agents
@@ -95,7 +95,7 @@ def test_a_resume_also_names_an_agent_that_has_started_again(outage: Outage) -> 
 def test_the_call_of_an_older_api_names_no_boot(outage: Outage) -> None:
     outage.run()
     outage.cut_off()
-    declare = methods(StoreService(outage.store, outage.ids))["declareAgentLost"]
+    declare = rpc_methods(StoreService(outage.store, outage.ids))["declareAgentLost"]
     assert declare({"agent": "db1", "by": "ann"})["declared"]
 
 

@@ -128,7 +128,7 @@ def test_an_agent_that_outlives_its_lease_reports_other_tasks_as_lost(outage: Ou
     outage.end(task, failure(Reason.AGENT_LOST, "its agent lost its lease"))
     stored = outage.task(task.task_id)
     assert (stored.status, stored.lost, stored.failures) == (after, 1, 0)
-    assert (len(outage.store.ready()), outage.store.given_up()) == ((1, 0) if after == "PENDING" else (0, 1))
+    assert (len(outage.store.ready_tasks()), outage.store.given_up()) == ((1, 0) if after == "PENDING" else (0, 1))
 
 
 def test_many_waiting_attempts_starve_neither_other_tasks_nor_each_other(outage: Outage) -> None:

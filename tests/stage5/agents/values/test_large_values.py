@@ -15,7 +15,7 @@ from common.features.outputs.needed import NeededResults
 from common.features.stage5.fields import PARAM_FILES
 from common.features.upgrades.agents import fields_lacking, fields_used
 from common.features.upgrades.versions import FIELDS, RETURNS
-from common.store.codec import PLACEMENT_FIELDS, decode_brief
+from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
 from stage5_ops.agents.joined.client import Backoff
 from stage5_ops.agents.joined.report import GatewayReport
 from stage5_ops.agents.values.report import ValuesReport
@@ -101,7 +101,7 @@ def test_a_command_with_files_waits_for_an_agent_that_writes_them(redis: Redis) 
         stored = {str(name): str(value) for name, value in redis.hgetall("task:a").items()}
         for name, value in delivery_fields(stored, values).items():
             redis.hset("task:a", name, value)
-        brief = decode_brief("a", [str(value or "") for value in redis.hmget("task:a", PLACEMENT_FIELDS)])
+        brief = decode_for_placement("a", [str(value or "") for value in redis.hmget("task:a", PLACEMENT_FIELDS)])
         return fields_used(brief.spec) & fields_lacking({"fields": ",".join(FIELDS)})
 
     assert lacking(x=[1]) == lacking(x="a\0") == lacking(x=LARGE) == {RETURNS, PARAM_FILES}

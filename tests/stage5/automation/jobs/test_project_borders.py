@@ -57,7 +57,7 @@ class Teams(Flows):
         return member(self.service, **{project: "admin"})
 
     def all_ids(self) -> list[str]:
-        return [str(task_id) for task_id in self.redis.zrange(self.keys.all, 0, -1)]
+        return [str(task_id) for task_id in self.redis.zrange(self.keys.all_tasks, 0, -1)]
 
     def projects(self) -> set[str]:
         """Return the projects of all tasks and workflows."""

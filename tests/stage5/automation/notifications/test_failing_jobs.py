@@ -364,6 +364,6 @@ def test_the_first_failure_after_a_restore_is_reported_again(site: Site) -> None
     site.job()
     assert site.scheduled(broken()) == FAILED
     site.harness.now += 60
-    site.redis.hset(site.keys.hold, "backupAt", "2000-01-01T00:00:00.000Z")
+    site.redis.hset(site.keys.restore_hold, "backupAt", "2000-01-01T00:00:00.000Z")
     HoldControl(site.store).resume()
     assert (site.scheduled(broken()), site.scheduled(broken())) == (FAILED, [])

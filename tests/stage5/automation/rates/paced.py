@@ -49,8 +49,10 @@ class Paced:
 
     def offer(self) -> list[Attempt]:
         """Do one round of the assigner."""
-        ready = self.store.ready(20)
-        self.store.park([Deferral(task.task_id, "", digest="d") for task in ready if task.spec.labels], "leader", 1)
+        ready = self.store.ready_tasks(20)
+        self.store.park(
+            [Deferral(task.task_id, "", requirements_digest="d") for task in ready if task.spec.labels], "leader", 1
+        )
         chosen = [Assignment(task.task_id, next(self._agents), BOOT) for task in ready if not task.spec.labels]
         answers = self.store.assign(chosen, "leader", 1)
         return [

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from common.domain.status import Status
-from common.store.assign import Deferral, Wake
+from common.store.assign import Deferral, WakeRequest
 from dts_tools.doctor.stalled_work import StalledWorkCheck
 from stage5_ops.hosting.backup.selection import KeySelection
 from tests.stage5.automation.rates.paced import Paced
@@ -25,8 +25,8 @@ def test_a_backlog_leaves_the_queue_in_bulk_and_holds_nothing(paced: Paced) -> N
 
 def test_a_backlog_that_has_waited_for_an_agent_also_moves_in_bulk(paced: Paced) -> None:
     backlog = paced.submit(60, rates=HOURLY)
-    _, (line,) = paced.store.park([Deferral(task_id, "", digest="d") for task_id in backlog], "leader", 1)
-    paced.store.wake([Wake(line, 25)], "leader", 1)
+    _, (line,) = paced.store.park([Deferral(task_id, "", requirements_digest="d") for task_id in backlog], "leader", 1)
+    paced.store.wake([WakeRequest(line, 25)], "leader", 1)
     assert paced.after(0) == backlog[:1]
     assert paced.redis.zcard("parked:rates:1/h:mail") == 59
 
@@ -36,7 +36,7 @@ def test_a_long_wait_writes_nothing_and_is_no_finding(paced: Paced) -> None:
     paced.run(1)
     before = snapshot(paced.redis)
     assert paced.after(3000) == []
-    assert paced.store.enqueue("leader") == (0, 2)
+    assert paced.store.restore_queue_entries("leader") == (0, 2)
     assert snapshot(paced.redis) == before
     check = StalledWorkCheck(paced.redis, paced.store.keys, [], [])
     assert not check.look()
@@ -151,7 +151,7 @@ def test_the_tasks_of_a_lost_line_start(paced: Paced, key: str) -> None:
     _, *waiting = paced.submit(3, rates=BANK)
     paced.after(0)
     assert paced.redis.delete(key)
-    paced.store.enqueue("leader")
+    paced.store.restore_queue_entries("leader")
     assert paced.run(1) == waiting
 
 

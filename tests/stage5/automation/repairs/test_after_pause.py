@@ -198,7 +198,7 @@ def test_work_that_is_closed_while_the_queue_is_full_never_starts(morning: Morni
 def test_left_out_work_can_be_closed_while_a_restored_system_is_on_hold(morning: Morning) -> None:
     pause(morning, "pay", endsAt=from_seconds(morning.clock.time() + DAY + HOUR))
     morning.clock.advance(2 * HOUR)
-    hold = morning.store.keys.hold
+    hold = morning.store.keys.restore_hold
     morning.store.redis.hset(hold, mapping={"since": from_seconds(morning.clock.time()), "restoring": 1})
     assert owed(morning) == []
     morning.store.redis.hdel(hold, "restoring")

@@ -12,7 +12,7 @@ import pytest
 from common.domain.errors import Unavailable
 from common.domain.tracing import Caller, called_by
 from dts_client.webhooks import GITHUB, standard_signature
-from stage4_api.manager.service import RemoteService, methods
+from stage4_api.manager.service import RemoteService, rpc_methods
 from stage5_ops.automation.webhooks import routes, store
 from stage5_ops.automation.webhooks.delivery import LARGEST, Delivery
 from stage5_ops.automation.webhooks.operations import StoreHooks
@@ -75,7 +75,7 @@ def test_standard_webhooks_need_a_whsec_secret(api: ApiClient, backend: Manager)
 def test_gitlabs_token_is_not_passed_on_logged_or_stored(
     backend: Manager, make_api: MakeApi, caplog: pytest.LogCaptureFixture
 ) -> None:
-    served, traffic = methods(backend.service), list[str]()
+    served, traffic = rpc_methods(backend.service), list[str]()
 
     class Wire:
         def call(self, method: str, arguments: Any, **_: object) -> Any:

@@ -45,7 +45,7 @@ def test_nothing_starts_until_the_resume(held: TaskStore, target: RedisProcess) 
         assert schedule
         change = ScheduleChange("nightly", schedule.due.revision, "skip")
         found = {
-            "ready": bool(held.ready()),
+            "ready": bool(held.ready_tasks()),
             "due": bool(held.due_schedules("leader")[2]),
             "fire": held.act_on_schedules([change], "leader", 1)[0].answer is Answer.OK,
             "start": held.start([Attempt("assigned", 1)], AGENT, BOOT)[0][0] is Answer.OK,

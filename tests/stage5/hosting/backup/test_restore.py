@@ -15,7 +15,7 @@ from common.domain.status import Status
 from common.process.settings import Settings
 from common.startup.announcer import FeatureAnnouncer
 from common.startup.resources import Resources
-from common.store.assign import Deferral, Wake
+from common.store.assign import Deferral, WakeRequest
 from common.store.tasks import TaskStore
 from stage5_ops.automation.pauses.store import PauseStore
 from stage5_ops.hosting.backup import file as backup_file
@@ -75,15 +75,15 @@ def test_a_running_task_keeps_its_checkpoint(source: RedisProcess, target: Redis
 def test_parked_tasks_keep_their_reason_and_order(source: RedisProcess, target: RedisProcess, file: Path) -> None:
     driver = driver_on(source.client())
     task_ids = [driver.submit(name, priority=priority) for name, priority in (("b", 9), ("a", 4))]
-    waiting = [Deferral(task_id, '{"because": "no GPU"}', digest="digest") for task_id in task_ids]
+    waiting = [Deferral(task_id, '{"because": "no GPU"}', requirements_digest="digest") for task_id in task_ids]
     _, (line,) = driver.store.park(waiting, "leader", 1)
     dts("backup", file, "--redis-url", source.url)
     dts("restore", file, "--redis-url", target.url)
     dts("resume", "--redis-url", target.url)
     store = TaskStore(target.client())
     assert [task.waiting for task in store.summaries(task_ids)] == ["no GPU", "no GPU"]
-    store.wake([Wake(line, 2)], "leader", 1)
-    assert [task.task_id for task in store.ready()] == ["b", "a"]
+    store.wake([WakeRequest(line, 2)], "leader", 1)
+    assert [task.task_id for task in store.ready_tasks()] == ["b", "a"]
 
 
 def test_a_target_with_data_is_refused_and_unchanged(backup: Path, source: RedisProcess, target: RedisProcess) -> None:

@@ -30,7 +30,7 @@ def resources(redis: Redis) -> Iterator[Resources]:
 @pytest.fixture
 def service(resources: Resources) -> DirectWaiting:
     """It has no task-manager, so a call that needs one raises NoProvider."""
-    dial = partial(RpcConnection, secret="", service="", patience=60)
+    dial = partial(RpcConnection, secret="", service="", io_timeout=60)
     return DirectWaiting(RpcClient(list, dial, 60, resources.clock), resources)
 
 

@@ -45,7 +45,7 @@ def test_a_server_starts_on_a_full_redis_and_empties_it(tmp_path: Path, own_redi
         redis.config_set("maxmemory", 1)
         server.env["DTS_RETENTION"] = "1" if archived else "86400"
         server.launch()
-        until(lambda: not redis.zcard(store.keys.all))
+        until(lambda: not redis.zcard(store.keys.all_tasks))
         server.wait_until_ready()
         ProblemStore(store).request_scan(60)
         until(lambda: "memory-full" in server.run("status", "--data", server.data).stdout)

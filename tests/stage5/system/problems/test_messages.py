@@ -292,11 +292,13 @@ def test_a_planned_reboot_is_sent_only_if_it_outlasts_its_silence(system: System
 
 def test_a_restored_system_reports_only_its_hold(system: System) -> None:
     system.has(DISK)
-    system.redis.hset(system.store.keys.hold, mapping=dict.fromkeys(("since", "backupAt"), "2027-01-15T08:00:00.000Z"))
+    system.redis.hset(
+        system.store.keys.restore_hold, mapping=dict.fromkeys(("since", "backupAt"), "2027-01-15T08:00:00.000Z")
+    )
     system.has(replace(LOST, kind=ProblemKind.ON_HOLD, subject=""), LOST)
     system.notifies()
     assert [(sent["about"], sent["tries"]) for sent in system.sent()] == [(DISK.id, "0"), ("on-hold", "1")]
-    system.redis.delete(system.store.keys.hold)
+    system.redis.delete(system.store.keys.restore_hold)
     system.has(LOST, lasting=MINUTE)
     assert system.told() == [BEGAN, BEGAN, ENDED, ENDED]
 

@@ -32,9 +32,9 @@ def test_the_ping_stops_whenever_nothing_would_start(own_redis: OwnRedis, caplog
             until(lambda: ping.step() == INTERVAL)
             assert until(lambda: receiver.pings) == ["/hook?room=1"]
 
-            redis.hset(store.keys.hold, "since", "2027-01-01T00:00:00.000Z")
+            redis.hset(store.keys.restore_hold, "since", "2027-01-01T00:00:00.000Z")
             assert ping.step() == RECHECK_INTERVAL
-            redis.delete(store.keys.hold)
+            redis.delete(store.keys.restore_hold)
 
             redis.config_set("maxmemory", 1)
             with pytest.raises(Unavailable, match="memory is full"):

@@ -44,7 +44,7 @@ def test_one_request_submits_to_one_project(backend: ConsoleBackend) -> None:
     tasks = [Submission.of(content="date", project=project) for project in ("billing", "shop")]
     with pytest.raises(NeedsProject, match="a batch belongs to one project"):
         member(backend.service, billing="admin", shop="operator").submit_all(tasks, "ann")
-    assert not backend.store.redis.exists(backend.keys.all)
+    assert not backend.store.redis.exists(backend.keys.all_tasks)
 
 
 def test_a_viewer_of_a_project_stores_no_job_there(backend: ConsoleBackend) -> None:

@@ -31,7 +31,7 @@ class Team(Flows):
 
     def offered(self, limit: int = 20) -> list[str]:
         """Return the tasks that the leader would read next."""
-        return [task.task_id for task in self.store.ready(limit)]
+        return [task.task_id for task in self.store.ready_tasks(limit)]
 
 
 @pytest.fixture(params=["billing", "default"])

@@ -120,16 +120,16 @@ def test_slow_requests_of_one_team_leave_workers_for_the_others(
 
 
 def test_a_request_that_waits_leaves_its_worker_to_its_team(office: Nesting) -> None:
-    access, shared = office.api.app.access, replace(office.api.app.context, working=BoundedSemaphore(2))
+    access, shared = office.api.app.access, replace(office.api.app.context, worker_slots=BoundedSemaphore(2))
     first, second = (
         access.context_for(access.authenticate_typed_secret(office.secrets["shop"]), shared) for _ in range(2)
     )
-    with first.working:
+    with first.worker_slots:
         with first.hold_waiting_slot():
-            assert second.working.acquire(blocking=False)
-            second.working.release()
-        assert not second.working.acquire(blocking=False)
-    assert shared.working._value == 2
+            assert second.worker_slots.acquire(blocking=False)
+            second.worker_slots.release()
+        assert not second.worker_slots.acquire(blocking=False)
+    assert shared.worker_slots._value == 2
 
 
 @pytest.mark.long

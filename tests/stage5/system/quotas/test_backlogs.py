@@ -36,7 +36,7 @@ def test_a_task_overtakes_its_own_backlog_and_foreign_backlogs_are_not_read(
 
     monkeypatch.setattr(teams.store, "ready_ids", noted)
     teams._placement.refresh()
-    found = Overtaking(teams.store, teams._placement, SystemClock()).next_tasks(teams.store.ready(3))
+    found = Overtaking(teams.store, teams._placement, SystemClock()).next_tasks(teams.store.ready_tasks(3))
     assert [task.task_id for task in found] == ["last"]
     assert read == [*(f"{project}-{number}" for number in range(5)), "last"]
 
@@ -54,7 +54,7 @@ def test_the_owner_of_a_lent_machine_does_not_wait_for_its_guests_backlog(teams:
     store, placement, chosen = teams.store, teams._placement, list[str]()
 
     def choose(ready: Sequence[Task]) -> list[Answer]:
-        chosen.extend(assignment.task_id for assignment in placement.choose(ready)[0])
+        chosen.extend(assignment.task_id for assignment in placement.choose_agents(ready)[0])
         return []
 
     # Nothing is stored, so each round draws anew which project gets the one free slot.

@@ -22,7 +22,7 @@ def test_tasks_above_the_quota_wait_and_say_why_while_other_projects_go_on(team:
     (other,) = team.add(1, "shop")
     assert assign(team, ids) == [Answer.OK, Answer.OK, Answer.FULL]
     assert team.offered() == [other.task_id]
-    assert team.store.ready(among=ids) == []
+    assert team.store.ready_tasks(among=ids) == []
     assert "maxRunning: 2" in team.store.waiting(ids[2])
     assert team.store.waiting(other.task_id) == team.store.waiting(ids[0]) == ""
 

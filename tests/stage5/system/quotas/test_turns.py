@@ -24,7 +24,7 @@ def test_pushed_messages_do_not_wait_for_a_quota(team: Team) -> None:
     for project in (team.project, "shop"):
         team.redis.lpush(keys.tasks_queue, json.dumps(TASK | {"project": project}))
         intake.step()
-    assert sorted(task.project for task in team.store.ready()) == [team.project, team.project, "shop"]
+    assert sorted(task.project for task in team.store.ready_tasks()) == [team.project, team.project, "shop"]
 
 
 def test_due_schedules_take_turns(team: Team) -> None:

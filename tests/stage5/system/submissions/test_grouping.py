@@ -32,7 +32,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from stage4_api.api.bulk import WITH_TASK
-from stage4_api.manager.service import methods
+from stage4_api.manager.service import rpc_methods
 from stage5_ops.system.submissions import grouping
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.projects import add_projects
@@ -52,13 +52,13 @@ class System:
         self.released = threading.Event()
         self.store = TaskStore(redis, Keys(), observer=lambda name, _: self.scripts.append(name))
         self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
-        served = methods(StoreService(self.store, IdGenerator(clock)))
+        served = rpc_methods(StoreService(self.store, IdGenerator(clock)))
         self.methods = {name: partial(self._serve, name, method) for name, method in served.items()}
         server = RpcServer("127.0.0.1:0", "secret", "tests", self.methods, clock)
         host = ServiceHost([server], clock)
         host.start()
         cleanup.callback(host.stop)
-        dial = partial(RpcConnection, secret="secret", service="tests", patience=PATIENCE)
+        dial = partial(RpcConnection, secret="secret", service="tests", io_timeout=PATIENCE)
         managers = cleanup.enter_context(closing(RpcClient(lambda: [server.address], dial, PATIENCE, clock)))
         self.service = grouping.GroupingService(managers, clock)
         self.threads = cleanup.enter_context(ThreadPoolExecutor(16))

@@ -93,8 +93,8 @@ def test_the_election_has_the_watches_that_schedulers_set(zookeeper: Cluster, re
             clients[name].session(PATIENCE)
             candidate = Election(clients[name], "scheduler", name, lambda: None, SystemClock())
             # The first call creates the node, and the second sets the watches.
-            candidate.stand()
-            candidate.stand()
+            candidate.try_to_lead()
+            candidate.try_to_lead()
         registry = stack.enter_context(closing(ZooKeeperRegistry(hosts, 30, SystemClock())))
         observer = observer_of(AttachedWorld(redis, "", registry, settings=Settings.load({"DTS_ZOOKEEPER": hosts})))
         nodes = until(lambda: observer.look().election, PATIENCE)

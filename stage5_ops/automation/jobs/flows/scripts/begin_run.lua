@@ -67,7 +67,7 @@ local function fail(task, why)
   update(task.key, why)
   Status.move(task.id, task.key, 'PENDING', 'FAILED', 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp)
   redis.call('RPUSH', task.history, History.entry('expire', 'PENDING', 'FAILED', '0', ',"reason":"AGENT_LOST"'))
-  Ending.settle(task.key, task.id, 'FAILED')
+  Ending.release_and_notify(task.key, task.id, 'FAILED')
   if task.watches then
     Watches.wake(task.id, task.key, task.watches, true)
   end

@@ -168,7 +168,7 @@ while work < BATCH do
     break
   elseif status == 'PENDING' and phase and not waits and (cancelled or not Cancels.leave_to_cancel(id)) then
     redis.call('ZADD', delayed, Time.now + Queue.RECHECK_MS, id)
-    if cancelled and Items.skip_waiting_items(id, 'CANCELLED', Ending.settle, BATCH) then
+    if cancelled and Items.skip_waiting_items(id, 'CANCELLED', Ending.release_and_notify, BATCH) then
       Steps.queue_step(id)
       break
     end

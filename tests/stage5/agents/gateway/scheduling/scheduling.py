@@ -81,7 +81,7 @@ class JoinedLeader:
         self.live = live = LiveAgents(registry, registry.leases, clock)
         bus = RedisBus(lambda **_: self.redis, self.keys, self._ids, 10)
         self.heartbeats = beats = HeartbeatsWithJoined(bus, store, term.leader, clock, roster)
-        choices = Placement(store, live.agents, {"least": LeastLoad()}, "least", clock, busy=beats.busy)
+        choices = Placement(store, live.agents, {"least": LeastLoad()}, "least", clock, machine_load=beats.machine_load)
         self.assigner = Assigner(
             store, self.orders, term, placement=choices, wait_for_wakeup=lambda _: True, clock=clock
         )
@@ -93,7 +93,7 @@ class JoinedLeader:
             live,
             UnstartedScan(store, term, roster=roster, presence=self.presence),
             InventoryScan(store, term, roster=roster, presence=self.presence, wakeups=self.wakeups),
-            StuckTaskScan(store, self.orders, term, spare=beats.may_have),
+            StuckTaskScan(store, self.orders, term, may_have_started=beats.may_have_started),
             CrashLoopScan(store, term, agents=live.agents, clock=clock),
             CommandSender(store, self.orders, beats, clock),
             self.assigner,

@@ -64,7 +64,10 @@ def test_strategies_get_the_load_of_the_last_renewal_unless_it_is_no_number(lead
     leader.renew("broken", cpu=float("nan"))
     leader.after(9)
     leader.step()
-    assert {one.agent: leader.heartbeats.busy(one) for one in leader.live.agents()} == {"db1": 0.5, "broken": 0.0}
+    assert {one.agent: leader.heartbeats.machine_load(one) for one in leader.live.agents()} == {
+        "db1": 0.5,
+        "broken": 0.0,
+    }
     assert leader.heartbeats.age("db1", "b") == 0, "so it is not evicted"
 
 

@@ -91,7 +91,7 @@ class Flows:
 
     def count(self) -> int:
         """Return how many tasks exist."""
-        return int(self.redis.zcard(self.keys.all))
+        return int(self.redis.zcard(self.keys.all_tasks))
 
     def ready(self) -> list[str]:
         """Settle, and return the tasks that wait for an agent."""

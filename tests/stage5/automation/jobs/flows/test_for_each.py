@@ -343,7 +343,7 @@ def test_a_step_has_no_value_if_one_of_its_items_was_deleted(flows: Flows) -> No
     flows.finish("w.check.0")
     flows.finish("w.check.1", ok=False)
     TaskStore(flows.redis, flows.keys, replace(flows.store._limits, retention=-60))._unlink(
-        "leader", flows.keys.own("w.check.0"), [2**50, "SUCCESS", "w.check.0", 2, 1]
+        "leader", flows.keys.task_and_history("w.check.0"), [2**50, "SUCCESS", "w.check.0", 2, 1]
     )
     flows.store.retry(["w.check"], ANN)
     flows.finish("w.check.1")

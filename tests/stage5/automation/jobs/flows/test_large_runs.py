@@ -35,7 +35,7 @@ def items(count: int, **fields: Any) -> dict[str, Any]:
 def test_items_are_ready_in_the_order_of_their_numbers(flows: Flows) -> None:
     flows.submit({"a": items(250)})
     flows.settle()
-    assert [task.task_id for task in flows.store.ready(250)] == [f"w.a.{number}" for number in range(250)]
+    assert [task.task_id for task in flows.store.ready_tasks(250)] == [f"w.a.{number}" for number in range(250)]
 
 
 def test_a_due_step_waits_for_one_turn_of_a_run_with_many(flows: Flows) -> None:
@@ -109,14 +109,14 @@ def test_large_runs_take_turns_with_other_tasks_for_slots(flows: Flows) -> None:
         flows.submit({"each": items(1001, atOnce=20)}, run)
         flows.settle()
     flows.service.submit_all([Submission(task_id=f"plain.{number}", content="true") for number in range(5)], BOB)
-    runs = [task.task_id.partition(".")[0] for task in flows.store.ready(100)]
+    runs = [task.task_id.partition(".")[0] for task in flows.store.ready_tasks(100)]
     assert (sorted(runs[:3]), runs[:15], len(runs)) == (["first", "plain", "second"], runs[:3] * 5, 45)
-    assert {flows.store.ready(1)[0].task_id.partition(".")[0] for _ in range(100)} == set(runs)
+    assert {flows.store.ready_tasks(1)[0].task_id.partition(".")[0] for _ in range(100)} == set(runs)
 
     flows.store.cancel([f"plain.{number}" for number in range(5)], BOB)
     assert flows.store.next_waits() > 0
     flows.service.submit_all([Submission(task_id=name, content="true", priority=9) for name in "ab"], BOB)
-    assert [task.task_id for task in flows.store.ready(2)] == ["a", "b"]
+    assert [task.task_id for task in flows.store.ready_tasks(2)] == ["a", "b"]
 
 
 @pytest.mark.long
@@ -206,7 +206,7 @@ def test_many_items_are_cancelled_in_batches_and_none_starts_meanwhile(flows: Fl
     running = [flows.backend.run(task_id) for task_id in flows.ready()[::80]]
     flows.store.cancel_workflow("w", ANN)
     assert all(flows.task(attempt.task_id).cancel_requested for attempt in running)
-    left = [Assignment(task.task_id, "agent-1", BOOT) for task in flows.store.ready(10)]
+    left = [Assignment(task.task_id, "agent-1", BOOT) for task in flows.store.ready_tasks(10)]
     assert [answer for answer, _ in flows.store.assign(left, "leader", 1)] == [Answer.STALE_STATE] * 10
     assert violations(flows) == []
     for attempt in running:
@@ -296,4 +296,4 @@ def test_a_run_of_over_a_hundred_tasks_has_a_lane(flows: Flows, shape: str, loca
         flows.submit({"a": items(100) if shape == "items" else {"shards": 101}})
     flows.settle()
     flows.service.submit_all([Submission(task_id="z", content="true")], BOB)
-    assert "z" in [task.task_id for task in flows.store.ready(2)]
+    assert "z" in [task.task_id for task in flows.store.ready_tasks(2)]

@@ -15,11 +15,11 @@ def test_an_open_step_gets_no_items_during_a_hold(flows: Flows) -> None:
     (step,) = steps.take(1).steps
     for_each = ForEach(flows.store, "manager-1")
 
-    flows.redis.hset(flows.keys.hold, "since", "2030-01-01T00:00:00.000Z")
+    flows.redis.hset(flows.keys.restore_hold, "since", "2030-01-01T00:00:00.000Z")
     for_each.advance(step)
     assert flows.store.get("w.each.0") is None
 
-    flows.redis.delete(flows.keys.hold)
+    flows.redis.delete(flows.keys.restore_hold)
     for_each.advance(step)
     assert flows.store.get("w.each.0")
 

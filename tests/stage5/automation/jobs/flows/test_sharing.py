@@ -141,7 +141,7 @@ def test_tasks_get_copies_while_an_older_task_manager_runs(flows: Flows) -> None
 
 def test_an_agent_that_reads_redis_itself_gets_the_task_only_if_it_adds_the_value(flows: Flows) -> None:
     two_shards(flows)
-    brief = flows.store.ready()
+    brief = flows.store.ready_tasks()
     assert all(
         {SHARED, "paramFiles"} <= requirements_of(task)[2] for task in (*brief, *flows.store.read_details(brief))
     )
@@ -164,7 +164,7 @@ def test_other_work_does_not_wait_for_all_tasks_with_a_large_value(flows: Flows)
     flows.submit({"make": MAKE, "use": USE | {"shards": 10}})
     flows.finish("w.make", LARGE)
     flows.backend.submit("x-later")
-    assert "x-later" in [task.task_id for task in flows.store.ready(2)]
+    assert "x-later" in [task.task_id for task in flows.store.ready_tasks(2)]
 
 
 @pytest.mark.long

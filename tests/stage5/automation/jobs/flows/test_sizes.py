@@ -34,5 +34,5 @@ def test_tasks_with_large_values_start_a_few_at_a_time(flows: Flows) -> None:
 def test_an_agent_does_not_ask_for_the_empty_output_of_a_listing(flows: Flows) -> None:
     joined, _ = assigned_shards(flows, "small")
     first, _, _ = joined.inbox.take(3, 0)
-    (needed,) = joined.backend.needed(first)
+    (needed,) = joined.backend.needed_results(first)
     assert (needed.returned_json, needed.read) == ('"small"', None)

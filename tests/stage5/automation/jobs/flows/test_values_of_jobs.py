@@ -118,9 +118,9 @@ def test_a_server_step_starts_only_when_it_is_approved_and_the_system_is_not_on_
     flows.settle()
     assert flows.task(f"{run}.page").attempt == 0
     flows.approvals.approve_task(run, BOB)
-    flows.redis.hset(flows.keys.hold, "since", "2030-01-01T00:00:00.000Z")
+    flows.redis.hset(flows.keys.restore_hold, "since", "2030-01-01T00:00:00.000Z")
     flows.settle()
     assert flows.task(f"{run}.page").attempt == 0
-    flows.redis.delete(flows.keys.hold)
+    flows.redis.delete(flows.keys.restore_hold)
     flows.let_time_pass()
     assert flows.ready() == [f"{run}.page.0"]

@@ -11,7 +11,7 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.term import Term
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
-from common.store.assign import Assignment, Wake
+from common.store.assign import Assignment, WakeRequest
 from stage2_zk.scheduler.placement import Placement
 from stage2_zk.scheduler.scans.pinned import PinnedTaskScan
 from stage5_ops.automation.jobs.flows.followers import Followers
@@ -49,17 +49,17 @@ class Cluster(Flows):
         if on:
             assert self.backend.leases.take(name, BOOT, DAY, {"labels": json.dumps({"role": role})})
             self._live[name] = Candidate(name, BOOT, 100, labels={"role": role, "dts.agent": name})
-        self.store.wake([Wake(line, 100, "") for line in sorted(self._parked)], "leader", 1)
+        self.store.wake([WakeRequest(line, 100, "") for line in sorted(self._parked)], "leader", 1)
         self._parked.clear()
 
     def startable(self) -> dict[str, str]:
         """Return a machine for each ready task. Like the leader, park the tasks that no machine fits."""
-        ready = self.store.ready()
+        ready = self.store.ready_tasks()
         machines = {task.task_id: machine for task in ready if (machine := self._machine_for(task))}
         if unplaceable := [task for task in ready if task.task_id not in machines]:
             placement = Placement(self.store, self._agents, {"first": lambda _, fit: fit[0]}, "first", self.clock)
             placement.refresh()
-            self._parked.update(self.store.park(placement.choose(unplaceable)[1], "leader", 1)[1])
+            self._parked.update(self.store.park(placement.choose_agents(unplaceable)[1], "leader", 1)[1])
         return machines
 
     def begin(self, task_id: str, machine: str) -> Attempt | None:

@@ -142,7 +142,7 @@ def test_a_lost_queue_releases_nothing_and_an_end_that_was_missed_is_made_up_for
     rollout.of(3, atOnce=1)
     rollout.takes()
     rollout.redis.delete(rollout.keys.delayed)
-    rollout.store.enqueue("leader")
+    rollout.store.restore_queue_entries("leader")
     assert rollout.takes() == []
     rollout.redis.hdel("task:nightly.s.0", "group")  # An older script does not know this field.
     rollout.ends("s.0")

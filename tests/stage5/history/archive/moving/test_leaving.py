@@ -47,7 +47,7 @@ def test_a_task_leaves_redis_step_by_step_and_comes_back(redis: Redis, keys: Key
     world.settle(HASH_LEAVES)
     assert (world.task_keys(), world.counts()) == ({"task:a", "request:r"}, {"FAILED": 1})
     assert world.plain.get("a") is None
-    assert not redis.exists(keys.all, keys.index(Status.FAILED))
+    assert not redis.exists(keys.all_tasks, keys.index(Status.FAILED))
     world.settle(STUB_LEAVES)
     assert world.task_keys() == set()
 
@@ -183,7 +183,7 @@ def test_a_spoilt_task_stays_and_blocks_no_other(world: World) -> None:
     backlog = read_backlog(world.redis, world.keys)
     assert backlog
     assert (backlog.tasks, backlog.failed, world.counts()) == (0, 3, {"SUCCESS": 1})
-    assert world.redis.zrange(world.keys.all, 0, -1) == ["a", "b", "c"]
+    assert world.redis.zrange(world.keys.all_tasks, 0, -1) == ["a", "b", "c"]
 
 
 def test_late_output_for_a_missing_object_stays_in_redis(world: World) -> None:

@@ -153,7 +153,7 @@ def test_each_team_lists_and_counts_its_own_runs(redis: Redis) -> None:
     for projects in (["billing"], ["default"], ["shop", "default"]):
         check_lists(teams, *projects)
     assert teams.of("unknown").count(Query()) == (0, True)
-    until(lambda: teams.purge() == 0 and redis.zcard(teams.keys.all) == 3)
+    until(lambda: teams.purge() == 0 and redis.zcard(teams.keys.all_tasks) == 3)
     assert sorted(redis.keys("project:billing:*:*")) == ["project:billing:tasks:PENDING", "project:billing:tasks:all"]
 
 
@@ -280,15 +280,19 @@ def test_the_few_tasks_of_default_are_found_among_many_others(redis: Redis) -> N
     with redis.pipeline() as pipe:
         for number, project in enumerate(chance.choices(OWNERS, (50, 50, 1), k=1500)):
             place = {f"t{number}": 1_800_000_000_000 + chance.choice([chance.randrange(300), 100])}
-            pipe.zadd(keys.all, place)
+            pipe.zadd(keys.all_tasks, place)
             if project == "default":
                 own += [(score, name) for name, score in place.items()]
             else:
-                pipe.zadd(keys.of_project(project, keys.all), place).hset(keys.task(f"t{number}"), "project", project)
+                pipe.zadd(keys.of_project(project, keys.all_tasks), place).hset(
+                    keys.task(f"t{number}"), "project", project
+                )
         pipe.execute()
     for rising in (True, False):
         for size in (1, 7, 100):
-            found = ProjectIndexes(redis, keys).slices(["default"], [keys.all], ("-inf", "+inf"), size, rising=rising)
+            found = ProjectIndexes(redis, keys).slices(
+                ["default"], [keys.all_tasks], ("-inf", "+inf"), size, rising=rising
+            )
             assert found == [sorted(own, reverse=not rising)[:size]]
 
 

@@ -88,7 +88,7 @@ def test_every_filter_finds_what_redis_finds(
     database.store(made)
     for one in made:
         store.redis.hset(store.keys.task(one.task_id), mapping=dict(one.fields))  # type: ignore[arg-type]
-        store.redis.zadd(store.keys.all, {one.task_id: one.created_ms})
+        store.redis.zadd(store.keys.all_tasks, {one.task_id: one.created_ms})
         store.redis.zadd(store.keys.index(Status(one.status)), {one.task_id: one.ended_ms})
 
     def listed(query: Query) -> list[str]:

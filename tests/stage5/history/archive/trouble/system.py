@@ -149,7 +149,9 @@ class System:
 
     def wait_until_all_have_left(self) -> None:
         def left() -> bool:
-            assert not self.redis.exists(self.store.keys.all, self.keys.queue), self.redis.hgetall(self.keys.state)
+            assert not self.redis.exists(self.store.keys.all_tasks, self.keys.queue), self.redis.hgetall(
+                self.keys.state
+            )
             return True
 
         until(left, WITHIN, what="all tasks to leave Redis")

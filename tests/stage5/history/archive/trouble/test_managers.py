@@ -51,7 +51,7 @@ def make_two_years_older(system: System, task_id: str) -> None:
     redis.hset(keys.task(task_id), mapping=fields)
     for at, entry in enumerate(redis.lrange(keys.history(task_id), 0, -1)):
         redis.lset(keys.history(task_id), at, older(str(entry)))
-    for index, name in ((keys.all, "createdAt"), (keys.index(Status.FAILED), "finishedAt")):
+    for index, name in ((keys.all_tasks, "createdAt"), (keys.index(Status.FAILED), "finishedAt")):
         redis.zadd(index, {task_id: round(datetime.fromisoformat(fields[name]).timestamp() * 1000)})
 
 
@@ -112,7 +112,7 @@ def test_changes_while_a_task_is_archived_reach_the_archive_too(system: System, 
     system.retry("waiting")
     system.print_late("late", "one more line\n")
     manager.thaw()
-    until(lambda: system.redis.zcard(system.store.keys.all) <= 1, WITHIN, what="the ended tasks to leave Redis")
+    until(lambda: system.redis.zcard(system.store.keys.all_tasks) <= 1, WITHIN, what="the ended tasks to leave Redis")
     system.check()
     system.end_next("at last\n")
     system.wait_until_all_have_left()

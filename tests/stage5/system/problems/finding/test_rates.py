@@ -16,7 +16,9 @@ def agent_of_stage_5(system: Watched) -> None:
 
 
 def park_ready_tasks(system: Watched) -> None:
-    system.store.assign([Assignment(task.task_id, "db1", "b") for task in system.store.ready(20)], "leader", EPOCH)
+    system.store.assign(
+        [Assignment(task.task_id, "db1", "b") for task in system.store.ready_tasks(20)], "leader", EPOCH
+    )
 
 
 def problems_at(system: Watched, *times: float) -> list[str]:

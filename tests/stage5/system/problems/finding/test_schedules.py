@@ -21,7 +21,7 @@ LIMITED = PLAIN | {"limits": {"db": 1}}
 
 
 def ready_ids(system: Watched) -> list[str]:
-    return [task.task_id for task in system.store.ready()]
+    return [task.task_id for task in system.store.ready_tasks()]
 
 
 def skip_a_time(system: Watched, **fields: Any) -> None:

@@ -109,7 +109,7 @@ def test_the_advice_on_memory_says_that_stubs_stay(own_redis: OwnRedis) -> None:
 def test_a_hold_explains_the_missing_leader_and_agents(system: Watched) -> None:
     system.cut_off()
     system.cluster["leader"] = None
-    system.redis.hset(system.keys.hold, "since", PAST)
+    system.redis.hset(system.keys.restore_hold, "since", PAST)
     assert "`dts server resume` on the server, with its --data" in system.only("on-hold").advice
 
 

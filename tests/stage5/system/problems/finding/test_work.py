@@ -62,8 +62,10 @@ def test_a_machine_that_holds_up_thirty_schedules_is_one_problem(system: Watched
     mark_late(system, problem.runs[1].id)
     system.restart()
     assert system.finder.find() == [problem]
-    system.store.park([Deferral(task.task_id, "{}", digest="tape") for task in system.store.ready()], "leader", 1)
-    assert system.store.ready() == []
+    system.store.park(
+        [Deferral(task.task_id, "{}", requirements_digest="tape") for task in system.store.ready_tasks()], "leader", 1
+    )
+    assert system.store.ready_tasks() == []
     assert system.finder.find() == [problem], "also while their tasks are parked"
 
 
@@ -194,7 +196,7 @@ def test_a_schedule_is_stuck_when_it_has_skipped_for_a_day(system: Watched) -> N
     system.fire("sync")
     assert system.problems() == []
     system.fire("sync")
-    (task,) = system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    (task,) = system.start([task.task_id for task in system.store.ready_tasks()], "db1", "b")
     system.redis.hset(system.keys.task(task.task_id), "createdAt", PAST)
     system.ahead = DAY - 600
     assert system.problems() == []
@@ -208,7 +210,7 @@ def test_a_schedule_at_its_limit_skips_times_and_is_one_problem_while_its_runs_h
     system.add_schedule("sync", overlap="allow", task={"content": "sleep 3000", "limits": {"dts.schedule.sync": 2}})
     system.fire("sync")
     system.fire("sync")
-    first, second = system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    first, second = system.start([task.task_id for task in system.store.ready_tasks()], "db1", "b")
     assert system.problems() == []
     system.fire("sync")
     assert system.store.counts()[Status.PENDING] == 0
@@ -216,7 +218,7 @@ def test_a_schedule_at_its_limit_skips_times_and_is_one_problem_while_its_runs_h
     assert f"`dts cancel {first.task_id}`" in problem.advice
     system.end(first, Result(Status.SUCCESS))
     system.fire("sync")
-    (third,) = system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    (third,) = system.start([task.task_id for task in system.store.ready_tasks()], "db1", "b")
     assert system.problems() == []
     reported = [replace(problem, since=PAST)]
     assert [found.id for found in system.finder.find(reported)] == [problem.id]
@@ -228,7 +230,7 @@ def test_a_schedule_at_its_limit_skips_times_and_is_one_problem_while_its_runs_h
 def test_times_that_a_pause_leaves_out_make_no_schedule_stuck(system: Watched) -> None:
     system.add_schedule("sync", task={"content": "true"})
     system.fire("sync")
-    system.start([task.task_id for task in system.store.ready()], "db1", "b")
+    system.start([task.task_id for task in system.store.ready_tasks()], "db1", "b")
     PauseStore(system.store).put(["sync"], "upgrade", "ops", None, None)
     system.fire("sync")
     system.ahead = DAY + 1
@@ -317,7 +319,11 @@ def test_a_long_line_beside_short_ones_is_counted(
     monkeypatch.setattr("stage5_ops.system.problems.finding.waiting.MOST_TASKS", most)
     for label, count in (("tape", 8), ("gpu", 1), ("dvd", 1)):
         system.submit(count, labels={"has": label})
-        system.store.park([Deferral(task.task_id, "{}", digest=label) for task in system.store.ready()], "leader", 1)
+        system.store.park(
+            [Deferral(task.task_id, "{}", requirements_digest=label) for task in system.store.ready_tasks()],
+            "leader",
+            1,
+        )
     (summary,) = [problem.summary for problem in system.finder.find() if "has=tape" in problem.summary]
     assert text in summary
 
