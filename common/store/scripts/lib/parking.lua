@@ -83,7 +83,7 @@ local function front(line, count)
 end
 
 -- Puts a task from `front` into the queue, with its turn. Returns false if it is there already.
-local function wake(task)
+local function unpark(task)
   if redis.call('ZSCORE', pending, task.id) then
     return false
   end
@@ -93,5 +93,5 @@ end
 
 return {
   reasons = reasons, key_of = key_of, leave = leave, leave_with_reason = leave_with_reason, park = park,
-  place_of = place_of, front = front, wake = wake,
+  place_of = place_of, front = front, unpark = unpark,
 }
