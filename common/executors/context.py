@@ -56,11 +56,11 @@ class ExecutorContext:
     warm_scripts: bool = True
     """Whether PYTHON scripts that name no interpreter are run by copies of a warm one."""
     boot: str = ""
-    """The boot of the agent."""
+    """The agent's boot id, which is new at each start."""
     environ: Mapping[str, str] = field(default_factory=_own_environment)
     """The agent's environment, from which tasks inherit a few variables."""
     enclosures: ProcessGroups = field(default_factory=ProcessTrees)
-    """Tracks the processes of each attempt."""
+    """Creates the process group of each attempt."""
     needed: Callable[[Task], Sequence[NeededResult]] = granted_results
     """Internal. Returns the results for a task's $TASK_NEEDS; may raise Unavailable."""
     needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()

@@ -61,7 +61,7 @@ class Process(Protocol):
     def pid(self) -> int: ...
 
     def begin(self) -> None:
-        """Let it run. Called when it is in its enclosure."""
+        """Let it run. Called when it is in its process group."""
         ...
 
     def exited(self) -> bool:
@@ -78,7 +78,7 @@ Start = Callable[[Command, int], Process]
 
 
 class StartedProcess(NamedTuple):
-    """A process in its enclosure. The descriptors are those of `start_in_group` and `open_exit_fd`."""
+    """A process in its process group. The descriptors are those of `start_in_group` and `open_exit_fd`."""
 
     process: Process
     output_fd: int
@@ -150,26 +150,26 @@ def spawn(command: Command, output: int, *, stdin: int = subprocess.DEVNULL) -> 
 
 
 def start_in_group(command: Command, process_group: ProcessGroup, start: Start) -> tuple[int, Process]:
-    """Start the process. Returns the reading end of its output, and the process."""
-    reading, writing = os.pipe()
+    """Start the command in a process group. Returns the read end of its output pipe, and the process."""
+    read_fd, write_fd = os.pipe()
 
-    def start_with_score() -> Process:
-        process = start(command, writing)
+    def start_with_oom_score() -> Process:
+        process = start(command, write_fd)
         raise_oom_score(process.pid)
         return process
 
     try:
         if command.user:
             # Only the owner of a pipe can open it again, as /dev/stdout.
-            os.fchown(writing, command.user.uid, -1)
-        process = process_group.start(start_with_score)
+            os.fchown(write_fd, command.user.uid, -1)
+        process = process_group.start(start_with_oom_score)
         process.begin()
-        return reading, process
+        return read_fd, process
     except (OSError, ValueError):
-        os.close(reading)
+        os.close(read_fd)
         raise
     finally:
-        os.close(writing)
+        os.close(write_fd)
 
 
 def open_exit_fd(pid: int) -> int | None:

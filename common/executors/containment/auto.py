@@ -35,36 +35,36 @@ class AutoProcessGroups:
         self._groups: ControlGroups | None = None
         if groups and fence is not None:
             self._groups = ControlGroups(boot_id, fence, limits, adopted=adopted, subreaper=subreaper)
-        self._use(self._trees)
+        self._set_backend(self._trees)
 
     @property
     def bases(self) -> list[Path]:
         """The parent groups of all control groups of this boot; empty if it has none."""
-        return self._groups.bases if self._groups and self._used is self._groups else []
+        return self._groups.bases if self._groups and self._backend is self._groups else []
 
     def open(self) -> None:
         if is_killed_together():
             log.warning(OOM_GROUP_WARNING)
-        why = "switched off" if self._trees.reaper is not None else "without a fence they are not used"
+        reason = "switched off" if self._trees.reaper is not None else "without a fence they are not used"
         if self._groups:
             try:
                 self._groups.open()
             except NoControlGroups as error:
-                why = str(error)
+                reason = str(error)
             else:
-                self._use(self._groups)
+                self._set_backend(self._groups)
                 enforced = " and ".join(map(str, self._groups.default_limits)) or "no limits"
                 log.info("each task has a control group of its own, with %s", enforced)
                 return
         self._trees.open()
-        log.warning("no control groups (%s): the agent finds the processes of tasks by scanning /proc", why)
+        log.warning("no control groups (%s): the agent finds the processes of tasks by scanning /proc", reason)
         if self._limits:
             log.warning("DTS_TASK_MEMORY and DTS_TASK_PROCESSES are not enforced: there are no control groups")
 
     def close(self) -> None:
-        self._used.close()
+        self._backend.close()
 
-    def _use(self, process_groups: ProcessGroups) -> None:
-        self._used = process_groups
+    def _set_backend(self, process_groups: ProcessGroups) -> None:
+        self._backend = process_groups
         # Bound directly instead of wrapped in a method, because each attempt calls it.
         self.create_group: Callable[..., ProcessGroup] = process_groups.create_group

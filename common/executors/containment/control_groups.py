@@ -77,24 +77,27 @@ class ControlGroups:
         adopted: int | None = None,
         subreaper: bool = True,
     ) -> None:
-        self._adopted = FenceOrphans(fence, adopted)
+        self._fence_orphans = FenceOrphans(fence, adopted)
         self._subreaper = subreaper
-        self._boot_id, self._limits = boot_id, limits or NO_LIMITS
+        self._boot_id = boot_id
+        self._limits = limits or NO_LIMITS
         self._fence = fence
-        self._own = {os.getpid(), *([fence] if fence else [])}
-        self._lock, self._starting = threading.Lock(), threading.Lock()
-        self._free: dict[tuple[str, ...], list[CgroupSlot]] = defaultdict(list)
-        self._made: list[CgroupSlot] = []
-        self._numbers = itertools.count(1)
+        self._own_pids = {os.getpid(), *([fence] if fence else [])}
+        self._lock = threading.Lock()
+        self._start_lock = threading.Lock()
+        self._free_slots: dict[tuple[str, ...], list[CgroupSlot]] = defaultdict(list)
+        self._all_slots: list[CgroupSlot] = []
+        self._slot_numbers = itertools.count(1)
         self._running_attempts = 0
-        self._unclaimed = False
-        self._listed = -1
-        self._usual = b""
+        self._has_orphans = False
+        self._agent_procs_fd = -1
+        self._procs_without_others = b""
         """The content of the agent's cgroup.procs if there are no other processes."""
-        self._known, self._known_until = b"", 0.0
+        self._cached_procs = b""
         """The content of that file if the only other processes are children of the agent, like warm interpreters."""
+        self._cached_procs_until = 0.0
         self._root = self._base = Path()
-        self._keeper = LimitEnforcer([], self._root, self._base)
+        self._limit_enforcer = LimitEnforcer([], self._root, self._base)
         self.default_limits: list[LimitController] = []
         """The limits for every attempt, in addition to its own."""
         self.launcher: Launcher | None = None
@@ -103,7 +106,7 @@ class ControlGroups:
     @property
     def bases(self) -> list[Path]:
         """The parent directories of all groups of this boot, including those that may be created later."""
-        return [self._base, *self._keeper.bases]
+        return [self._base, *self._limit_enforcer.bases]
 
     def open(self) -> None:
         """Create this boot's groups and move into them. Ends processes that an earlier boot left in the current groups.
@@ -113,61 +116,63 @@ class ControlGroups:
         try:
             found = list(hierarchies())
             root = next(hierarchy.directory for hierarchy in found if hierarchy.writable and hierarchy.supports_kill())
-            former = former_base(root, self._own)
+            former = former_base(root, self._own_pids)
             self._root = former.parent if former else root
             self._base = self._root / f"{BOOT_CGROUP_PREFIX}{self._boot_id}"
-            self._move_in(self._unknown_pids(root) if former else set())
+            self._enter_agent_cgroup(self._foreign_pids(root) if former else set())
         except StopIteration:
             raise NoControlGroups("this user can't create a control group that has cgroup.kill") from None
         except (OSError, ValueError, IndexError) as error:
             raise NoControlGroups(str(error)) from error
         if former:
             kill_groups([former])
-        self._keeper = LimitEnforcer(found, self._root, self._base)
-        self.default_limits = self._keeper.enforceable_limits(self._limits)
+        self._limit_enforcer = LimitEnforcer(found, self._root, self._base)
+        self.default_limits = self._limit_enforcer.enforceable_limits(self._limits)
         self._find_launcher()
 
     def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ControlGroup":
-        wanted = self.default_limits if not limits else self._keeper.effective_limits(self.default_limits, limits)
+        """Return an empty cgroup with these limits for a new attempt. `mark` identifies its processes."""
+        effective_limits = self.default_limits
+        if limits:
+            effective_limits = self._limit_enforcer.effective_limits(self.default_limits, limits)
         with self._lock:
-            slot = self._slot(wanted)
+            slot = self._acquire_slot(effective_limits)
             self._running_attempts += 1
-        return ControlGroup(self, slot, EscapeTracker(self._adopted, slot.directory, mark))
+        return ControlGroup(self, slot, EscapeTracker(self._fence_orphans, slot.directory, mark))
 
     def close(self) -> None:
-        for slot in self._made:
+        for slot in self._all_slots:
             slot.close()
         with contextlib.suppress(OSError):
-            for pid in self._own | self._unknown_pids(self._base / AGENT_CGROUP):
-                _move(self._root, pid)
-        if self._listed >= 0:
-            os.close(self._listed)
-            self._listed = -1
+            for pid in self._own_pids | self._foreign_pids(self._base / AGENT_CGROUP):
+                _move_to_cgroup(self._root, pid)
+        if self._agent_procs_fd >= 0:
+            os.close(self._agent_procs_fd)
+            self._agent_procs_fd = -1
         for base in self.bases:
             # Groups with processes that can't be killed remain. The next boot removes them.
             remove_groups(base, KILL_TIMEOUT)
 
     def start(self, slot: CgroupSlot, spawn: Callable[[], P]) -> tuple[P, bool]:
         """Start a process in `slot`. Returns it, and whether it and all its children so far were moved there."""
-        with self._starting:
-            orphans = self._orphans()
+        with self._start_lock:
+            orphans = self._find_orphans()
             process = spawn()
             try:
                 slot.add_process(process.pid)
-                return process, isinstance(process, PausedProcess) or self._followed(slot, process.pid, orphans)
+                if isinstance(process, PausedProcess):
+                    return process, True
+                return process, self._move_early_children(slot, process.pid, orphans)
             except OSError as error:
                 log.warning("pid %d can't be moved into its group: %s", process.pid, error)
                 return process, False
 
     def launch(self, slot: CgroupSlot, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
-        """Start a program inside `slot`. See Enclosure.launch."""
+        """Start a program directly inside the cgroup `slot`. Returns None if it was not started."""
         launcher = self.launcher
         if not (launcher and slot.is_single_cgroup):
             return None
-        # First without the lock, for which all slots would queue up.
-        if not self._adopted.had_no_orphans and os.pread(self._listed, _QUICK_READ_BYTES, 0) != self._usual:
-            with self._starting:
-                self._orphans()
+        self._check_for_orphans()
         try:
             return launcher.launch(program, slot.directory_fd, slot.events_fd, cancelled_fd)
         except (OSError, ValueError) as error:
@@ -178,84 +183,101 @@ class ControlGroups:
                 self.launcher = None
             return None
 
-    def _orphans(self) -> set[int]:
+    def _check_for_orphans(self) -> None:
+        """Record whether the agent's cgroup has processes of an unknown task."""
+        if self._fence_orphans.had_no_orphans:
+            return
+        # First without the lock, for which all slots would queue up.
+        if os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0) != self._procs_without_others:
+            with self._start_lock:
+                self._find_orphans()
+
+    def _find_orphans(self) -> set[int]:
         """Return the orphans that belong to no task. Call it while no process is being started or moved."""
-        seen, now = os.pread(self._listed, _QUICK_READ_BYTES, 0), time.monotonic()
-        if seen == self._usual or (seen == self._known and now < self._known_until):
+        procs = os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0)
+        now = time.monotonic()
+        if procs == self._procs_without_others or (procs == self._cached_procs and now < self._cached_procs_until):
             return set()
-        others = read_pids(self._listed) - self._own
-        if len(seen) < _QUICK_READ_BYTES and all(_is_child(pid) for pid in others):
-            self._known, self._known_until = seen, now + _CHILDREN_CACHE_SECONDS
+        others = read_pids(self._agent_procs_fd) - self._own_pids
+        if len(procs) < _QUICK_READ_BYTES and all(_is_child(pid) for pid in others):
+            self._cached_procs = procs
+            self._cached_procs_until = now + _CHILDREN_CACHE_SECONDS
             return set()
         orphans = {pid for pid in others if self._is_orphan(pid)}
-        if orphans and not self._unclaimed:
-            log.warning("processes of an unknown task are killed when no task runs: pid %s", _joined(orphans))
-            self._unclaimed = True
+        if orphans and not self._has_orphans:
+            log.warning("processes of an unknown task are killed when no task runs: pid %s", _format_pids(orphans))
+            self._has_orphans = True
         return orphans
 
-    def _followed(self, slot: CgroupSlot, main: int, orphans: set[int]) -> bool:
-        """Move the processes into `slot` that `main` forked before it was moved itself."""
+    def _move_early_children(self, slot: CgroupSlot, main_pid: int, orphans: set[int]) -> bool:
+        """Move the processes that `main_pid` forked before its own move into `slot`. Returns whether all were moved."""
         deadline = time.monotonic() + KILL_TIMEOUT
         while time.monotonic() < deadline:
-            unknown_pids = read_pids(self._listed) - self._own - orphans
-            ours = [pid for pid in unknown_pids if self._is_orphan(pid, main)]
+            unknown_pids = read_pids(self._agent_procs_fd) - self._own_pids - orphans
+            children = [pid for pid in unknown_pids if self._is_orphan(pid, main_pid)]
             # Read the list again, because a listed process may have forked and ended before it was examined.
-            if not ours and (not unknown_pids or read_pids(self._listed) - self._own - orphans <= unknown_pids):
+            if not children and (
+                not unknown_pids or read_pids(self._agent_procs_fd) - self._own_pids - orphans <= unknown_pids
+            ):
                 return True
-            for pid in ours:
+            for pid in children:
                 slot.add_process(pid)
             # An exiting process can't be moved, and may take a while to end on a busy machine.
             select.select([], [], [], _POLL_INTERVAL)
-        log.warning("pid %d forks faster than its processes can be moved into their group", main)
+        log.warning("pid %d forks faster than its processes can be moved into their group", main_pid)
         return False
 
     def release_slot(self, slot: CgroupSlot, *, is_empty: bool = False) -> bool:
-        """Reuse a slot if it is empty. Returns whether it is certain that no process of its attempt is left.
+        """Keep an empty cgroup for reuse. Returns whether it is certain that no process of its attempt is left.
 
         `is_empty` means that the caller already knows that the slot is empty.
         """
         with self._lock:
-            self._count_end()
-            # A slot with surviving processes is never used again.
-            is_empty = is_empty or not slot.is_populated()
-            if is_empty and slot.killed:
-                self._made.remove(slot)
+            self._record_attempt_end()
+            if not is_empty and slot.is_populated():
+                # A slot with surviving processes is never used again.
+                return False
+            if slot.killed:
+                # Newer kernels would kill the next program that is started in it.
+                self._all_slots.remove(slot)
                 slot.remove()
-            elif is_empty:
-                self._free[slot.controllers].append(slot)
-            return is_empty and self._subreaper and not self._unclaimed
+            else:
+                self._free_slots[slot.controllers].append(slot)
+            # An orphan may be this attempt's, and only a subreaper sees all orphans.
+            return self._subreaper and not self._has_orphans
 
     def mark_idle(self) -> bool:
         """Count the end of an attempt whose slot stays in use. Returns whether all processes have a known attempt."""
         with self._lock:
-            self._count_end()
-            return self._subreaper and not self._unclaimed
+            self._record_attempt_end()
+            return self._subreaper and not self._has_orphans
 
     def mark_busy(self) -> None:
-        """Count another attempt in such a slot."""
+        """Count another attempt in a slot that `mark_idle` has kept."""
         with self._lock:
             self._running_attempts += 1
 
-    def _count_end(self) -> None:
+    def _record_attempt_end(self) -> None:
+        """Count an attempt as ended. After the last one, kill the orphans: no task can still need them."""
         self._running_attempts -= 1
-        if self._unclaimed and not self._running_attempts:
-            self._end_unclaimed()
+        if self._has_orphans and not self._running_attempts:
+            self._kill_orphans()
 
-    def _unknown_pids(self, group: Path) -> set[int]:
+    def _foreign_pids(self, group: Path) -> set[int]:
         """Return the other processes in the group that are not descendants of the fence."""
-        return {pid for pid in pids_in(group) - self._own if not self._is_orphan(pid)}
+        return {pid for pid in pids_in(group) - self._own_pids if not self._is_orphan(pid)}
 
-    def _move_in(self, unknown_pids: set[int]) -> None:
+    def _enter_agent_cgroup(self, foreign_pids: set[int]) -> None:
         leaf = self._base / AGENT_CGROUP
         leaf.mkdir(parents=True)
-        for pid in self._own:
-            _move(leaf, pid)
-        for pid in unknown_pids:
+        for pid in self._own_pids:
+            _move_to_cgroup(leaf, pid)
+        for pid in foreign_pids:
             with contextlib.suppress(OSError):
-                _move(leaf, pid)
-        self._listed = os.open(leaf / "cgroup.procs", os.O_RDONLY | os.O_CLOEXEC)
-        if read_pids(self._listed) == self._own:
-            self._usual = os.pread(self._listed, _QUICK_READ_BYTES, 0)
+                _move_to_cgroup(leaf, pid)
+        self._agent_procs_fd = os.open(leaf / "cgroup.procs", os.O_RDONLY | os.O_CLOEXEC)
+        if read_pids(self._agent_procs_fd) == self._own_pids:
+            self._procs_without_others = os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0)
 
     def _find_launcher(self) -> None:
         try:
@@ -263,33 +285,35 @@ class ControlGroups:
         except CantLaunch as error:
             log.info("programs are moved into their control groups after their start: %s", error)
 
-    def _slot(self, wanted: list[LimitController]) -> CgroupSlot:
-        """Return an empty slot with these limits. Call it with the lock held."""
-        free = self._free[tuple(limiting.controller for limiting in wanted)]
-        if free:
-            free[-1].set_limits(wanted)
-            return free.pop()
-        slot = CgroupSlot(self._base / f"s{next(self._numbers)}", wanted)
-        self._made.append(slot)
+    def _acquire_slot(self, limits: list[LimitController]) -> CgroupSlot:
+        """Return an empty cgroup with these limits: a free one, or else a new one. Call it with the lock held."""
+        controllers = tuple(limit.controller for limit in limits)
+        free_slots = self._free_slots[controllers]
+        if free_slots:
+            # Remove it from the list only afterwards, because setting the limits can fail.
+            free_slots[-1].set_limits(limits)
+            return free_slots.pop()
+        slot = CgroupSlot(self._base / f"s{next(self._slot_numbers)}", limits)
+        self._all_slots.append(slot)
         return slot
 
-    def _is_orphan(self, pid: int, main: int = 0) -> bool:
-        """Return whether a process descends from the fence but not from the agent, except through `main`."""
+    def _is_orphan(self, pid: int, main_pid: int = 0) -> bool:
+        """Return whether a process descends from the fence but not from the agent, except through `main_pid`."""
         ancestor = pid
-        while seen := read_process(ancestor):
-            ancestor = seen.parent
-            if (main and ancestor == main) or ancestor in self._own:
+        while process := read_process(ancestor):
+            ancestor = process.parent
+            if (main_pid and ancestor == main_pid) or ancestor in self._own_pids:
                 return ancestor != os.getpid()
             if ancestor in (0, 1):
                 # Without a fence, orphans are adopted by the topmost process.
                 return self._fence is None
         # It has ended, or is just being adopted.
-        return read_process(pid) is not None and self._is_orphan(pid, main)
+        return read_process(pid) is not None and self._is_orphan(pid, main_pid)
 
-    def _end_unclaimed(self) -> None:
-        orphans = [pid for pid in read_pids(self._listed) - self._own if self._is_orphan(pid)]
-        self._unclaimed = not kill(orphans, KILL_TIMEOUT)
-        log.warning("killed processes of an unknown task: pid %s", _joined(orphans))
+    def _kill_orphans(self) -> None:
+        orphans = [pid for pid in read_pids(self._agent_procs_fd) - self._own_pids if self._is_orphan(pid)]
+        self._has_orphans = not kill(orphans, KILL_TIMEOUT)
+        log.warning("killed processes of an unknown task: pid %s", _format_pids(orphans))
 
 
 class ControlGroup:
@@ -298,51 +322,56 @@ class ControlGroup:
     tracking_method = "cgroup"
 
     def __init__(self, groups: ControlGroups, slot: CgroupSlot, escapes: EscapeTracker) -> None:
-        self._groups, self._slot = groups, slot
+        self._groups = groups
+        self._slot = slot
         self._escapes = escapes
-        self._main = 0
-        self._inside = True
-        self._ended = False
-        self._met = slot.read_limit_hits()
-        self._exceeded: list[bool] = []
+        self._main_pid = 0
+        self._all_in_cgroup = True
+        self._ended_during_launch = False
+        self._limit_hits_at_start = slot.read_limit_hits()
+        self._exceeded_at_start: list[bool] = []
 
     def start(self, spawn: Callable[[], P]) -> P:
         tag_thread(self._escapes.tag)
         try:
-            process, self._inside = self._groups.start(self._slot, spawn)
+            process, self._all_in_cgroup = self._groups.start(self._slot, spawn)
         finally:
             tag_thread(NO_TAG)
         if isinstance(process, PausedProcess):
             # A warm interpreter has forked it.
             tag_process(process.pid, self._escapes.tag)
-        self._main = process.pid
+        self._main_pid = process.pid
         # Processes that it forked before it was moved here were not limited.
-        self._exceeded = self._slot.check_limits_exceeded()
-        if any(self._exceeded):
+        self._exceeded_at_start = self._slot.check_limits_exceeded()
+        if any(self._exceeded_at_start):
             self.kill(KILL_TIMEOUT)
         return process
 
     def launch(self, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
+        """Start a program directly inside this cgroup. Returns None if it was not started."""
+        # The program inherits this thread's tag, which identifies its descendants even if they leave the cgroup.
         tag_thread(self._escapes.tag)
         try:
             launched = self._groups.launch(self._slot, program, cancelled_fd)
         finally:
             tag_thread(NO_TAG)
         if launched:
-            self._main, self._ended = launched.pid, launched.ended
+            self._main_pid = launched.pid
+            self._ended_during_launch = launched.ended
         return launched
 
     def signal(self, signal_number: int, *, skip_main: bool = False) -> int:
-        pids = self._slot.pids().union(self._escapes.pids(self._main))
+        pids = self._slot.pids().union(self._escapes.pids(self._main_pid))
         if not skip_main:
-            signal_pgid(self._main, signal_number)
-        send_signal((pid for pid in pids if (seen := read_process(pid)) and seen.pgid != self._main), signal_number)
+            signal_pgid(self._main_pid, signal_number)
+        outside_pgid = (pid for pid in pids if (process := read_process(pid)) and process.pgid != self._main_pid)
+        send_signal(outside_pgid, signal_number)
         return len(pids)
 
     def count_alive(self) -> int:
-        if not self._inside:
-            # At least its process group must be empty.
-            signal_pgid(self._main, signal.SIGKILL)
+        if not self._all_in_cgroup:
+            # At least its POSIX process group must be empty.
+            signal_pgid(self._main_pid, signal.SIGKILL)
         return max(1, len(self._slot.pids())) if self._slot.is_populated() else 0
 
     def pids(self) -> set[int]:
@@ -352,24 +381,29 @@ class ControlGroup:
 
     def kill(self, timeout: float) -> int:
         pids = self._slot.pids()
-        signal_pgid(self._main, signal.SIGKILL)
+        signal_pgid(self._main_pid, signal.SIGKILL)
         self._slot.kill(timeout)
         return len(pids)
 
     def kill_escaped(self, cleanup_timeout: float) -> int:
-        return self._escapes.kill(self._main, cleanup_timeout)
+        return self._escapes.kill(self._main_pid, cleanup_timeout)
 
     def describe_limits_reached(self) -> str:
-        if not self._met:
+        if not self._limit_hits_at_start:
             return ""
-        exceeded = self._exceeded or [False] * len(self._met)
-        seen = zip(self._slot.limits, self._met, self._slot.read_limit_hits(), exceeded, strict=True)
-        return " and ".join(
-            str(limiting) for limiting, before, now, over in seen if over or (now[0] > before[0] and now[1] > before[1])
+        exceeded = self._exceeded_at_start or [False] * len(self._limit_hits_at_start)
+        readings = zip(
+            self._slot.limits, self._limit_hits_at_start, self._slot.read_limit_hits(), exceeded, strict=True
         )
+        reached = []
+        for limit, hits_before, hits_now, was_exceeded in readings:
+            both_counts_rose = hits_now[0] > hits_before[0] and hits_now[1] > hits_before[1]
+            if was_exceeded or both_counts_rose:
+                reached.append(str(limit))
+        return " and ".join(reached)
 
     def has_only_main_process(self) -> bool:
-        return self._inside and self._slot.has_only(self._main) and not self._escapes.find_survivors()
+        return self._all_in_cgroup and self._slot.has_only(self._main_pid) and not self._escapes.find_survivors()
 
     def mark_idle(self) -> bool:
         return self._groups.mark_idle()
@@ -377,24 +411,27 @@ class ControlGroup:
     def mark_busy(self) -> None:
         self._groups.mark_busy()
         self._escapes.begin_attempt()
-        if self._met:
-            self._met = self._slot.read_limit_hits()
+        if self._limit_hits_at_start:
+            self._limit_hits_at_start = self._slot.read_limit_hits()
 
     def release(self, exit_code: int | None = None) -> bool:
-        # Perhaps somebody else killed the whole group.
-        self._slot.killed |= exit_code == -signal.SIGKILL
+        """Free the cgroup after the attempt. Returns whether it is certain that none of its processes is left."""
+        if exit_code == -signal.SIGKILL:
+            # Perhaps somebody else killed the whole cgroup.
+            self._slot.killed = True
         none_escaped = self._escapes.close()
-        return self._groups.release_slot(self._slot, is_empty=self._ended) and self._inside and none_escaped
+        none_left = self._groups.release_slot(self._slot, is_empty=self._ended_during_launch)
+        return none_left and self._all_in_cgroup and none_escaped
 
 
 def _is_child(pid: int) -> bool:
-    seen = read_process(pid)
-    return seen is not None and seen.parent == os.getpid()
+    process = read_process(pid)
+    return process is not None and process.parent == os.getpid()
 
 
-def _move(group: Path, pid: int) -> None:
+def _move_to_cgroup(group: Path, pid: int) -> None:
     (group / "cgroup.procs").write_text(str(pid))
 
 
-def _joined(pids: Iterable[int]) -> str:
+def _format_pids(pids: Iterable[int]) -> str:
     return ", ".join(map(str, sorted(pids)))

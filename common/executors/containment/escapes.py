@@ -42,6 +42,7 @@ _QUICK_READ_BYTES = 2048
 """How many bytes of the fence's list of children the quick check compares."""
 _CHILDREN_CACHE_SECONDS = 1.0
 """Seconds for which that list is remembered. No pid is used again so soon."""
+_NO_MAIN_PROCESS = 0
 
 
 class FenceOrphans:
@@ -52,8 +53,8 @@ class FenceOrphans:
 
     def __init__(self, fence: int | None, adopted: int | None) -> None:
         self._fence = fence
-        self._adopted = adopted
-        self._only_agent = b"%d " % os.getpid()
+        self._children_fd = adopted
+        self._list_without_orphans = b"%d " % os.getpid()
         self.last_snapshot = (b"", 0.0)
         """The list of the fence's children at the last check, and the monotonic time of that check."""
         self._lock = threading.Lock()
@@ -62,26 +63,30 @@ class FenceOrphans:
 
     @property
     def had_no_orphans(self) -> bool:
-        """Whether the last check found no orphans."""
-        return self.last_snapshot[0] == self._only_agent
+        """Whether the agent was the fence's only child at the last check."""
+        return self.last_snapshot[0] == self._list_without_orphans
 
     def has_no_new_orphans(self, earlier: tuple[bytes, float]) -> bool:
-        """Return whether one read proves that there is no new orphan. `earlier` is an earlier value of `last_snapshot`."""
-        if self._adopted is None:
+        """Return whether the fence has certainly adopted no process since the `earlier` snapshot of its children."""
+        if self._children_fd is None:
+            # The children can't be listed. Only without a fence is it certain that there are none.
             return self._fence is None
         now = time.monotonic()
-        listed = os.pread(self._adopted, _QUICK_READ_BYTES, 0)
-        self.last_snapshot = (listed, now)
-        if listed == self._only_agent:
+        children = os.pread(self._children_fd, _QUICK_READ_BYTES, 0)
+        self.last_snapshot = (children, now)
+        if children == self._list_without_orphans:
             return True
-        listed_before, then = earlier
-        return listed == listed_before and 0 < len(listed) < _QUICK_READ_BYTES and now < then + _CHILDREN_CACHE_SECONDS
+        earlier_children, earlier_time = earlier
+        is_whole_list = 0 < len(children) < _QUICK_READ_BYTES
+        # After a longer time, a new process could have the pid of an old one.
+        is_recent = now < earlier_time + _CHILDREN_CACHE_SECONDS
+        return children == earlier_children and is_whole_list and is_recent
 
     def pids(self) -> set[int]:
-        """Return the orphans, perhaps with zombies."""
+        """Return the pids of the processes that the fence, the agent's parent, has adopted. May include zombies."""
         if self._fence is None:
             return set()
-        pids = [] if self._adopted is None else read_child_pids(self._adopted)
+        pids = [] if self._children_fd is None else read_child_pids(self._children_fd)
         if not pids:
             # The kernel has no list, or the fence has died. Then the agent's new parent has adopted its orphans too.
             parent = os.getppid()
@@ -89,10 +94,11 @@ class FenceOrphans:
         return set(pids) - {os.getpid()}
 
     def acquire_tag(self) -> int:
-        """Return a tag that no attempt and no orphan has."""
+        """Reserve a number to tag an attempt's processes with. No other attempt and no orphan has it."""
         with self._lock:
             if not self._free_tags:
-                self._free_tags = list(set(TAGS) - self._used_tags - set(map(read_tag, self.pids())))
+                orphan_tags = {read_tag(pid) for pid in self.pids()}
+                self._free_tags = list(set(TAGS) - self._used_tags - orphan_tags)
                 # The agents of one machine should not use the same tags at the same time.
                 random.shuffle(self._free_tags)
             tag = self._free_tags.pop() if self._free_tags else NO_TAG
@@ -100,12 +106,13 @@ class FenceOrphans:
             return tag
 
     def release_tag(self, tag: int) -> None:
+        """Let later attempts use a tag from `acquire_tag` again."""
         with self._lock:
             self._used_tags.discard(tag)
 
 
 @dataclass(slots=True)
-class _Found:
+class _SearchResult:
     escaped: list[int] = field(default_factory=list)
     """The attempt's processes outside of its group, parents first."""
     orphans: list[int] = field(default_factory=list)
@@ -115,7 +122,7 @@ class _Found:
 
 
 class EscapeTracker:
-    """The escaped processes of the attempt that runs in `group`. Used by its thread only.
+    """Finds and kills the processes that have left `group`, the cgroup of their attempt. Used by its thread only.
 
     Methods take the pid of the main process, unless they are for the time after its end.
     """
@@ -128,9 +135,9 @@ class EscapeTracker:
         self.begin_attempt()
 
     def begin_attempt(self) -> None:
-        """Note that the attempt begins now, so that older processes are not its own."""
-        self._seen_before = self._orphans.last_snapshot
-        self._began = time.clock_gettime(time.CLOCK_BOOTTIME)
+        """Record the time and the current orphans, so that older processes are not counted as this attempt's."""
+        self._snapshot_at_start = self._orphans.last_snapshot
+        self._started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
 
     def pids(self, main_pid: int) -> list[int]:
         """Return the escaped processes."""
@@ -139,14 +146,14 @@ class EscapeTracker:
     def kill(self, main_pid: int, cleanup_timeout: float) -> int:
         """Kill the escaped processes, and return their number.
 
-        Those in containers are killed first. The others get `cleanup_timeout` seconds to remove the containers and to exit.
+        Those in containers are killed first. The others get `cleanup_timeout` seconds to remove them and to exit.
         """
         found = self._find(main_pid)
         if not found.escaped:
             return 0
         killed = set(filter(is_in_container, found.escaped))
         send_signal(killed, signal.SIGKILL)
-        _wait_for(found.escaped + found.orphans, cleanup_timeout)
+        _wait_for_exit(found.escaped + found.orphans, cleanup_timeout)
         for _ in range(_MAX_SEARCH_ROUNDS):
             # A process can escape the search by forking at that moment, so repeat it until none is left.
             escaped = self.pids(main_pid)
@@ -156,17 +163,20 @@ class EscapeTracker:
         return len(killed)
 
     def find_survivors(self, cleanup_timeout: float = 0.0) -> list[int]:
-        """Return the processes that are, or may be, left of the attempt. They get `cleanup_timeout` seconds to exit."""
-        if self._orphans.has_no_new_orphans(self._seen_before):
+        """Return the pids outside the cgroup that are, or may be, left of the attempt.
+
+        Those that are certainly the attempt's get `cleanup_timeout` seconds to exit.
+        """
+        if self._orphans.has_no_new_orphans(self._snapshot_at_start):
             return []
-        found = self._search(0)
+        found = self._search(_NO_MAIN_PROCESS)
         if found.escaped and cleanup_timeout:
-            _wait_for(found.escaped, cleanup_timeout)
-            found = self._search(0)
+            _wait_for_exit(found.escaped, cleanup_timeout)
+            found = self._search(_NO_MAIN_PROCESS)
         return found.escaped + found.unknown
 
     def close(self) -> bool:
-        """End the attempt. Returns whether it is certain that no escaped process is left."""
+        """Release the attempt's tag. Returns whether it is certain that no process outside its cgroup is left."""
         # The tools that ran a container may still be removing it.
         if survivors := self.find_survivors(KILL_TIMEOUT):
             log.warning(
@@ -177,13 +187,15 @@ class EscapeTracker:
         self._orphans.release_tag(self.tag)
         return not survivors
 
-    def _find(self, main_pid: int) -> _Found:
+    def _find(self, main_pid: int) -> _SearchResult:
         if read_process(main_pid) and self._owns(main_pid):
             return self._search(main_pid)
-        return _Found() if self._orphans.has_no_new_orphans(self._seen_before) else self._search(0)
+        if self._orphans.has_no_new_orphans(self._snapshot_at_start):
+            return _SearchResult()
+        return self._search(_NO_MAIN_PROCESS)
 
-    def _search(self, main_pid: int) -> _Found:
-        found = _Found()
+    def _search(self, main_pid: int) -> _SearchResult:
+        found = _SearchResult()
         checked: set[int] = set()
         new = self._orphans.pids()
         for _ in range(_MAX_SEARCH_ROUNDS):
@@ -193,7 +205,7 @@ class EscapeTracker:
                     found.orphans.append(pid)
                 elif owned is None:
                     found.unknown.append(pid)
-            found.escaped = self._outside([main_pid, *found.orphans] if main_pid else found.orphans)
+            found.escaped = self._outside_cgroup([main_pid, *found.orphans] if main_pid else found.orphans)
             checked |= new
             # An orphan that has ended meanwhile has left its children to the fence.
             new = self._orphans.pids() - checked
@@ -202,7 +214,7 @@ class EscapeTracker:
         found.unknown += new
         return found
 
-    def _outside(self, roots: list[int]) -> list[int]:
+    def _outside_cgroup(self, roots: list[int]) -> list[int]:
         """Return those of these processes and their descendants that are not in the attempt's group."""
         if not roots:
             return []
@@ -211,7 +223,7 @@ class EscapeTracker:
 
     def _owns(self, pid: int) -> bool | None:
         """Return whether the attempt has started a process, or None if that is unknown."""
-        if started_before(pid, self._began):
+        if started_before(pid, self._started_at):
             return False
         slot = self._slot_of(pid)
         if slot not in ("", AGENT_CGROUP):
@@ -241,7 +253,7 @@ def abandoned_processes(since: float) -> list[int]:
     return [pid for pid in table.keys() - watched if read_tag(pid) and not started_before(pid, moment)]
 
 
-def _wait_for(pids: list[int], seconds: float) -> None:
+def _wait_for_exit(pids: list[int], seconds: float) -> None:
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline and any(map(read_process, pids)):
         select.select([], [], [], _POLL_INTERVAL)

@@ -78,12 +78,14 @@ class LimitController:
         The limit was reached between two calls if both numbers have risen.
         """
         files = self._files
-        held_back = _count(group, f"{files.count}:{files.counted}") or 0
-        if files.own and (own := _count(group, files.own)) is not None:
-            return held_back, own
-        peak = _count(group, files.peak) if files.peak else None
+        total_hits = _read_counter(group, f"{files.count}:{files.counted}") or 0
+        if files.own and (own := _read_counter(group, files.own)) is not None:
+            return total_hits, own
+        peak = _read_counter(group, files.peak) if files.peak else None
         # Memory is allocated in blocks, so the use can stay a little below the limit.
-        return held_back, held_back if peak is None or peak >= self.limit - self.limit // 64 else 0
+        if peak is None or peak >= self.limit - self.limit // 64:
+            return total_hits, total_hits
+        return total_hits, 0
 
     def is_exceeded(self, group: Path) -> bool:
         """Return whether the group has too many processes. The kernel does not check the limit for moved ones."""
@@ -106,9 +108,11 @@ class LimitEnforcer:
     """
 
     def __init__(self, found: Iterable[Hierarchy], root: Path, base: Path) -> None:
-        self._hierarchies, self._root, self._base = list(found), root, base
+        self._hierarchies = list(found)
+        self._root = root
+        self._base = base
         self._lock = threading.Lock()
-        self._found: dict[str, Path | None] = {}
+        self._parent_groups: dict[str, Path | None] = {}
 
     @property
     def bases(self) -> list[Path]:
@@ -116,7 +120,7 @@ class LimitEnforcer:
         return [
             hierarchy.directory / self._base.name
             for hierarchy in self._hierarchies
-            if hierarchy.controllers and _may(hierarchy)
+            if hierarchy.controllers and _can_enforce_limits(hierarchy)
         ]
 
     def enforceable_limits(self, limits: TaskLimits) -> list[LimitController]:
@@ -124,28 +128,28 @@ class LimitEnforcer:
         enforced = []
         for controller, limit in limits.by_controller().items():
             try:
-                enforced.append(self._limiting(controller, limit))
+                enforced.append(self._create_limit(controller, limit))
             except LimitNotEnforceable as error:
-                log.warning("%s is not enforced: %s", _SETTING[controller], error)
+                log.warning("%s is not enforced: %s", _SETTING_NAME[controller], error)
         return enforced
 
     def effective_limits(self, defaults: Sequence[LimitController], task_limits: TaskLimits) -> list[LimitController]:
-        """Return the limits of an attempt: the lower one of the usual and its own. Raises LimitNotEnforceable."""
-        enforced = {limiting.controller: limiting for limiting in defaults}
+        """Return the limits of an attempt: the lower one of the default and its own. Raises LimitNotEnforceable."""
+        enforced = {limit.controller: limit for limit in defaults}
         for controller, limit in task_limits.by_controller().items():
-            one = enforced.get(controller) or self._limiting(controller, limit)
-            enforced[controller] = replace(one, limit=min(limit, one.limit))
+            current = enforced.get(controller) or self._create_limit(controller, limit)
+            enforced[controller] = replace(current, limit=min(limit, current.limit))
         return [enforced[controller] for controller in sorted(enforced)]
 
-    def _limiting(self, controller: str, limit: int) -> LimitController:
+    def _create_limit(self, controller: str, limit: int) -> LimitController:
         with self._lock:
-            if controller not in self._found:
-                self._found[controller] = self._parent_group(controller)
-            return LimitController(controller, limit, self._found[controller])
+            if controller not in self._parent_groups:
+                self._parent_groups[controller] = self._parent_group(controller)
+            return LimitController(controller, limit, self._parent_groups[controller])
 
     def _parent_group(self, controller: str) -> Path | None:
         """Return the parent group of this controller in version 1; None for version 2. Raises LimitNotEnforceable."""
-        if _enabled(controller, self._root) and _enabled(controller, self._base):
+        if _enable_controller(controller, self._root) and _enable_controller(controller, self._base):
             return None
         for hierarchy in self._hierarchies:
             if controller in hierarchy.controllers and hierarchy.writable:
@@ -153,10 +157,10 @@ class LimitEnforcer:
                 with contextlib.suppress(OSError):
                     base.mkdir(exist_ok=True)
                     return base
-        raise LimitNotEnforceable(f"this machine can't limit the {_WORD[controller]}")
+        raise LimitNotEnforceable(f"this machine can't limit the {_RESOURCE_NAME[controller]}")
 
 
-def _count(group: Path, where: str) -> int | None:
+def _read_counter(group: Path, where: str) -> int | None:
     """Read a number from `file`, or the one after a name from `file:name`. Returns None if it does not exist."""
     file, _, wanted = where.partition(":")
     with contextlib.suppress(OSError, ValueError):
@@ -167,15 +171,15 @@ def _count(group: Path, where: str) -> int | None:
     return None
 
 
-def _may(hierarchy: Hierarchy) -> bool:
+def _can_enforce_limits(hierarchy: Hierarchy) -> bool:
     return hierarchy.writable and bool(hierarchy.limits())
 
 
-_SETTING = {"memory": "DTS_TASK_MEMORY", "pids": "DTS_TASK_PROCESSES"}
-_WORD = {"memory": "memory", "pids": "number of processes"}
+_SETTING_NAME = {"memory": "DTS_TASK_MEMORY", "pids": "DTS_TASK_PROCESSES"}
+_RESOURCE_NAME = {"memory": "memory", "pids": "number of processes"}
 
 
-def _enabled(controller: str, group: Path) -> bool:
+def _enable_controller(controller: str, group: Path) -> bool:
     """Enable a controller for the subgroups of a group of version 2. Returns whether they have it."""
     with contextlib.suppress(OSError):
         if controller in (group / "cgroup.controllers").read_text().split():

@@ -14,8 +14,8 @@ _MAX_KILL_ROUNDS = 10
 def kill_marked(mark: Mapping[str, str], except_pid: int) -> int:
     """Kill every process that was started with `mark` in its environment, until none is found. Blocks for some seconds.
 
-    Returns their number. It also finds processes that left their group with `setsid`, unless they changed their
-    environment too. `except_pid` is the pid of a process to keep.
+    Returns their number. It also finds processes that left their session with `setsid`, unless they changed their
+    environment too.
     """
     killed: set[int] = set()
     for _ in range(_MAX_KILL_ROUNDS):

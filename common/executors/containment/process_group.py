@@ -1,7 +1,7 @@
-"""The interface for tracking all processes of an attempt, and for ending them.
+"""ProcessGroup: tracks all processes of an attempt, and ends them.
 
-It has two implementations: control groups (`control_groups.py`), if the machine allows them, and the tree of
-processes in /proc (`process_trees.py`).
+It has two implementations: a cgroup (`control_groups.py`), if the machine allows it, and the tree of processes in
+/proc (`process_trees.py`). Both track more than a POSIX process group (pgid), which a process leaves with `setsid`.
 """
 
 from collections.abc import Callable, Mapping
@@ -19,7 +19,7 @@ class Spawned(Protocol):
 
 
 class PausedProcess:
-    """A process that does nothing before it is in its enclosure, so it has no children until then."""
+    """A process that does nothing before it is in its process group, so it has no children until then."""
 
     pid: int
 
@@ -53,7 +53,10 @@ class LimitNotEnforceable(Exception):
 
 
 class ProcessGroup(Protocol):
-    """The processes of one attempt. Used by its thread only. The main process is not reaped until `count_alive` is 0."""
+    """All processes of one attempt. Used by its thread only.
+
+    The main process is not reaped until `count_alive` is 0.
+    """
 
     @property
     def tracking_method(self) -> str:
@@ -68,15 +71,15 @@ class ProcessGroup(Protocol):
         ...
 
     def launch(self, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
-        """Start a program as the main process, directly in its enclosure, and wait while it needs no attention.
+        """Start a program as the main process, directly inside the group, and wait briefly for it to end.
 
-        It needs attention when it prints or does not end soon, and when the descriptor `cancelled_fd` becomes readable.
+        The wait also ends when the program prints, and when `cancelled_fd` becomes readable.
         Returns None if nothing was started. Then use `start`, which also finds out why.
         """
         ...
 
     def signal(self, signal_number: int, *, skip_main: bool = False) -> int:
-        """Send a signal to all processes, and return their number. `skip_main` leaves out the main one's group."""
+        """Send a signal to all processes, and return their number. `skip_main` leaves out the main one's pgid."""
         ...
 
     def count_alive(self) -> int:
@@ -96,9 +99,9 @@ class ProcessGroup(Protocol):
         ...
 
     def kill_escaped(self, cleanup_timeout: float) -> int:
-        """Kill the processes that have left the enclosure, which `count_alive` and `kill` ignore. Returns their number.
+        """Kill the processes that have left the group, which `count_alive` and `kill` ignore. Returns their number.
 
-        The tools that run a container get `cleanup_timeout` seconds to remove it. The main process may have been reaped.
+        A container's tools get `cleanup_timeout` seconds to remove it. The main process may have been reaped.
         """
         ...
 
@@ -111,18 +114,18 @@ class ProcessGroup(Protocol):
         ...
 
     def mark_idle(self) -> bool:
-        """End the attempt, but keep the main process for another one (`reuse`). Call it only if it is `has_only_main_process`.
+        """End the attempt, but keep the main process for another one (`reuse`). Requires `has_only_main_process`.
 
         Returns whether it is certain that no other process is left. Call `mark_busy` before any other method.
         """
         ...
 
     def mark_busy(self) -> None:
-        """Undo `mark_idle`."""
+        """Begin another attempt with the main process that `mark_idle` has kept."""
         ...
 
     def release(self, exit_code: int | None = None) -> bool:
-        """Free the resources after the main process was reaped. `exit_code` is its exit code, negative for a signal.
+        """Free the resources after the main process was reaped. `exit_code` is negative for a signal.
 
         Returns whether it is certain that no process is left.
         """
@@ -130,14 +133,14 @@ class ProcessGroup(Protocol):
 
 
 class ProcessGroups(Protocol):
-    """Creates the enclosures of one boot. Thread-safe."""
+    """Creates a process group for each attempt of an agent. Thread-safe."""
 
     def open(self) -> None:
         """Prepare the machine. Called once, before the first `create_group`."""
         ...
 
     def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> ProcessGroup:
-        """Create the enclosure for a new attempt. `mark` is in the environment of its processes.
+        """Create the group for a new attempt. `mark` has the environment variables that identify its processes.
 
         `limits` are its own, in addition to those of all attempts; the lower one applies.
         Raises OSError, LimitNotEnforceable.

@@ -1,6 +1,6 @@
 """Tracks the processes of attempts with /proc, on machines without usable control groups.
 
-A process belongs to an attempt if it descends from its main process, is in its group or session, or has its mark.
+A process belongs to an attempt if it descends from its main process, has its pgid or session, or has its mark.
 A process that has left all of these is an orphan, and is adopted by the fence, the subreaper. If only one
 attempt runs, the orphan belongs to it. Otherwise its attempt is unknown: it is killed when only one attempt is
 left, and until then no attempt is reported to have certainly ended.
@@ -42,7 +42,9 @@ class ProcessTrees:
     """
 
     def __init__(self, boot_id: str = "", reaper: int | None = None, adopted: int | None = None) -> None:
-        self.boot_id, self.reaper, self._adopted = boot_id, reaper, adopted
+        self.boot_id = boot_id
+        self.reaper = reaper
+        self._children_fd = adopted
         self.lock = threading.Lock()
         self.active_trees: set[ProcessTree] = set()
 
@@ -68,14 +70,15 @@ class ProcessTrees:
         if self.reaper is None or self.has_no_orphans():
             return set()
         table = all_processes()
-        adopted = [seen for pid, seen in table.items() if seen.parent == self.reaper and pid != os.getpid()]
-        mains = {tree.main_pid for tree in self.active_trees}
+        adopted = [process for pid, process in table.items() if process.parent == self.reaper and pid != os.getpid()]
+        main_pids = {tree.main_pid for tree in self.active_trees}
         roots = [
-            seen.pid
-            for seen in adopted
-            if not mains & {seen.pgid, seen.session} and not has_variables(seen.pid, {"DTS_BOOT": self.boot_id})
+            process.pid
+            for process in adopted
+            if not main_pids & {process.pgid, process.session}
+            and not has_variables(process.pid, {"DTS_BOOT": self.boot_id})
         ]
-        return set(with_descendants(roots + self._unseen(table), table))
+        return set(with_descendants(roots + self._hidden_children(table), table))
 
     def has_no_orphans(self) -> bool:
         """Return whether we are the subreaper's only child. Then no process of an ended attempt is left."""
@@ -87,7 +90,7 @@ class ProcessTrees:
         except OSError:
             return False
 
-    def _unseen(self, table: Mapping[int, ProcessInfo]) -> list[int]:
+    def _hidden_children(self, table: Mapping[int, ProcessInfo]) -> list[int]:
         """Return the reaper's children that /proc hides."""
         try:
             return [pid for pid in self._children() if pid not in table and pid != os.getpid() and is_hidden(pid)]
@@ -96,16 +99,17 @@ class ProcessTrees:
 
     def _children(self) -> list[int]:
         """Return the reaper's children. Raises OSError if the kernel does not list them."""
-        if self._adopted is None:
+        if self._children_fd is None:
             return children(self.reaper or 0)
-        return read_child_pids(self._adopted)
+        return read_child_pids(self._children_fd)
 
 
 class ProcessTree:
     """The processes of one attempt, as found in /proc."""
 
     def __init__(self, trees: ProcessTrees, mark: Mapping[str, str]) -> None:
-        self._trees, self._mark = trees, mark
+        self._trees = trees
+        self._mark = mark
         self.main_pid = 0
 
     @property
@@ -125,7 +129,7 @@ class ProcessTree:
         members = self._members()
         if not skip_main:
             signal_pgid(self.main_pid, signal_number)
-        send_signal((pid for pid, group in members.items() if group != self.main_pid), signal_number)
+        send_signal((pid for pid, pgid in members.items() if pgid != self.main_pid), signal_number)
         return len(members)
 
     def count_alive(self) -> int:
@@ -135,7 +139,7 @@ class ProcessTree:
 
     def pids(self) -> set[int]:
         with self._trees.lock:
-            return self._members().keys() | self._own_strays()
+            return self._members().keys() | self._own_orphans()
 
     def approximate_pids(self) -> set[int]:
         if self._trees.has_no_orphans():
@@ -148,15 +152,15 @@ class ProcessTree:
             # A process can escape the search by forking at that moment, so repeat it until none is left.
             members = self._members()
             killed |= members.keys()
-            # Signal the group at once, then parents before children, so that no process can react to another's end.
+            # Signal the pgid at once, then parents before children, so that no process can react to another's end.
             signal_pgid(self.main_pid, signal.SIGKILL)
             if not members or not kill(members, timeout):
                 break
         with self._trees.lock:
             # Other attempts must not start now, because their processes could be mistaken for this one's.
-            strays = self._own_strays()
-            kill(strays, timeout)
-        return len(killed | strays)
+            orphans = self._own_orphans()
+            kill(orphans, timeout)
+        return len(killed | orphans)
 
     def kill_escaped(self, cleanup_timeout: float) -> int:
         """Return 0: there is no group to leave."""
@@ -186,15 +190,16 @@ class ProcessTree:
             return self._trees.reaper is not None and not self._trees.unattributed_orphans()
 
     def _members(self) -> dict[int, int]:
-        """Return the live processes with their process groups."""
+        """Return the pgid of each live process of the attempt, by pid."""
         table = all_processes()
-        spared = {os.getpid(), self._trees.reaper}
+        excluded = {os.getpid(), self._trees.reaper}
         roots = [
             pid
-            for pid, seen in table.items()
-            if self.main_pid in (pid, seen.pgid, seen.session) or has_variables(pid, self._mark)
+            for pid, process in table.items()
+            if self.main_pid in (pid, process.pgid, process.session) or has_variables(pid, self._mark)
         ]
-        return {pid: table[pid].pgid for pid in with_descendants(roots, table) if pid in table and pid not in spared}
+        return {pid: table[pid].pgid for pid in with_descendants(roots, table) if pid in table and pid not in excluded}
 
-    def _own_strays(self) -> set[int]:
+    def _own_orphans(self) -> set[int]:
+        """Return the orphans if this is the only running attempt, because then they must be its own."""
         return self._trees.unattributed_orphans() if self._trees.active_trees == {self} else set()

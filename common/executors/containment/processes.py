@@ -12,6 +12,7 @@ from dataclasses import dataclass
 HIDEPID_ADVICE = "mount /proc without hidepid, or with gid= of one of the agent's groups, or give it control groups"
 """What to do if /proc hides processes."""
 _READ_SIZE = 16_384
+_CHILDREN_READ_SIZE = 65_536
 _POLL_INTERVAL = 0.001
 """Seconds between two checks of processes that are killed, or load a program."""
 _EXEC_TIMEOUT = 0.5
@@ -67,7 +68,7 @@ def control_group(pid: int) -> str:
 
 
 def is_in_container(pid: int) -> bool:
-    """Return whether a process has a pid namespace below that of /proc."""
+    """Return whether a process has a pid namespace under that of /proc."""
     return len(proc_file(pid, "status").partition(b"\nNSpid:")[2].partition(b"\n")[0].split()) > 1
 
 
@@ -78,7 +79,7 @@ def all_pids() -> list[int]:
 
 def all_processes() -> dict[int, ProcessInfo]:
     """Return all live processes, by pid."""
-    return {pid: seen for pid in all_pids() if (seen := read_process(pid))}
+    return {pid: process for pid in all_pids() if (process := read_process(pid))}
 
 
 def children(pid: int) -> list[int]:
@@ -88,10 +89,10 @@ def children(pid: int) -> list[int]:
 
 
 def read_child_pids(children_fd: int) -> list[int]:
-    """Read an open `children` file, which works even if /proc hides its process now. Raises OSError."""
+    """Return the pids in an open `children` file of /proc, even if /proc hides its process now. Raises OSError."""
     data = b""
-    while part := os.pread(children_fd, 65536, len(data)):
-        data += part
+    while chunk := os.pread(children_fd, _CHILDREN_READ_SIZE, len(data)):
+        data += chunk
     return list(map(int, data.split()))
 
 
@@ -113,20 +114,22 @@ def descendants(pid: int) -> list[int]:
 
     Raises OSError if the kernel does not list children.
     """
+    # Fail now if the kernel has no such files. Later, a missing file only means that a thread has ended.
     os.stat(f"/proc/self/task/{threading.get_native_id()}/children")  # noqa: PTH116
-    found: dict[int, None] = {}
-    front = [pid]
-    while front:
-        born: list[int] = []
-        for thread in _threads(front.pop()):
+    found: dict[int, None] = {}  # an ordered set
+    to_visit = [pid]
+    while to_visit:
+        child_pids: list[int] = []
+        for thread in _thread_directories(to_visit.pop()):
             with contextlib.suppress(OSError), open(f"{thread}/children", "rb") as file:  # noqa: PTH123
-                born += map(int, file.read().split())
-        front += [child for child in born if child not in found]
-        found.update(dict.fromkeys(born))
+                child_pids += map(int, file.read().split())
+        to_visit += [child for child in child_pids if child not in found]
+        found.update(dict.fromkeys(child_pids))
     return list(found)
 
 
-def _threads(pid: int) -> list[str]:
+def _thread_directories(pid: int) -> list[str]:
+    """Return the directory in /proc of each thread of a process; none if it has ended."""
     try:
         return [f"/proc/{pid}/task/{thread}" for thread in os.listdir(f"/proc/{pid}/task")]  # noqa: PTH208
     except OSError:
@@ -135,14 +138,14 @@ def _threads(pid: int) -> list[str]:
 
 def with_descendants(roots: Iterable[int], table: Mapping[int, ProcessInfo]) -> list[int]:
     """Return these processes and their descendants in `table`, parents before children."""
-    below: dict[int, list[int]] = {}
-    for seen in table.values():
-        below.setdefault(seen.parent, []).append(seen.pid)
+    children_by_parent: dict[int, list[int]] = {}
+    for process in table.values():
+        children_by_parent.setdefault(process.parent, []).append(process.pid)
     found: dict[int, None] = {}
-    front = list(roots)
-    while front:
-        found.update(dict.fromkeys(front))
-        front = [child for pid in front for child in below.get(pid, ()) if child not in found]
+    generation = list(roots)
+    while generation:
+        found.update(dict.fromkeys(generation))
+        generation = [child for pid in generation for child in children_by_parent.get(pid, ()) if child not in found]
     return list(found)
 
 
@@ -176,7 +179,7 @@ def send_signal(pids: Iterable[int], signal_number: int) -> None:
 
 
 def signal_pgid(pgid: int, signal_number: int) -> None:
-    """Signal a process group, if it exists and we have the permission."""
+    """Signal a POSIX process group, if it exists and we have the permission."""
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(pgid, signal_number)
 

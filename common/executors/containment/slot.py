@@ -18,32 +18,29 @@ class CgroupSlot:
     """A group of version 2, and those of version 1 that enforce its limits. Creates them at once; raises OSError."""
 
     def __init__(self, directory: Path, limits: Sequence[LimitController] = ()) -> None:
-        self._open: list[int] = []
+        self._open_fds: list[int] = []
         self.killed = False
         """Whether it may have been killed. Then Linux 6.14 and later kill each process that is started inside it."""
         self.directory = directory
         directory.mkdir()
-        self._limits = [
-            (limiting, limiting.base / directory.name if limiting.base else directory) for limiting in limits
-        ]
-        self.controllers = tuple(limiting.controller for limiting in limits)
+        self._limits = [(limit, _cgroup_for(limit, directory)) for limit in limits]
+        self.controllers = tuple(limit.controller for limit in limits)
         """The controllers of its limits. Slots with the same controllers can be reused with other values."""
-        beside = [group for _, group in self._limits if group != directory]
-        self._groups = [directory, *beside]
+        v1_groups = [group for _, group in self._limits if group != directory]
+        self._groups = [directory, *v1_groups]
         try:
-            self.directory_fd = self._file(directory, os.O_RDONLY | os.O_DIRECTORY)
-            """Its open directory."""
-            self._procs = self._file(directory / "cgroup.procs", os.O_RDWR)
-            self.events_fd = self._file(directory / "cgroup.events", os.O_RDONLY)
-            """Its open cgroup.events."""
-            self._kill = self._file(directory / "cgroup.kill", os.O_WRONLY)
-            for group in beside:
+            self.directory_fd = self._open_file(directory, os.O_RDONLY | os.O_DIRECTORY)
+            self._procs_fd = self._open_file(directory / "cgroup.procs", os.O_RDWR)
+            self.events_fd = self._open_file(directory / "cgroup.events", os.O_RDONLY)
+            self._kill_fd = self._open_file(directory / "cgroup.kill", os.O_WRONLY)
+            for group in v1_groups:
                 group.mkdir()
+            v1_procs_fds = [self._open_file(group / "cgroup.procs", os.O_WRONLY) for group in v1_groups]
             # The group of version 2 comes last. A child that is forked during `add_process` then starts in the agent's
             # group, where ControlGroups finds and moves it. In the other order, it would be here without its limits.
-            self._joined = [*(self._file(group / "cgroup.procs", os.O_WRONLY) for group in beside), self._procs]
-            for limiting, group in self._limits:
-                limiting.apply(group)
+            self._all_procs_fds = [*v1_procs_fds, self._procs_fd]
+            for limit, group in self._limits:
+                limit.apply(group)
         except OSError:
             self.close()
             raise
@@ -51,33 +48,34 @@ class CgroupSlot:
     @property
     def limits(self) -> list[LimitController]:
         """The limits for its processes."""
-        return [limiting for limiting, _ in self._limits]
+        return [limit for limit, _ in self._limits]
 
     def set_limits(self, limits: Sequence[LimitController]) -> None:
         """Change the values of the limits. The slot must be empty. Raises OSError."""
-        for number, (limiting, (former, group)) in enumerate(zip(limits, self._limits, strict=True)):
-            if limiting != former:
-                limiting.apply(group)
-                self._limits[number] = (limiting, group)
+        for index, (new_limit, current) in enumerate(zip(limits, self._limits, strict=True)):
+            old_limit, cgroup = current
+            if new_limit != old_limit:
+                new_limit.apply(cgroup)
+                self._limits[index] = (new_limit, cgroup)
 
     def read_limit_hits(self) -> list[tuple[int, int]]:
-        """Return how often each limit was reached, in two counts (see LimitController.read_hits)."""
-        return [limiting.read_hits(group) for limiting, group in self._limits]
+        """Return for each limit how often processes were refused or killed: in all, and because of that limit."""
+        return [limit.read_hits(group) for limit, group in self._limits]
 
     def check_limits_exceeded(self) -> list[bool]:
         """Return for each limit whether it is exceeded."""
-        return [limiting.is_exceeded(group) for limiting, group in self._limits]
+        return [limit.is_exceeded(group) for limit, group in self._limits]
 
     def add_process(self, pid: int) -> None:
         """Move a process with all its threads into the slot. Does nothing if it has ended. Raises OSError."""
         with contextlib.suppress(ProcessLookupError):
-            for procs_fd in self._joined:
+            for procs_fd in self._all_procs_fds:
                 os.write(procs_fd, b"%d" % pid)
 
     @property
     def is_single_cgroup(self) -> bool:
-        """Return whether a process that is started inside it has all its limits, so that it need not `add_process`."""
-        return len(self._joined) == 1
+        """Whether one cgroup enforces all limits, so that a process started in it need not join any other."""
+        return len(self._all_procs_fds) == 1
 
     def is_populated(self) -> bool:
         """Return whether it has live processes. Zombies don't count."""
@@ -85,16 +83,16 @@ class CgroupSlot:
 
     def has_only(self, pid: int) -> bool:
         """Return whether this is its only process. It must have no subgroups, each of which counts as a link."""
-        return os.pread(self._procs, 64, 0) == b"%d\n" % pid and os.fstat(self.directory_fd).st_nlink <= 2
+        return os.pread(self._procs_fd, 64, 0) == b"%d\n" % pid and os.fstat(self.directory_fd).st_nlink <= 2
 
     def pids(self) -> set[int]:
         """Return its live processes, without those in subgroups."""
-        return read_pids(self._procs)
+        return read_pids(self._procs_fd)
 
     def kill(self, timeout: float) -> bool:
         """Kill all its processes atomically, and wait up to `timeout` seconds. Returns whether none is left."""
         self.killed = True
-        os.write(self._kill, b"1")
+        os.write(self._kill_fd, b"1")
         deadline = time.monotonic() + timeout
         while self.is_populated():
             if time.monotonic() > deadline:
@@ -106,8 +104,8 @@ class CgroupSlot:
 
     def close(self) -> None:
         """Close the files. The group stays."""
-        while self._open:
-            os.close(self._open.pop())
+        while self._open_fds:
+            os.close(self._open_fds.pop())
 
     def remove(self) -> None:
         """Close the files, and remove the group if it is empty."""
@@ -115,9 +113,16 @@ class CgroupSlot:
         for group in self._groups:
             remove_groups(group)
 
-    def _file(self, path: Path, flags: int) -> int:
-        self._open.append(os.open(path, flags | os.O_CLOEXEC))
-        return self._open[-1]
+    def _open_file(self, path: Path, flags: int) -> int:
+        """Open a file, and remember its descriptor for `close`."""
+        fd = os.open(path, flags | os.O_CLOEXEC)
+        self._open_fds.append(fd)
+        return fd
+
+
+def _cgroup_for(limit: LimitController, directory: Path) -> Path:
+    """Return the cgroup that enforces a limit: the slot's `directory`, or one of the same name in version 1."""
+    return limit.base / directory.name if limit.base else directory
 
 
 def read_pids(procs_fd: int) -> set[int]:

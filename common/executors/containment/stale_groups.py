@@ -34,7 +34,7 @@ def record_groups(directory: Path, bases: Sequence[Path]) -> None:
 
 
 def kill_recorded_groups(directory: Path) -> None:
-    """Kill all processes in the groups that a dead boot noted in its directory, and remove the groups."""
+    """Kill all processes in the groups that a dead boot recorded in its directory, and remove the groups."""
     try:
         bases = [Path(line) for line in (directory / CGROUP_LIST_FILE).read_text().splitlines()]
     except (OSError, UnicodeError):
@@ -65,18 +65,18 @@ def kill_groups(bases: Iterable[Path]) -> None:
 def remove_groups(base: Path, timeout: float = 0.0) -> bool:
     """Remove an empty group and its subgroups. Tries it for `timeout` seconds, and returns whether it is gone."""
     deadline = time.monotonic() + timeout
-    while not _removed(base):
+    while not _try_to_remove(base):
         if time.monotonic() >= deadline:
             return False
         select.select([], [], [], _POLL_INTERVAL)
     return True
 
 
-def _removed(group: Path) -> bool:
+def _try_to_remove(group: Path) -> bool:
     try:
         for entry in os.scandir(group):
             if entry.is_dir(follow_symlinks=False):
-                _removed(Path(entry))
+                _try_to_remove(Path(entry))
         group.rmdir()
     except FileNotFoundError:
         pass

@@ -21,7 +21,7 @@ _PR_SET_TIMERSLACK = 29
 
 
 def tag_thread(tag: int) -> None:
-    """Set the tag of the processes that this thread starts from now on."""
+    """Tag the processes that this thread starts from now on, by setting the timer slack, which they inherit."""
     _prctl()(_PR_SET_TIMERSLACK, tag, 0, 0, 0)
 
 
@@ -39,5 +39,6 @@ def read_tag(pid: int) -> int:
 
 @cache
 def _prctl() -> Callable[..., int]:
+    """Return the C function prctl(2)."""
     # PyDLL does not release the GIL. Acquiring it again would take longer than the call itself.
     return ctypes.PyDLL(None).prctl

@@ -1,4 +1,4 @@
-"""Terminator: ends all processes in an enclosure, and returns the proof. Internal."""
+"""Terminator: ends all processes in a process group, and returns proof that they have ended. Internal."""
 
 import signal
 import time
@@ -17,33 +17,34 @@ class Terminator:
     def __init__(self, process_group: ProcessGroup) -> None:
         self._process_group = process_group
         self._signals: list[tuple[str, int]] = []
-        self._first: float | None = None
-        self._first_kill: float | None = None
+        self._first_signal_at: float | None = None
+        self._first_kill_at: float | None = None
 
     @property
     def has_killed(self) -> bool:
-        return self._first_kill is not None
+        return self._first_kill_at is not None
 
     def terminate(self, *, skip_main: bool = False) -> None:
-        """Send TERM to all processes. For `skip_main` see Enclosure.signal."""
-        self._first = self._first or time.monotonic()
-        self._note("TERM", self._process_group.signal(signal.SIGTERM, skip_main=skip_main))
+        """Send TERM to all processes. For `skip_main` see ProcessGroup.signal."""
+        self._first_signal_at = self._first_signal_at or time.monotonic()
+        self._record_signal("TERM", self._process_group.signal(signal.SIGTERM, skip_main=skip_main))
         # Stopped processes handle TERM only when they continue.
         self._process_group.signal(signal.SIGCONT)
 
     def kill(self) -> None:
         """Kill all processes. Blocks until none is left, for about a second at most."""
         now = time.monotonic()
-        self._first, self._first_kill = self._first or now, self._first_kill or now
-        self._note("KILL", self._process_group.kill(KILL_TIMEOUT))
+        self._first_signal_at = self._first_signal_at or now
+        self._first_kill_at = self._first_kill_at or now
+        self._record_signal("KILL", self._process_group.kill(KILL_TIMEOUT))
 
     def kill_escaped(self, cleanup_timeout: float = KILL_TIMEOUT) -> None:
-        """Kill the processes that have left the enclosure. See Enclosure.kill_escaped."""
+        """Kill the processes that have left the group. See ProcessGroup.kill_escaped."""
         now = time.monotonic()
         if count := self._process_group.kill_escaped(cleanup_timeout):
-            self._first = self._first or now
-            self._first_kill = self._first_kill or now
-            self._note("KILL", count)
+            self._first_signal_at = self._first_signal_at or now
+            self._first_kill_at = self._first_kill_at or now
+            self._record_signal("KILL", count)
 
     def kill_until_empty(self) -> int:
         """Kill the remaining processes repeatedly. Returns how many are left after about ten seconds."""
@@ -61,10 +62,10 @@ class Terminator:
             self._process_group.tracking_method,
             certain,
             tuple(self._signals),
-            seconds=None if self._first is None else ended_at - self._first,
-            after_kill=None if self._first_kill is None else ended_at - self._first_kill,
+            seconds=None if self._first_signal_at is None else ended_at - self._first_signal_at,
+            after_kill=None if self._first_kill_at is None else ended_at - self._first_kill_at,
         )
 
-    def _note(self, name: str, count: int) -> None:
-        if count:
-            self._signals.append((name, count))
+    def _record_signal(self, signal_name: str, process_count: int) -> None:
+        if process_count:
+            self._signals.append((signal_name, process_count))

@@ -59,7 +59,7 @@ def load_compiled() -> ctypes.CDLL:
 
 
 def loaded_library() -> ctypes.CDLL | None:
-    """Return the compiled file if this process has loaded it."""
+    """Return the shared library compiled from launch.c, or None if this process has not loaded it."""
     return _loaded[0] if _loaded else None
 
 
@@ -88,8 +88,8 @@ def _compile(file: Path) -> None:
 
 def _load(file: Path) -> ctypes.CDLL:
     with file.open("rb") as opened:
-        seen = os.fstat(opened.fileno())
-        if seen.st_uid != os.geteuid() or seen.st_mode & _OTHERS_MAY_WRITE:
+        status = os.fstat(opened.fileno())
+        if status.st_uid != os.geteuid() or status.st_mode & _OTHERS_MAY_WRITE:
             raise NotCompiled(f"other users may change {file}; remove it")
         # By its descriptor, so that the file that was checked is the one that is loaded.
         return ctypes.CDLL(f"/proc/self/fd/{opened.fileno()}")

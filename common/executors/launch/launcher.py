@@ -19,15 +19,15 @@ _MAX_LAUNCHER_WAIT = 0.01
 
 
 def join_with_nulls(texts: Iterable[str], count: int) -> bytes:
-    """Return these texts with a null character after each. Raises ValueError if one of them contains another."""
-    # One text for C to split, because an array of ctypes takes ten times as long.
+    """Encode `count` strings, with a null byte after each. Raises ValueError if a string contains a null byte."""
+    # One buffer for C to split, because an array of ctypes takes ten times as long.
     data = os.fsencode("\0".join([*texts, ""]))
     if data.count(b"\0") != count:
         raise ValueError("embedded null byte")
     return data
 
 
-_Run = ctypes.c_int * 5
+_RunResult = ctypes.c_int * 5
 """`struct run` of launch.c."""
 
 
@@ -42,27 +42,30 @@ class Launcher:
         self._run = run
 
     def launch(self, program: Program, cgroup_fd: int, events_fd: int, cancelled_fd: int) -> LaunchedProgram:
-        """Start a program like `spawn` does, but inside a group. See Enclosure.launch.
+        """Start a program directly inside a cgroup, and wait briefly until it ends, prints or is cancelled.
 
-        `cgroup_fd` and `events_fd` are the group's open directory and its open cgroup.events. Raises OSError or ValueError if
-        the program did not begin. Then call `spawn`, which knows the exact reason.
+        `cgroup_fd` is the cgroup's directory, and `events_fd` its cgroup.events. Raises OSError or ValueError if the
+        program did not start. Then call `spawn`, which finds the exact reason.
         """
         env = program.env
         if "=" in "".join(env):
             raise ValueError("illegal name of a variable")
         argv = program.argv
-        texts = join_with_nulls([*argv, *map("=".join, env.items())], len(argv) + len(env))
-        path = os.fsencode(_path(argv[0], env))
-        within = int(1000 * min(program.timeout, _MAX_LAUNCHER_WAIT))
-        it = _Run()
+        assignments = map("=".join, env.items())
+        argv_and_env = join_with_nulls([*argv, *assignments], len(argv) + len(env))
+        path = os.fsencode(_find_executable(argv[0], env))
+        wait_ms = int(1000 * min(program.timeout, _MAX_LAUNCHER_WAIT))
         cwd = os.fsencode(program.cwd)
-        user = program.user.ids if program.user else None
-        pid = self._run(path, texts, len(argv), len(env), cwd, cgroup_fd, events_fd, cancelled_fd, within, it, user)
+        user_ids = program.user.ids if program.user else None
+        result = _RunResult()  # filled in by the call
+        pid = self._run(
+            path, argv_and_env, len(argv), len(env), cwd, cgroup_fd, events_fd, cancelled_fd, wait_ms, result, user_ids
+        )
         if pid <= 0:
             raise OSError(-pid, os.strerror(-pid))
-        output, exit_fd, ended, status, waited = it
-        code = os.waitstatus_to_exitcode(status) if ended and status >= 0 else None
-        return LaunchedProgram(pid, output, exit_fd, bool(ended), code, waited / 1000)
+        output_fd, exit_fd, ended, wait_status, waited_ms = result
+        exit_code = os.waitstatus_to_exitcode(wait_status) if ended and wait_status >= 0 else None
+        return LaunchedProgram(pid, output_fd, exit_fd, bool(ended), exit_code, waited_ms / 1000)
 
 
 def find_launcher() -> Launcher:
@@ -90,7 +93,8 @@ def _choose() -> tuple[Launcher, str]:
         raise CantLaunch(f"{version()} is older than 2.39, and {error}{advice}") from error
 
 
-def _path(program: str, env: Mapping[str, str]) -> str:
+def _find_executable(program: str, env: Mapping[str, str]) -> str:
+    """Return the path of a program, searching the PATH in `env`. Raises FileNotFoundError or ValueError."""
     if "/" in program:
         return program
     for directory in os.get_exec_path(env):

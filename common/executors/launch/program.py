@@ -26,7 +26,7 @@ class Program(Protocol):
 
 @dataclass(slots=True)
 class LaunchedProgram:
-    """A program that was started inside its enclosure. Its descriptors belong to the caller."""
+    """A program that was started inside its cgroup. Its descriptors belong to the caller."""
 
     pid: int
     output_fd: int

@@ -99,7 +99,7 @@ _NAMES = tuple(name.encode() for name in _OF_A_CALL)
 
 
 class WorkerStarter:
-    """Starts new Pythons like the warm interpreter of `recipe`, each in its own enclosure. Thread-safe."""
+    """Starts new Pythons like the warm interpreter of `recipe`, each in its own process group. Thread-safe."""
 
     def __init__(self, context: ExecutorContext, recipe: InterpreterSpec, commands: CommandRunner) -> None:
         self._context, self._recipe, self._commands = context, recipe, commands

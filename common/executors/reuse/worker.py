@@ -64,7 +64,7 @@ class NotBegun(Exception):
 
 
 class Worker:
-    """A worker in its enclosure, which `command` starts. Used by one thread at a time.
+    """A worker in its process group, which `command` starts. Used by one thread at a time.
 
     Raises OSError or ValueError if it can't start. After that, `run_to_end` must be called once.
     """

@@ -20,7 +20,7 @@ from dts_tools.lab.until import until
 
 groups = ControlGroups("test-limits-" + sys.argv[1], None, TaskLimits(processes=5))
 groups.open()
-enclosure = groups.enclose({"TASK_ID": "t", "TASK_ATTEMPT": "1"})
+group = groups.create_group({"TASK_ID": "t", "TASK_ATTEMPT": "1"})
 
 def late():
     # As on a machine so busy that the process is moved when it has forked all that it wanted.
@@ -28,9 +28,9 @@ def late():
     until(lambda: len(psutil.Process(process.pid).children()) == 20)
     return process
 
-process = enclosure.start(late)
+process = group.start(late)
 code = process.wait(10)
-print(code, enclosure.left(), enclosure.overrun(), enclosure.release(), sep="; ")
+print(code, group.count_alive(), group.describe_limits_reached(), group.release(), sep="; ")
 groups.close()
 """
 
@@ -44,23 +44,23 @@ from dts_tools.lab.until import until
 groups = ControlGroups("test-limits-" + sys.argv[1], None, TaskLimits(processes=5))
 
 def places():
-    return [place for slot in groups._made for one, place in slot._limits if one.controller == "pids"]
+    return [place for slot in groups._all_slots for one, place in slot._limits if one.controller == "pids"]
 
 def run(limits, forks, seconds=0.1):
-    enclosure = groups.enclose({"TASK_ID": "t", "TASK_ATTEMPT": "1"}, limits)
+    group = groups.create_group({"TASK_ID": "t", "TASK_ATTEMPT": "1"}, limits)
     # It forks when it has been moved into its group, and not before.
     command = ["sh", "-c", f"read go; for i in $(seq {forks}); do sleep {seconds} & done"]
     pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.DEVNULL}
-    enclosure.start(lambda: subprocess.Popen(command, start_new_session=True, **pipes)).communicate(b"go", 10)
+    group.start(lambda: subprocess.Popen(command, start_new_session=True, **pipes)).communicate(b"go", 10)
     if seconds > 10:
-        enclosure.kill(5)
+        group.kill(5)
     # What has ended counts until somebody has reaped it; here that is init.
     until(lambda: all(int((place / "pids.current").read_text()) == 0 for place in places()))
-    print(enclosure.overrun() or "kept")
-    assert enclosure.release()
+    print(group.describe_limits_reached() or "kept")
+    assert group.release()
 
 groups.open()
-groups.enclose({}, TaskLimits(2**26, 100)).release()
+groups.create_group({}, TaskLimits(2**26, 100)).release()
 run(TaskLimits(), 3)
 run(TaskLimits(), 9)
 run(TaskLimits(processes=3), 3)
@@ -69,10 +69,10 @@ run(TaskLimits(memory=2**25), 3)
 run(TaskLimits(memory=2**30), 9)
 run(TaskLimits(memory=2**20 * 4, processes=3), 3)
 run(TaskLimits(), 3)
-print(len(groups._made))
+print(len(groups._all_slots))
 # A group that was killed is not used again.
 run(TaskLimits(), 3, 60)
-print(len(groups._made))
+print(len(groups._all_slots))
 groups.close()
 """
 
