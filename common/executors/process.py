@@ -1,9 +1,8 @@
 """Runs a process, with all processes that it starts, to its end, and proves that none is left.
 
-An enclosure tracks all processes of one attempt, for example in a cgroup. A process has escaped if it has left its
-enclosure, as a container does. Background processes are those that outlive the main process; they get `linger` seconds
-to end. Helpers are background processes that do no work of the task, like ssh-agent. An agent is fenced if it has lost
-its lease, so that its tasks may start elsewhere. An overrun describes the limits that an attempt has reached.
+A process has escaped if it has left its ProcessGroup, as a container does. Background processes are those that outlive
+the main process; they get `linger` seconds to end. Helpers are background processes that do no work of the task, like
+ssh-agent. An agent is fenced if it has lost its lease, so that its tasks may start elsewhere.
 """
 
 import contextlib
@@ -37,7 +36,8 @@ _POLL_INTERVAL = 0.02
 _FIRST_BACKGROUND_POLL_INTERVAL = 0.005
 """Seconds until silent background processes are checked again. Doubled each time."""
 _FIRST_KILL_INTERVAL = 1.0
-"""Seconds from one KILL to the next. Doubled each time, up to a minute."""
+"""Seconds from one KILL to the next. Doubled each time."""
+_MAX_KILL_INTERVAL = 60.0
 
 
 def run_process(
@@ -45,14 +45,14 @@ def run_process(
 ) -> Result:
     """Run a command until it, all its processes and its output have ended.
 
-    Blocks, and returns a Result for any failure. Without `start`, or in a sandbox, the command's program is started.
+    Blocks, and returns a Result for any failure. `start` replaces the usual `spawn`, except in a sandbox.
 
-    After a timeout or a cancellation, all its processes get TERM, and KILL after `grace`, or at once if the agent is
-    fenced. Background processes are killed after `linger`, helpers like ssh-agent at once. The result has the proof
-    that no process is left. If KILL can't end the main process, this function waits for it, because another attempt
-    could otherwise run at the same time.
+    After a timeout or a cancellation, all its processes get TERM, and KILL after `grace`, or at once if the agent has
+    lost its lease. Background processes are killed after `linger`, helpers like ssh-agent at once. The result has the
+    proof that no process is left. If KILL can't end the main process, this function waits for it, because another
+    attempt could otherwise run at the same time.
 
-    Processes that have left the enclosure, like a container, are killed too, unless the command has exited with 0. No
+    Processes that have left the group, like a container, are killed too, unless the command has exited with 0. No
     retry follows then, so a service that it has deployed keeps running, and the proof is not certain.
     """
     if cancelled.is_set():
@@ -74,32 +74,34 @@ def run_process(
         if launched:
             raise_oom_score(launched.pid)
             process: Process = Child(launched.pid)
-            reading = launched.output_fd
+            output_fd = launched.output_fd
             exit_fd = _exit_fd_of_launched(launched)
             waited = launched.waited_seconds
         else:
-            reading, process = start_in_group(command, process_group, start or spawn)
+            output_fd, process = start_in_group(command, process_group, start or spawn)
             exit_fd = open_exit_fd(process.pid)
             waited = 0.0
     except (OSError, ValueError) as error:
         process_group.release()
         return spawn_failure(command, error)
-    run = _Run(command, process, reading, exit_fd, process_group, cancelled, output)
-    return run.wait_for_result(cancelled_fd, waited)
+    monitor = _ProcessMonitor(command, process, output_fd, exit_fd, process_group, cancelled, output)
+    return monitor.wait_for_result(cancelled_fd, waited)
 
 
 def run_started(
     command: Command, started: StartedProcess, cancelled: Cancellation, output: Output, waited: float
 ) -> Result:
     """Do what `run_process` does, for a process that has run for `waited` seconds already."""
-    run = _Run(command, started.process, started.output_fd, started.exit_fd, started.process_group, cancelled, output)
-    return run.wait_for_result(cancelled.fileno(), waited)
+    monitor = _ProcessMonitor(
+        command, started.process, started.output_fd, started.exit_fd, started.process_group, cancelled, output
+    )
+    return monitor.wait_for_result(cancelled.fileno(), waited)
 
 
 def _try_to_launch(
     command: Command, process_group: ProcessGroup, cancelled_fd: int, start: Start | None
 ) -> LaunchedProgram | None:
-    """Start the program with the enclosure's launcher, which is the fast way. Returns None if nothing was started."""
+    """Start the program directly inside its process group, which is the fast way. Returns None if it did not start."""
     # The launcher can't use a custom `start`, and can't pass file descriptors to the program.
     if start or command.descriptors:
         return None
@@ -114,41 +116,44 @@ def _exit_fd_of_launched(launched: LaunchedProgram) -> int | None:
 
 def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGroup, output: Output) -> Result:
     """Return the result of a program that ended, with all its processes, while the launcher still waited for it."""
-    code = launched.exit_code
+    exit_code = launched.exit_code
     terminator = None
     try:
-        if code != 0:
+        if exit_code != 0:
             # A retry may follow, which must not overlap with escaped processes. After a success they keep running.
             terminator = Terminator(process_group)
             terminator.kill_escaped()
         if launched.output_fd >= 0:
             while data := os.read(launched.output_fd, _READ_SIZE):
                 output.write(data)
-        overrun = process_group.describe_limits_reached() if code else ""
+        limits_reached = process_group.describe_limits_reached() if exit_code else ""
     finally:
         if launched.output_fd >= 0:
             os.close(launched.output_fd)
-        certain = process_group.release(code)
+        certain = process_group.release(exit_code)
     # There is no terminator only if the exit code is 0.
     if terminator is None:
         return _success_result(process_group.tracking_method, certain=certain)
     proof = terminator.proof(ended_at=time.monotonic(), certain=certain)
-    return replace(exit_result(code, overrun), proof=proof, background_ended=proof.killed)
+    return replace(exit_result(exit_code, limits_reached), proof=proof, background_ended=proof.killed)
 
 
 @cache
-def _success_result(means: str, *, certain: bool) -> Result:
-    """Return the result of a plain success. It is cached, because most programs end like this."""
-    return Result(Status.SUCCESS, None, 0, proof=TerminationProof(means, certain))
+def _success_result(tracking_method: str, *, certain: bool) -> Result:
+    """Return the result for exit code 0. `certain` is whether it is certain that no process is left.
+
+    It is cached, because most programs end like this.
+    """
+    return Result(Status.SUCCESS, None, 0, proof=TerminationProof(tracking_method, certain))
 
 
 @dataclass(eq=False)
-class _Run:
-    """A running process. It waits for events on file descriptors, or for the next deadline."""
+class _ProcessMonitor:
+    """Watches a running process until it ends. It waits for events on file descriptors, or for the next deadline."""
 
     command: Command
     process: Process
-    reading: int
+    output_fd: int
     """The read end of the pipe with its output."""
     exit_fd: int | None
     """Becomes readable when the process ends; None if that is not supported."""
@@ -157,7 +162,7 @@ class _Run:
     output: Output
     exited: bool = False
     output_open: bool = True
-    stopped_for: Reason | None = None
+    stop_reason: Reason | None = None
     all_ended: bool = False
     killed_programs: tuple[str, ...] = ()
     kill_interval: float = _FIRST_KILL_INTERVAL
@@ -169,39 +174,39 @@ class _Run:
 
     def wait_for_result(self, cancelled_fd: int, waited: float) -> Result:
         """Block until all processes have ended. The process has run for `waited` seconds of its timeout already."""
-        self._set_timer(self.command.timeout - waited, self._time_is_up)
-        self.raise_scores_at = time.monotonic() + OOM_SCORE_CHECK_DELAY - waited
+        self._set_timer(self.command.timeout - waited, self._on_timeout)
+        self.oom_check_at = time.monotonic() + OOM_SCORE_CHECK_DELAY - waited
         # Handlers run in this order. So if an exit and a cancellation arrive together, the exit counts.
         if self.exit_fd is not None:
-            self._listen(self.exit_fd, self._on_exit)
-        self._listen(self.reading, self._on_output)
-        self._listen(cancelled_fd, lambda: self._on_cancel(cancelled_fd))
+            self._register(self.exit_fd, self._on_exit)
+        self._register(self.output_fd, self._on_output)
+        self._register(cancelled_fd, lambda: self._on_cancel(cancelled_fd))
         try:
             while self.output_open or not self.exited:
-                self._step()
-            self._await_background()
+                self._handle_events()
+            self._wait_for_background_processes()
         finally:
             # These refer to this object. The cycles would keep its output in memory until a garbage collection.
             self.handlers.clear()
             del self.on_deadline
-            code, overrun, proof = self._clean_up()
-        if code == 0 and self.all_ended:
+            exit_code, limits_reached, proof = self._clean_up()
+        if exit_code == 0 and self.all_ended:
             return _success_result(proof.means, certain=proof.certain)
-        if self.stopped_for is None:
-            result = exit_result(code, overrun)
+        if self.stop_reason is None:
+            result = exit_result(exit_code, limits_reached)
             return replace(result, proof=proof, background_ended=proof.killed, killed_programs=self.killed_programs)
-        return replace(stopped_result(self.stopped_for, code, self.command.timeout), proof=proof)
+        return replace(stopped_result(self.stop_reason, exit_code, self.command.timeout), proof=proof)
 
-    def _await_background(self) -> None:
+    def _wait_for_background_processes(self) -> None:
         """Give silent background processes the rest of `linger`. After `kill $!`, a server needs a moment to end."""
-        pause = _FIRST_BACKGROUND_POLL_INTERVAL
-        # This loop ends after `linger` at the latest: `_on_exit` has set a timer, and `_step` then kills them.
-        while self.stopped_for is None and not self.terminator.has_killed:
+        poll_interval = _FIRST_BACKGROUND_POLL_INTERVAL
+        # This loop ends after `linger` at the latest: `_on_exit` has set a timer, and `_handle_events` then kills them.
+        while self.stop_reason is None and not self.terminator.has_killed:
             self.all_ended = not self.process_group.count_alive()
             if self.all_ended or self._only_helpers_left():
                 return
-            self._step(pause)
-            pause *= 2
+            self._handle_events(poll_interval)
+            poll_interval *= 2
 
     def _only_helpers_left(self) -> bool:
         pids = self.process_group.pids()
@@ -218,11 +223,12 @@ class _Run:
         self.killed_programs = unfinished_programs(processes)
         self._kill()
 
-    def _step(self, longest: float = _MAX_POLL_TIMEOUT) -> None:
-        """Wait up to `longest` seconds for events, and handle them. Then run the timer's action if it is due."""
+    def _handle_events(self, timeout: float = _MAX_POLL_TIMEOUT) -> None:
+        """Wait up to `timeout` seconds for events, and handle them. Then run the timer's action if it is due."""
         if self.exit_fd is None:
-            longest = _POLL_INTERVAL
-        seconds = min(min(self.deadline, self.raise_scores_at) - time.monotonic(), longest)
+            timeout = _POLL_INTERVAL
+        next_timer_at = min(self.deadline, self.oom_check_at)
+        seconds = min(next_timer_at - time.monotonic(), timeout)
         milliseconds = max(0, math.ceil(seconds * 1000))
         ready = self.poll.poll(milliseconds)
         if self.exit_fd is None and not self.exited and self.process.exited():
@@ -232,26 +238,26 @@ class _Run:
         if time.monotonic() >= self.deadline:
             self.on_deadline()
         has_just_ended = self.exited and bool(ready)
-        if not has_just_ended and time.monotonic() >= self.raise_scores_at:
+        if not has_just_ended and time.monotonic() >= self.oom_check_at:
             self._raise_oom_scores()
 
     def _raise_oom_scores(self) -> None:
         """Raise the scores of early children. Repeat that if there were any, because they may just have forked."""
-        self.raise_scores_at = math.inf
+        self.oom_check_at = math.inf
         with contextlib.suppress(OSError):
             if raise_inherited_oom_scores(self.process_group.approximate_pids()):
-                self.raise_scores_at = time.monotonic() + OOM_SCORE_CHECK_DELAY
+                self.oom_check_at = time.monotonic() + OOM_SCORE_CHECK_DELAY
 
     def _on_exit(self) -> None:
         self.exited = True
         if self.exit_fd is not None:
             self.poll.unregister(self.exit_fd)
         # A shell dies at SIGTERM at once, but the program that it has started keeps its grace time.
-        if not self.terminator.has_killed and self.stopped_for is None:
+        if not self.terminator.has_killed and self.stop_reason is None:
             self._set_timer(self.command.linger, self._kill_background)
 
     def _on_output(self) -> None:
-        data = os.read(self.reading, _READ_SIZE)
+        data = os.read(self.output_fd, _READ_SIZE)
         if data:
             self.output.write(data)
         else:
@@ -268,13 +274,13 @@ class _Run:
         if must_kill_now and not self.terminator.has_killed:
             self._kill()
 
-    def _time_is_up(self) -> None:
+    def _on_timeout(self) -> None:
         self._stop(Reason.TIMEOUT)
 
     def _stop(self, reason: Reason) -> None:
         """Send TERM to all processes of the task, and KILL after `grace` seconds."""
-        if self.stopped_for is None:
-            self.stopped_for = reason
+        if self.stop_reason is None:
+            self.stop_reason = reason
             self.terminator.terminate(skip_main=self.command.only_waits)
             self._set_timer(self.command.grace, self._kill)
 
@@ -286,19 +292,19 @@ class _Run:
             self.terminator.kill_escaped()
 
     def _kill(self) -> None:
-        if self.stopped_for:
+        if self.stop_reason:
             self._kill_escaped()
         self.terminator.kill()
         self._set_timer(self.kill_interval, self._kill_again)
 
     def _kill_again(self) -> None:
-        """Handle a run that has not ended after KILL: its output is still open, or its main process still lives."""
+        """Handle an attempt that has not ended after KILL: its output is still open, or its main process lives."""
         if self.exited:
             self._warn("a process has escaped from its task, and still holds the task's output open")
             self._stop_reading()
             return
         self._warn(f"pid {self.process.pid} is still there after SIGKILL")
-        self.kill_interval = min(2 * self.kill_interval, 60.0)
+        self.kill_interval = min(2 * self.kill_interval, _MAX_KILL_INTERVAL)
         self._kill()
 
     def _clean_up(self) -> tuple[int | None, str, TerminationProof]:
@@ -309,7 +315,7 @@ class _Run:
         if not self.exited:
             # Only an error, as from `output.write`, ends the loop of `wait_for_result` before the process exits.
             self.terminator.kill()
-        elif self.stopped_for:
+        elif self.stop_reason:
             # Kill escaped processes first, because the others may include the tools that remove a container.
             self._kill_escaped()
         survivors = 0
@@ -317,26 +323,26 @@ class _Run:
             survivors = self.terminator.kill_until_empty()
         if survivors:
             self._warn(f"{survivors} processes are still there after SIGKILL")
-        # Reaped last: until then, its pid and process group can't be reused by other processes.
-        code = self.process.reap()
+        # Reaped last: until then, its pid and pgid can't be reused by other processes.
+        exit_code = self.process.reap()
         # A retry may follow, which must not overlap with escaped processes. After a success they keep running.
-        if code != 0 or self.stopped_for:
+        if exit_code != 0 or self.stop_reason:
             self._kill_escaped()
         ended_at = time.monotonic()
-        os.close(self.reading)
+        os.close(self.output_fd)
         if self.exit_fd is not None:
             os.close(self.exit_fd)
-        overrun = self.process_group.describe_limits_reached() if code else ""
-        group_is_empty = self.process_group.release(code)
+        limits_reached = self.process_group.describe_limits_reached() if exit_code else ""
+        group_is_empty = self.process_group.release(exit_code)
         proof = self.terminator.proof(ended_at=ended_at, certain=group_is_empty and not survivors)
-        return code, overrun, proof
+        return exit_code, limits_reached, proof
 
-    def _listen(self, fd: int, handler: Callable[[], None]) -> None:
+    def _register(self, fd: int, handler: Callable[[], None]) -> None:
         self.handlers[fd] = handler
         self.poll.register(fd, select.POLLIN)
 
     def _stop_reading(self) -> None:
-        self.poll.unregister(self.reading)
+        self.poll.unregister(self.output_fd)
         self.output_open = False
 
     def _set_timer(self, seconds: float, action: Callable[[], None]) -> None:

@@ -10,7 +10,7 @@ from common.domain.output import TaskOutput
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.executors.context import ExecutorContext
-from common.executors.process import _Run
+from common.executors.process import _ProcessMonitor
 from common.executors.shell import ShellExecutor
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
@@ -24,13 +24,13 @@ IGNORES_TERM = "trap '' TERM; echo ready; sleep 60; echo woke"
 @pytest.fixture
 def begun(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     """A command before which no time limit ends a task. On a busy machine, a shell can start later than its limit."""
-    file, time_is_up = tmp_path / "begun", _Run._time_is_up
+    file, time_is_up = tmp_path / "begun", _ProcessMonitor._on_timeout
 
-    def after_the_command(run: _Run) -> None:
+    def after_the_command(run: _ProcessMonitor) -> None:
         until(file.exists)
         time_is_up(run)
 
-    monkeypatch.setattr(_Run, "_time_is_up", after_the_command)
+    monkeypatch.setattr(_ProcessMonitor, "_on_timeout", after_the_command)
     return f": > {file}"
 
 
