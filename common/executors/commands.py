@@ -1,7 +1,6 @@
 """Runs a task's command in its own directory and environment. Used by all executors that start a process.
 
-`short_path` returns a short path to a directory, through a link. Programs create Unix sockets in TMPDIR, and the path of a
-socket can have only 107 bytes. `task.paths.files` is the directory with the attempt's copy of its `files`, or ''.
+`task.paths.files` is the directory with the attempt's copy of its `files`, or ''.
 """
 
 import contextlib
@@ -25,7 +24,7 @@ from common.executors.observed import with_killed_programs
 from common.executors.process import run_process
 from common.executors.progress.files import PROGRESS_FILE_NAME
 from common.executors.spawn import Command, Start
-from dts_client.checkpoints import VARIABLE as PROGRESS
+from dts_client.checkpoints import VARIABLE as PROGRESS_VARIABLE
 
 _MAX_FILE_NAME_BYTES = 255
 """The longest file name, in bytes."""
@@ -53,7 +52,7 @@ def inherited_environment(context: ExecutorContext) -> dict[str, str]:
 
 
 def marker_variables(task: Task) -> dict[str, str]:
-    """Return the variables that identify the processes of an attempt. Tasks can't override them."""
+    """Return the environment variables that identify the processes of an attempt. Tasks can't override them."""
     return {"TASK_ID": task.task_id, "TASK_ATTEMPT": str(task.attempt), "DTS_BOOT": task.boot}
 
 
@@ -72,7 +71,7 @@ def attempt_environment(task: Task, base: Mapping[str, str], directory: str, pro
     if task.tracestate:
         environment["TRACESTATE"] = task.tracestate
     if progress_file:
-        environment[PROGRESS] = progress_file
+        environment[PROGRESS_VARIABLE] = progress_file
     environment.update(task.run_variables)
     environment.update(task.spec.env)
     if task.paths.files:
@@ -107,7 +106,7 @@ def _with_needs_directory(command: Command, path: str) -> Command:
     return replace(command, env=environment, paths=command.paths.writing(path))
 
 
-def _proves_no_process_is_left(result: Result | None) -> bool:
+def _all_processes_have_ended(result: Result | None) -> bool:
     """Return whether the attempt's directories are safe to reuse: no process is left that could write there."""
     if result is None or result.proof is None:
         return False
@@ -126,7 +125,7 @@ class CommandRunner:
             self._owner = (context.user.uid, context.user.gid)
         self._inherited = inherited_environment(context)
         self.short_path = self._directories.short_path
-        """Returns the path by which tasks reach a directory in the work directory."""
+        """Shortens a path through a link, because the path of a Unix socket in TMPDIR can have only 107 bytes."""
 
     def run(
         self,
@@ -143,46 +142,45 @@ class CommandRunner:
 
         `adapt` returns the command to run instead of the prepared one.
         """
-        if refused := self.check_cwd(task):
-            return refused
-        needs = None
-        progress = None
+        if cwd_failure := self.check_cwd(task):
+            return cwd_failure
+        needs_dir = None
+        progress_dir = None
         try:
-            needs, warnings = self.write_needs(task, cancelled)
-            progress = self._progress_directories.acquire(self._owner)
-            progress_file = f"{progress.path}/{PROGRESS_FILE_NAME}"
+            needs_dir, warnings = self.write_needs(task, cancelled)
+            progress_dir = self._progress_directories.acquire(self._owner)
+            progress_file = f"{progress_dir.path}/{PROGRESS_FILE_NAME}"
             self._context.progress.open(task, progress_file, self._context.user)
             directory = self._directories.create(task, files)
         except OSError as error:
-            self._close_progress(task, progress, reusable=False)
-            if needs:
-                remove_directory(needs)
+            self._close_progress_file(task, progress_dir, reusable=False)
+            if needs_dir:
+                remove_directory(needs_dir)
             return machine_failure(error)
         result = None
         try:
             _make_executable(directory, files)
             command = self.build_command(task, argv, directory, progress_file)
-            if needs:
-                command = _with_needs_directory(command, self.short_path(needs))
+            if needs_dir:
+                command = _with_needs_directory(command, self.short_path(needs_dir))
             if adapt:
                 command = adapt(command)
-            # `chown_to_task_user` makes the task's user the owner of these directories, and returns a failure if it can't.
-            refused = self.chown_to_task_user(directory, needs, task.paths.files)
-            result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
-            explained = with_killed_programs(result, task.spec)
-            return with_input_warnings(explained, warnings)
+            chown_failure = self.chown_to_task_user(directory, needs_dir, task.paths.files)
+            result = chown_failure or run_process(command, cancelled, output, self._context.enclosures, start)
+            result_with_warnings = with_killed_programs(result, task.spec)
+            return with_input_warnings(result_with_warnings, warnings)
         finally:
             # Never reuse the directory of a sandboxed task, which may have sent its descriptor to another sandbox.
-            reusable = _proves_no_process_is_left(result) and not self._context.sandbox
-            self._close_progress(task, progress, reusable=reusable)
+            reusable = _all_processes_have_ended(result) and not self._context.sandbox
+            self._close_progress_file(task, progress_dir, reusable=reusable)
             if reusable:
                 self._directories.release(directory, files)
             else:
                 remove_directory(directory)
-            if needs:
-                remove_directory(needs)
+            if needs_dir:
+                remove_directory(needs_dir)
 
-    def _close_progress(self, task: Task, directory: Directory | None, *, reusable: bool) -> None:
+    def _close_progress_file(self, task: Task, directory: Directory | None, *, reusable: bool) -> None:
         """Stop watching the attempt's progress file. Keep its directory for another task only if it is unchanged."""
         if directory is None:
             return
@@ -226,8 +224,8 @@ class CommandRunner:
             return machine_failure(error)
         try:
             _make_executable(file.parent, [file.name])
-            if refused := self.chown_to_task_user(file.parent):
-                return refused
+            if chown_failure := self.chown_to_task_user(file.parent):
+                return chown_failure
             argv = [*interpreter, self.short_path(file), *task.spec.args]
             if self._context.sandbox:
                 # The script is outside the task's directory, so the sandbox must be given access to it.
@@ -254,23 +252,23 @@ class CommandRunner:
         return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {hint}")
 
     def write_needs(self, task: Task, cancelled: Cancellation) -> tuple[Path | None, list[str]]:
-        """Write the results of the needed tasks into a new directory, for $TASK_NEEDS. Raises OSError.
+        """Write the results of the task's dependencies into a new directory, for $TASK_NEEDS. Raises OSError.
 
         Returns that directory, or None if the task has no needs, and a list of warnings.
         """
         if not (task.needed or task.spec.needs):
             return None, []
-        needs = self._directories.make_needs()
+        needs_dir = self._directories.make_needs()
         try:
-            writer = NeedsWriter(needs, cancelled, str(task.spec.content))
+            writer = NeedsWriter(needs_dir, cancelled, str(task.spec.content))
             if task.granted_needs:
                 result_warnings = writer.write_granted(task.granted_needs)
             else:
                 result_warnings = writer.write(lambda: self._context.needed(task))
-            file_warnings = self._context.needed_files(task, needs, cancelled)
-            return needs, [*result_warnings, *file_warnings]
+            file_warnings = self._context.needed_files(task, needs_dir, cancelled)
+            return needs_dir, [*result_warnings, *file_warnings]
         except OSError:
-            remove_directory(needs)
+            remove_directory(needs_dir)
             raise
 
     def chown_to_task_user(self, *directories: str | Path | None) -> Result | None:
@@ -289,7 +287,7 @@ class CommandRunner:
         return None
 
     def build_command(self, task: Task, argv: Sequence[str], directory: str, progress_file: str = "") -> Command:
-        """Return how to run `argv` for this attempt, with its private `directory` and its file for `progress_file`."""
+        """Return the Command that runs `argv` for this attempt. `directory` is the attempt's private directory."""
         directory = self.short_path(directory)
         paths = task.paths
         if self._context.sandbox:

@@ -33,8 +33,9 @@ FREE_PREFIX = "free."
 _NEW_DIRECTORY_MODE = 0o40700
 """The mode of a new directory."""
 _ONLY_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
-_AT_FDCWD, _NOREPLACE = -100, 1
-_rename = getattr(ctypes.CDLL(None), "renameat2", None)
+_AT_FDCWD = -100
+_NOREPLACE = 1
+_renameat2 = getattr(ctypes.CDLL(None), "renameat2", None)
 _numbers = itertools.count()
 MAX_PATH_LENGTH = 59
 """The longest path of a task's directory, in characters."""
@@ -47,10 +48,10 @@ class AttemptDirectories:
     def __init__(self, work_dir: Path) -> None:
         self._work_dir = work_dir.absolute()
         # Joining strings is much faster than joining paths.
-        self._beginning = f"{self._work_dir}/"
+        self._path_prefix = f"{self._work_dir}/"
         self.short_path = ShortPathLink(self._work_dir).shorten
         """Returns the path of a file in one of these directories, if possible with less than 60 characters."""
-        self._free: list[str] = []
+        self._free_directories: list[str] = []
         """Empty directories. To rename one costs a fraction of making and deleting one."""
 
     def make(self, task: Task, files: Mapping[str, str | bytes]) -> Path:
@@ -61,23 +62,27 @@ class AttemptDirectories:
         return Path(self.create(task, files))
 
     def create(self, task: Task, files: Mapping[str, str | bytes]) -> str:
-        """Do the same as `make`, but return the path as text, which takes less time."""
-        directory = self._make(f"{task.task_id[-_TASK_ID_SUFFIX_LENGTH:]}.{task.attempt}")
+        """Create the attempt's directory with these files (name to content). Raises OSError.
+
+        Returns its absolute path as a string, which is faster than the Path of `make`.
+        """
+        short_id = task.task_id[-_TASK_ID_SUFFIX_LENGTH:]
+        directory = self._make_directory(f"{short_id}.{task.attempt}")
         if files:
             self._fill(directory, files)
         return directory
 
     def release(self, directory: str | Path, files: Iterable[str]) -> None:
-        """Delete an attempt's directory. If it has only these files of `make`, it is kept for the next attempt.
+        """Delete these files, and keep their directory for the next attempt if it is then as new. Otherwise delete it.
 
         Call it only if no process of the attempt is left.
         """
-        free = f"{self._beginning}{FREE_PREFIX}{next(_numbers)}"
+        free_path = f"{self._path_prefix}{FREE_PREFIX}{next(_numbers)}"
         try:
             for name in files:
                 Path(directory, name).unlink()
-            if _set_free(directory, free):
-                self._free.append(free)
+            if _rename_if_unchanged(directory, free_path):
+                self._free_directories.append(free_path)
                 return
         except OSError:
             pass
@@ -88,17 +93,17 @@ class AttemptDirectories:
 
         Raises OSError, like `make`.
         """
-        directory = self._make("script")
+        directory = self._make_directory("script")
         self._fill(directory, {name: content})
         return Path(directory, name)
 
     def make_needs(self, needed: Iterable[DependencyResult] = ()) -> Path:
         """Create a separate directory with the results of other tasks, with a subdirectory for each.
 
-        `Commands` takes an empty one, and writes the whole results there. Raises OSError, like `make`.
+        `CommandRunner` takes an empty one, and writes the whole results there. Raises OSError, like `make`.
         """
         # With one name for all, each attempt that runs beside another would delete a free directory and create one.
-        directory = Path(self._make(f"needs.{next(_numbers)}"))
+        directory = Path(self._make_directory(f"needs.{next(_numbers)}"))
         try:
             for result in needed:
                 (directory / result.name).mkdir()
@@ -120,13 +125,14 @@ class AttemptDirectories:
             remove_directory(directory)
             raise
 
-    def _make(self, name: str) -> str:
-        directory = f"{self._beginning}{name}"
-        with contextlib.suppress(IndexError):
-            free = self._free.pop()
-            if _renamed(free, directory):
+    def _make_directory(self, name: str) -> str:
+        """Return the path of an empty private directory. Renames a free one if possible, which is faster."""
+        directory = f"{self._path_prefix}{name}"
+        with contextlib.suppress(IndexError):  # there is no free directory
+            free_path = self._free_directories.pop()
+            if _rename_without_replacing(free_path, directory):
                 return directory
-            remove_directory(free)
+            remove_directory(free_path)
         try:
             os.mkdir(directory, 0o700)  # noqa: PTH102
         except FileNotFoundError:
@@ -138,27 +144,29 @@ class AttemptDirectories:
         return directory
 
 
-def _set_free(directory: str | Path, free: str) -> bool:
-    """Rename a directory if it is as `mkdir` made it. Returns whether it did."""
+def _rename_if_unchanged(directory: str | Path, new_path: str) -> bool:
+    """Rename a directory if it is still empty, with its first owner and mode. Returns whether it did."""
     if library := loaded_library():
-        # One call, because after each system call Python's threads compete for the GIL.
-        return bool(library.set_free(os.fsencode(directory), os.fsencode(free)))
-    return _untouched(directory) and _renamed(directory, free)
+        # The same in one C call, because after each system call Python's threads compete for the GIL.
+        return bool(library.set_free(os.fsencode(directory), os.fsencode(new_path)))
+    return _is_unchanged(directory) and _rename_without_replacing(directory, new_path)
 
 
-def _renamed(old: str | Path, new: str) -> bool:
+def _rename_without_replacing(old: str | Path, new: str) -> bool:
     """Rename a directory. Returns whether that was possible.
 
     An empty directory with the new name may belong to another attempt. `os.rename` would replace it.
     """
-    return _rename is not None and _rename(_AT_FDCWD, os.fsencode(old), _AT_FDCWD, os.fsencode(new), _NOREPLACE) == 0
+    if _renameat2 is None:
+        return False
+    return _renameat2(_AT_FDCWD, os.fsencode(old), _AT_FDCWD, os.fsencode(new), _NOREPLACE) == 0
 
 
-def _untouched(directory: str | Path) -> bool:
+def _is_unchanged(directory: str | Path) -> bool:
     """Return whether a directory is as `mkdir` made it."""
-    seen = os.lstat(directory)
+    status = os.lstat(directory)
     return (
-        (seen.st_mode, seen.st_uid, seen.st_gid) == (_NEW_DIRECTORY_MODE, os.geteuid(), os.getegid())
+        (status.st_mode, status.st_uid, status.st_gid) == (_NEW_DIRECTORY_MODE, os.geteuid(), os.getegid())
         and not os.listdir(directory)  # noqa: PTH208
         and not any(name.startswith(("user.", "system.")) for name in os.listxattr(directory))
     )
@@ -230,54 +238,60 @@ class ShortPathLink:
     def __init__(self, directory: Path) -> None:
         # Strings, because each attempt uses them, and Path objects are much slower.
         self._directory = str(directory)
-        self._link = str(_folder() / (LINK_PREFIX + blake2b(os.fsencode(directory), digest_size=4).hexdigest()))
-        self._checked: tuple[int, int, int] | None = None
+        self._link = str(_link_directory() / (LINK_PREFIX + blake2b(os.fsencode(directory), digest_size=4).hexdigest()))
+        self._verified_link: tuple[int, int, int] | None = None
         """Owner, inode and time of the link that was last found right. Nobody can change a link, only replace it."""
 
     def shorten(self, path: str | Path) -> str:
-        """Return the path of a file in the directory. If it is too long, it goes through the link."""
+        """Return a shorter path to the same file, through the symbolic link, if `path` is too long."""
         path = str(path)
-        if len(path) <= MAX_PATH_LENGTH or not (self._exists() or self._make()):
+        if len(path) <= MAX_PATH_LENGTH:
             return path
-        return self._link + path.removeprefix(self._directory)
+        if self._is_valid() or self._create_link():
+            return self._link + path.removeprefix(self._directory)
+        return path
 
     def remove(self) -> None:
         """Remove the link, if there is one."""
-        if self._exists():
+        if self._is_valid():
             with contextlib.suppress(OSError):
                 os.unlink(self._link)  # noqa: PTH108
 
-    def _exists(self) -> bool:
+    def _is_valid(self) -> bool:
+        """Return whether the link exists, belongs to this user and points to the directory."""
         try:
-            seen = os.lstat(self._link)
-            link = (seen.st_uid, seen.st_ino, seen.st_ctime_ns)
+            status = os.lstat(self._link)
+            identity = (status.st_uid, status.st_ino, status.st_ctime_ns)
+            if identity == self._verified_link:
+                return True
             # Another user's link could be replaced at any time.
-            if link != self._checked and seen.st_uid == os.geteuid() and os.readlink(self._link) == self._directory:  # noqa: PTH115
-                self._checked = link
-            return link == self._checked
+            if status.st_uid == os.geteuid() and os.readlink(self._link) == self._directory:  # noqa: PTH115
+                self._verified_link = identity
+            return identity == self._verified_link
         except OSError:
             return False
 
-    def _make(self) -> bool:
+    def _create_link(self) -> bool:
+        """Create the symbolic link to the directory. Returns whether it can be used."""
         remove_dangling_links()
         try:
             os.symlink(self._directory, self._link)  # noqa: PTH211
         except FileExistsError:
             # Another thread has created the link first.
-            return self._exists()
+            return self._is_valid()
         except OSError as error:
             log.warning("tasks have a long TMPDIR: can't make the link %s: %s", self._link, error.strerror)
             return False
         return True
 
 
-def _folder() -> Path:
+def _link_directory() -> Path:
     return Path(min(tempfile.gettempdir(), "/tmp", key=len))  # noqa: S108
 
 
 def remove_dangling_links() -> None:
-    """Remove the links of killed agents, whose directories no longer exist."""
+    """Remove this user's symbolic links to work directories that no longer exist. Killed agents leave them."""
     with contextlib.suppress(OSError):
-        for link in _folder().glob(f"{LINK_PREFIX}????????"):
+        for link in _link_directory().glob(f"{LINK_PREFIX}????????"):
             if link.is_symlink() and link.lstat().st_uid == os.geteuid() and not link.exists():
                 link.unlink(missing_ok=True)

@@ -11,10 +11,11 @@ from common.executors.directory import FREE_PREFIX, remove_directory
 
 Owner = tuple[int, int]
 """The ids of a user and a group."""
+_BACKDATE_NANOSECONDS = 10 * 10**9
 
 
 class Directory(NamedTuple):
-    """A directory, and how it looked when it was new."""
+    """A directory of a DirectoryPool."""
 
     path: str
     owner: Owner | None
@@ -22,7 +23,7 @@ class Directory(NamedTuple):
 
     def is_unchanged(self) -> bool:
         """Return whether nothing was put into it, and nothing about it was changed."""
-        return _appearance(self.path) == self.initial_fingerprint
+        return _fingerprint(self.path) == self.initial_fingerprint
 
     def remove(self) -> None:
         """Delete it, or the link or file that a task has put in its place."""
@@ -41,37 +42,39 @@ class DirectoryPool:
     def __init__(self, work_dir: Path, name: str) -> None:
         self._prefix = f"{FREE_PREFIX}{name}."
         self._work_dir = work_dir.absolute()
-        self._free: defaultdict[Owner | None, list[Directory]] = defaultdict(list)
+        self._free_by_owner: defaultdict[Owner | None, list[Directory]] = defaultdict(list)
 
     def acquire(self, owner: Owner | None) -> Directory:
-        """Return an empty directory that only this user can enter; None is the agent's. Raises OSError."""
+        """Return an empty directory that only `owner` can enter; None means the agent's user. Raises OSError."""
         while True:
             try:
-                directory = self._free[owner].pop()
+                directory = self._free_by_owner[owner].pop()
             except IndexError:
-                return self._make(owner)
+                return self._create(owner)
             if directory.is_unchanged():
                 return directory
             directory.remove()
 
     def release(self, directory: Directory) -> None:
-        """Keep an untouched directory. Call it only if no process of its attempt is left."""
-        self._free[directory.owner].append(directory)
+        """Keep an unchanged directory for reuse. Call it only if no process of its attempt is left."""
+        self._free_by_owner[directory.owner].append(directory)
 
-    def _make(self, owner: Owner | None) -> Directory:
+    def _create(self, owner: Owner | None) -> Directory:
+        """Create a private directory, and record its fingerprint, so that later changes can be detected."""
         self._work_dir.mkdir(0o700, parents=True, exist_ok=True)
         path = tempfile.mkdtemp(prefix=self._prefix, dir=self._work_dir)
         # The clock of file systems is coarse. With an earlier time, even an immediate change is visible.
-        earlier = time.time_ns() - 10**10
-        os.utime(path, ns=(earlier, earlier))
+        backdated = time.time_ns() - _BACKDATE_NANOSECONDS
+        os.utime(path, ns=(backdated, backdated))
         if owner:
             os.lchown(path, *owner)
-        return Directory(path, owner, _appearance(path))
+        return Directory(path, owner, _fingerprint(path))
 
 
-def _appearance(path: str) -> tuple[int, ...]:
+def _fingerprint(path: str) -> tuple[int, ...]:
+    """Return the metadata that changes whenever a directory is modified; empty if it can't be read."""
     try:
-        seen = os.lstat(path)
+        status = os.lstat(path)
     except OSError:
         return ()
-    return seen.st_ino, seen.st_mode, seen.st_uid, seen.st_gid, seen.st_mtime_ns, seen.st_ctime_ns
+    return status.st_ino, status.st_mode, status.st_uid, status.st_gid, status.st_mtime_ns, status.st_ctime_ns

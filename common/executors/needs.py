@@ -19,9 +19,9 @@ from common.domain.task import Task
 T = TypeVar("T")
 
 RETRY_INTERVAL = 0.2
-"""Seconds before Redis is asked again."""
+"""Seconds before a read from Redis is retried."""
 CANCEL_POLL_INTERVAL = 0.05
-"""Seconds between two checks for a cancellation while a request waits for its answer."""
+"""Seconds between two checks for a cancellation while a request waits for its reply."""
 LATE_OUTPUT_TIMEOUT = 10.0
 """Seconds to wait for output that is still on its way to Redis, for all needed tasks together."""
 MISSING_END = b"\n... the end of this output did not reach dts ...\n"
@@ -62,31 +62,37 @@ def granted_results(task: Task) -> list[NeededResult]:
 
 
 def with_input_warnings(result: Result, warnings: Sequence[str]) -> Result:
-    """Add to the result's error that the task got incomplete input. The status stays."""
+    """Return the result with warnings about the task's masked or incomplete input. The status does not change."""
     if not warnings:
         return result
-    if masked := next((warning for warning in warnings if isinstance(warning, _MaskedInput)), ""):
+    if masked := _first_of_type(warnings, _MaskedInput):
         result = result.warn("masked-input", f"{masked}; give this task the secret instead")
-    if incomplete := next((warning for warning in warnings if isinstance(warning, _IncompleteInput)), ""):
+    if incomplete := _first_of_type(warnings, _IncompleteInput):
         result = result.warn("incomplete-input", str(incomplete))
     more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
-    return replace(result, error="; ".join(filter(None, (result.error, f"warning: {warnings[0]}{more}"))))
+    summary = f"warning: {warnings[0]}{more}"
+    error = f"{result.error}; {summary}" if result.error else summary
+    return replace(result, error=error)
+
+
+def _first_of_type(warnings: Sequence[str], warning_type: type[str]) -> str:
+    return next((warning for warning in warnings if isinstance(warning, warning_type)), "")
 
 
 def unless_cancelled(cancelled: Cancellation, request: Callable[[], T]) -> T:
-    """Make a request in another thread. Raises Unavailable if the attempt is cancelled before the answer.
+    """Make a request in another thread. Raises Unavailable if the attempt is cancelled before the reply.
 
     If an attempt outlasted the lease, the fence would kill the agent's `wait` tasks too.
     """
     reply: Future[T] = Future()
 
-    def ask() -> None:
+    def send() -> None:
         try:
             reply.set_result(request())
         except BaseException as error:  # noqa: BLE001 - raised in the caller's thread
             reply.set_exception(error)
 
-    threading.Thread(target=ask, name="request", daemon=True).start()
+    threading.Thread(target=send, name="request", daemon=True).start()
     while not wait([reply], CANCEL_POLL_INTERVAL).done:
         if cancelled.is_set():
             raise Unavailable("the attempt was cancelled")
@@ -98,8 +104,10 @@ class NeedsWriter:
 
     def __init__(self, directory: Path, cancelled: Cancellation, command: str = "") -> None:
         """A masked value is worth a warning only if the `command` names its file."""
-        self._directory, self._cancelled, self._command = directory, cancelled, command
-        self._patience = LATE_OUTPUT_TIMEOUT
+        self._directory = directory
+        self._cancelled = cancelled
+        self._command = command
+        self._late_output_seconds_left = LATE_OUTPUT_TIMEOUT
 
     def write(self, results: Callable[[], Sequence[NeededResult]]) -> list[str]:
         """Create a subdirectory for each result. Returns a warning for each incomplete one. Raises OSError.
@@ -107,7 +115,7 @@ class NeedsWriter:
         Returns early if the attempt is cancelled; its command must not start then.
         """
         try:
-            return self._write_all(map(self._with_patient_reader, self._ask(results)))
+            return self._write_all(map(self._with_retrying_reader, self._retry_while_unavailable(results)))
         except _CancelledError:
             return []
 
@@ -115,12 +123,12 @@ class NeedsWriter:
         """Like `write`, for results that are in memory. It never waits."""
         return self._write_all(needs.results)
 
-    def _with_patient_reader(self, result: NeededResult) -> NeededResult:
+    def _with_retrying_reader(self, result: NeededResult) -> NeededResult:
         """Return the result with a reader that outlasts an outage, and ends at a cancellation."""
         read = result.read
         if not read:
             return result
-        return replace(result, read=lambda offset: self._ask(partial(read, offset)))
+        return replace(result, read=lambda offset: self._retry_while_unavailable(partial(read, offset)))
 
     def _write_all(self, results: Iterable[NeededResult]) -> list[str]:
         return [warning for result in results if (warning := self._write_one(result))]
@@ -155,21 +163,21 @@ class NeedsWriter:
             if page.complete:
                 return f"{page.lost:,} bytes were cut from its middle; raise its outputLimit" if page.lost else ""
             if not page.data:
-                if self._patience <= 0:
+                if self._late_output_seconds_left <= 0:
                     file.write(MISSING_END)
                     return "its end did not reach dts"
-                self._patience -= RETRY_INTERVAL
-                self._pause()
+                self._late_output_seconds_left -= RETRY_INTERVAL
+                self._wait_before_retry()
 
-    def _ask(self, read: Callable[[], T]) -> T:
+    def _retry_while_unavailable(self, read: Callable[[], T]) -> T:
         while not self._cancelled.is_set():
             try:
                 return unless_cancelled(self._cancelled, read)
             except Unavailable:
-                self._pause()
+                self._wait_before_retry()
         raise _CancelledError
 
-    def _pause(self) -> None:
+    def _wait_before_retry(self) -> None:
         """Wait before the next try, or until the attempt is cancelled."""
         poll = select.poll()
         poll.register(self._cancelled.fileno(), select.POLLIN)

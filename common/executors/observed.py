@@ -10,30 +10,30 @@ from common.text.syntax.shell import shell_and_script
 
 
 def with_killed_programs(result: Result, spec: TaskSpec) -> Result:
-    """Warn if background processes were killed before they had finished."""
+    """Return the result with a warning if background processes were killed, unless the task opts out of that."""
     if not result.killed_programs or Kind.BACKGROUND in ignored(spec.content):
         return result
     # A script that kills its watchdog or heartbeat leaves the `sleep` of that subshell behind.
     if result.killed_programs == ("sleep",) and "kill " in str(spec.content):
         return result
-    return _warned(result, spec, BACKGROUND_KILLED, ", ".join(result.killed_programs))
+    return _warn_if_successful(result, spec, BACKGROUND_KILLED, ", ".join(result.killed_programs))
 
 
 def with_shell_error(result: Result, spec: TaskSpec, error: str) -> Result:
-    """Warn about the `error` that the task's shell has printed, if there is one."""
+    """Return the result with a warning about an `error` that the shell printed, unless the task opts out of that."""
     if not error or Kind.SHELL_ERROR in ignored(spec.content):
         return result
-    return _warned(result, spec, SHELL_ERROR, error)
+    return _warn_if_successful(result, spec, SHELL_ERROR, error)
 
 
 def with_dropped_arguments(result: Result, spec: TaskSpec) -> Result:
-    """Warn if the shell got `args` that its command can't have read."""
+    """Return a successful result with a warning if the task has `args` that its shell command never reads."""
     if spec.args and result.status is Status.SUCCESS and drops_arguments(spec.content):
         return result.warn(ARGS_DROPPED, dropped_arguments_warning())
     return result
 
 
-def _warned(result: Result, spec: TaskSpec, kind: str, detail: str) -> Result:
+def _warn_if_successful(result: Result, spec: TaskSpec, kind: str, detail: str) -> Result:
     if result.status is not Status.SUCCESS:
         return result
     shell, _ = shell_and_script(spec.content)

@@ -41,6 +41,7 @@ class ShellExecutor:
         self._sh = shutil.which("sh", path=inherited_environment(context)["PATH"]) or "/bin/sh"
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        """Run the task's argument list, script or command line, and block until it has ended."""
         spec = task.spec
         # Each `watch` passes the output on and keeps the shell's first error, for a warning if the task still succeeds.
         if not isinstance(spec.content, str):
@@ -63,19 +64,19 @@ class ShellExecutor:
         return _with_exit_code_hints(result, spec, task.paths.files)
 
 
-def _with_exit_code_hints(result: Result, spec: TaskSpec, files: str) -> Result:
-    """Explain the special exit codes with which shells report errors of their commands."""
+def _with_exit_code_hints(result: Result, spec: TaskSpec, files_dir: str) -> Result:
+    """Return the result with likely causes added to its error, for exit codes like 127 (command not found)."""
     if result.reason is not Reason.EXIT_CODE or result.exit_code is None:
         return result
-    hints = _exit_code_hints(result.exit_code, spec, files)
+    hints = _exit_code_hints(result.exit_code, spec, files_dir)
     if not hints:
         return result
     explanation = "; ".join(hints)
     return replace(result, error=f"{result.error}: {explanation}")
 
 
-def _exit_code_hints(code: int, spec: TaskSpec, files: str) -> list[str]:
-    """Return likely causes of an exit code. `files` is the directory with the task's files, or ''."""
+def _exit_code_hints(code: int, spec: TaskSpec, files_dir: str) -> list[str]:
+    """Return likely causes of an exit code. `files_dir` is the directory with the task's files, or ''."""
     hints = []
     if code in _EXIT_CODE_HINTS:
         hints.append(_EXIT_CODE_HINTS[code])
@@ -85,7 +86,7 @@ def _exit_code_hints(code: int, spec: TaskSpec, files: str) -> list[str]:
         hints.append("the script has no-break spaces, as text from web pages does; replace them with ordinary ones")
     missing_file = ""
     if code in _MISSING_SCRIPT_CODES:
-        missing_file = _missing_file(spec, files)
+        missing_file = _missing_file(spec, files_dir)
     if missing_file:
         hints.append(_how_to_send(missing_file, spec))
     elif code in _EXIT_CODE_HINTS and "PATH" in spec.env:
@@ -102,10 +103,10 @@ def _how_to_send(file: str, spec: TaskSpec) -> str:
     return f"add {file} to the task's `files`"
 
 
-def _missing_file(spec: TaskSpec, files: str) -> str:
+def _missing_file(spec: TaskSpec, files_dir: str) -> str:
     """Return the script or program of a command if it is missing on this machine, or ''.
 
-    `files` is the directory with the attempt's copy of the task's files, or ''.
+    `files_dir` is the directory with the attempt's copy of the task's files, or ''.
     """
     match = _FILE.match(str(spec.content))
     if not match:
@@ -115,7 +116,7 @@ def _missing_file(spec: TaskSpec, files: str) -> str:
     if not looks_like_script:
         return ""
     # Without `cwd` and `files` the command starts in an empty directory, so relative paths are always missing.
-    directory = spec.cwd or files or "/nowhere"
+    directory = spec.cwd or files_dir or "/nowhere"
     if Path(directory, file).exists():
         return ""
     return file

@@ -49,31 +49,34 @@ class ShellErrorWatch:
     """
 
     error = ""
-    _unfinished = b""
-    _size = 0
-    _examined = 0
+    _partial_line = b""
+    _searched_bytes = 0
+    _examined_lines = 0
 
     def __init__(self, output: Output, spec: TaskSpec, file: str = "") -> None:
         self._output = output
         self._spec = spec
-        self._file = file
+        self._script_name = file
 
     def write(self, data: bytes) -> None:
+        """Pass output on, and search its complete lines until the first shell error is found."""
         self._output.write(data)
         if self.error:
             return
         # Shells write an error in several parts.
-        data = self._unfinished + data
-        end = data.rfind(b"\n") + 1
-        self._unfinished = data[max(end, len(data) - _MAX_LINE_BYTES) :]
+        data = self._partial_line + data
+        end_of_lines = data.rfind(b"\n") + 1
+        partial_line_start = max(end_of_lines, len(data) - _MAX_LINE_BYTES)
+        self._partial_line = data[partial_line_start:]
+        # Every shell error has a colon, as in `sh: 1: let: not found`.
         if b":" in data:
-            self.error = self._search(data, end)
-        self._size += end
+            self.error = self._find_error(data, end_of_lines)
+        self._searched_bytes += end_of_lines
 
-    def _search(self, data: bytes, end: int) -> str:
+    def _find_error(self, data: bytes, end: int) -> str:
         position = 0
         while found := self._next_candidate(data, position, end):
-            self._examined += 1
+            self._examined_lines += 1
             start = data.rfind(b"\n", 0, found.start()) + 1
             position = data.index(b"\n", found.start())
             name = _text(data[start : found.start()][-_MAX_LINE_BYTES:])
@@ -86,10 +89,12 @@ class ShellErrorWatch:
         return ""
 
     def _next_candidate(self, data: bytes, position: int, end: int) -> re.Match[bytes] | None:
-        if self._size < _FULL_SEARCH_BYTES and self._examined < _MAX_EXAMINED_LINES:
+        if self._searched_bytes < _FULL_SEARCH_BYTES and self._examined_lines < _MAX_EXAMINED_LINES:
             return _AFTER_NAME.search(data, position, end)
-        name = f"/{self._file}".encode(errors="replace") if self._file else b"sh"
-        while self._examined < 2 * _MAX_EXAMINED_LINES and (position := data.find(name + b": ", position, end)) >= 0:
+        name = f"/{self._script_name}".encode(errors="replace") if self._script_name else b"sh"
+        while (
+            self._examined_lines < 2 * _MAX_EXAMINED_LINES and (position := data.find(name + b": ", position, end)) >= 0
+        ):
             position += len(name)
             if found := _AFTER_NAME.match(data, position, end):
                 return found
@@ -99,20 +104,20 @@ class ShellErrorWatch:
         """Return the name to show if this is from the task's shell, or from a script that it names; otherwise ''."""
         shell, _ = shell_and_script(self._spec.content)
         last = name.rpartition("/")[2]
-        if self._file and has_line and name.endswith(f"/{self._file}"):
-            return self._file if shell or _ERROR.search(message) else ""
+        if self._script_name and has_line and name.endswith(f"/{self._script_name}"):
+            return self._script_name if shell or _ERROR.search(message) else ""
         if not _ERROR.search(message):
             return ""
         if name == _IN_FUNCTION and shell == "bash":
             name = last = shell
         if last in _SHELLS:
-            is_own = (name == shell and not self._file) or name in self._command.split()
+            is_own = (name == shell and not self._script_name) or name in self._command.split()
             return name if is_own and self._is_about_command(message) else ""
         # The scripts of autoconf try programs that need not exist.
         if has_line and last in self._words and last != "configure":
             return last
         # It may follow a text without a line break.
-        is_appended = has_line and not self._file and shell == "sh" and _ENDS_WITH_SH.search(name)
+        is_appended = has_line and not self._script_name and shell == "sh" and _ENDS_WITH_SH.search(name)
         return shell if is_appended and self._is_about_command(message) else ""
 
     def _is_about_command(self, message: str) -> bool:

@@ -48,51 +48,54 @@ class _OpenFile:
 
 
 class ProgressFiles:
-    """Thread-safe."""
+    """Watches the files in which running attempts report their progress. Thread-safe."""
 
     def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
         self.has_secret: Callable[[Task, str], bool] = lambda *_: False
         """Returns whether a text would be masked in the task's output. Stage 5 sets it."""
         self._now = now
         self._lock = threading.Lock()
-        self._open: dict[tuple[str, int], _OpenFile] = {}
+        self._open_files: dict[tuple[str, int], _OpenFile] = {}
         self._trackers: dict[tuple[str, int], ProgressTracker] = {}
 
     def open(self, task: Task, path: str, user: TaskUser | None) -> None:
-        """Write the task's last value, if it has one, to a new file, and begin to watch that. Raises OSError."""
+        """Begin to watch an attempt's progress file. Creates it if there is an earlier value. Raises OSError."""
         key = task.task_id, task.attempt
-        # A custom executor may run several commands.
-        if last := self._trackers.get(key) or task.progress:
+        # A custom executor may run several commands, so this attempt may have a value already.
+        last_progress = self._trackers.get(key) or task.progress
+        if last_progress:
             # With "x", no link is followed.
             with open(path, "xb") as file:  # noqa: PTH123
-                file.write(f"{last.text}\n".encode(errors="replace"))
+                file.write(f"{last_progress.text}\n".encode(errors="replace"))
                 if user:
                     os.fchown(file.fileno(), user.uid, user.gid)
-        self._open[key] = _OpenFile(task, path, user, self._now())
+        self._open_files[key] = _OpenFile(task, path, user, self._now())
 
     def close(self, task: Task, *, used: bool) -> None:
-        """Stop watching the file, and read it once more if it may exist. Another attempt can then have its path."""
+        """Stop watching an attempt's progress file, so that its path can be reused. Read it once more if `used`."""
         with self._lock:
-            file = self._open.pop((task.task_id, task.attempt), None)
+            file = self._open_files.pop((task.task_id, task.attempt), None)
             if file and used:
                 self._read(file, last=True)
 
     def poll(self, task: Task) -> ProgressUpdate | None:
-        """Read the file of a running attempt if that is due. Returns an update if there is news."""
+        """Read the file of a running attempt if that is due. Returns an update if the value has changed."""
         key = task.task_id, task.attempt
-        file = self._open.get(key)
+        file = self._open_files.get(key)
         if file is None or (now := self._now()) < file.next_read:
             return None
         file.next_read = now + READ_INTERVAL
         if not exists(file.path):
             return None
         with self._lock:
-            return self._read(file, last=False) if self._open.get(key) is file else None
+            return self._read(file, last=False) if self._open_files.get(key) is file else None
 
     def finish(self, task: Task) -> ProgressUpdate | None:
-        """Forget an attempt that has ended. Returns its last update, if it has any."""
+        """Forget an attempt that has ended. Returns its last progress update, or None if it reported no progress."""
         tracker = self._trackers.pop((task.task_id, task.attempt), None)
-        return tracker.update if tracker and tracker.update.number else None
+        if tracker and tracker.update.number:
+            return tracker.update
+        return None
 
     def _read(self, file: _OpenFile, *, last: bool) -> ProgressUpdate | None:
         task = file.task
@@ -105,10 +108,10 @@ class ProgressFiles:
             tracker.drop(str(error))
         else:
             if text and text != tracker.text:
-                self._take(task, text, tracker)
+                self._record_value(task, text, tracker)
         return None if tracker.update is before else tracker.update
 
-    def _take(self, task: Task, text: str, tracker: ProgressTracker) -> None:
+    def _record_value(self, task: Task, text: str, tracker: ProgressTracker) -> None:
         if self.has_secret(task, text):
             tracker.drop("secret")
         else:
@@ -122,16 +125,16 @@ def exists(path: str) -> bool:
 
 def _read_while_written(file: _OpenFile) -> str | None:
     """Like `file.read`, but try again at the next poll if the task is writing. A fast loop does so most of the time."""
-    is_patient = file.unfinished_reads < MAX_UNFINISHED_READS
+    may_retry = file.unfinished_reads < MAX_UNFINISHED_READS
     try:
         text = file.read(lock=True)
     except BadProgress as error:
-        if str(error) != "unfinished" or not is_patient:
+        if str(error) != "unfinished" or not may_retry:
             raise
         text = ""
     if text != "":
         file.unfinished_reads = 0
-    elif is_patient:
+    elif may_retry:
         file.unfinished_reads += 1
         file.next_read = 0.0
     return text

@@ -142,7 +142,7 @@ def test_only_an_untouched_directory_is_used_again(
     subprocess.run(changes, shell=True, cwd=directory, check=True)
     directories.release(directory, ["script"])
     assert not directory.exists()
-    assert len(directories._free) == reused
+    assert len(directories._free_directories) == reused
     following = directories.make(task_of("x"), {})
     assert list(following.iterdir()) == []
     assert not reused or following.stat().st_ino == number
