@@ -68,7 +68,7 @@ def compose_agent(
     )
     boot_recovery = BootRecovery(agent_process.work_directory, agent_process.spool, report)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
-    # cancellations arrive, results are reported, and newly assigned tasks are returned.
+    # cancellations arrive, results are reported, and newly assigned tasks are released.
     return agent_process.with_services(
         agent_process.create_lease_keeper(registration.live_until),
         CancelListener(resources.redis(), store, name, agent_process.running_attempts, resources.clock),
@@ -85,14 +85,15 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     resources = Resources(settings, client, settings.scheduler)
     leader = Leader(resources, RedisDispatches(resources.redis(), resources.keys), has_task_managers=False)
 
-    def duties(term: Term) -> Sequence[Service]:
-        live = leader.create_live_agents()
+    def leader_services(term: Term) -> Sequence[Service]:
+        """Create the services that this scheduler runs during one term as the leader."""
+        live_agents = leader.create_live_agents()
         return [
-            *leader.create_services(term, live),
-            RebalanceScan(leader.store, term, agents=live.agents, pause_prefetch=leader.pause_prefetch),
+            *leader.create_services(term, live_agents),
+            RebalanceScan(leader.store, term, agents=live_agents.agents, pause_prefetch=leader.pause_prefetch),
         ]
 
-    return scheduler_process(resources, duties)
+    return scheduler_process(resources, leader_services)
 
 
 main = stage(

@@ -1,7 +1,7 @@
 """The tasks that a leader assigned to this agent, and the inbox that asks for permission to start them.
 
-From stage 3 on, an ControlMessageListener adds the attempts in the leader's orders to AssignedAttempts. In stage 2,
-QueuedAssignments reads the orders itself. A boot is one run of an agent, and each attempt is assigned to one boot.
+From stage 3 on, a ControlMessageListener adds the attempts in the leader's dispatches to AssignedAttempts. In stage 2,
+QueuedAssignments reads the dispatches itself. A boot is one run of an agent, and each attempt is assigned to one boot.
 """
 
 import logging
@@ -33,9 +33,9 @@ RequestStart = Callable[[Sequence[Attempt], str, str], Sequence[tuple[Answer, di
 It asks the store, or a task-manager by RPC (task_service.Gate).
 """
 MAX_REMEMBERED_ATTEMPTS = 10_000
-"""How many started and how many returned attempts to remember, so that a repeated message starts none of them."""
+"""How many started and how many released attempts to remember, so that a repeated message starts none of them."""
 MAX_MESSAGES_PER_READ = 100
-"""The most messages to take at once. Each can name many tasks."""
+"""Each message can name many tasks."""
 
 
 class AssignedAttempts:
@@ -53,7 +53,7 @@ class AssignedAttempts:
         """The attempts that `take` has returned, and whose request for permission is not answered yet."""
         self._started: OrderedDict[Attempt, None] = OrderedDict()
         self._released: OrderedDict[Attempt, None] = OrderedDict()
-        self._taken_at = time.monotonic()
+        self._last_taken_at = time.monotonic()
         self.interrupt: Callable[[], None] | None = self._wake
         """Ends the wait of `take`."""
 
@@ -61,10 +61,10 @@ class AssignedAttempts:
         return len(self._waiting)
 
     def add(self, tasks: Iterable[tuple[str, int]]) -> list[Attempt]:
-        """Add the attempts of a message, each as (task id, attempt). Waiting and started attempts are ignored.
+        """Add attempts, each given as (task id, attempt number), unless they are waiting, started or released.
 
-        Attempts that the agent has given back are not added either. This method returns them, so that the caller can
-        report them again: the leader may not know yet that they were given back.
+        Returns those that the agent has released, so that the caller can report them again: the leader may not know of
+        the release yet.
         """
         already_released: list[Attempt] = []
         with self._changed:
@@ -79,16 +79,16 @@ class AssignedAttempts:
         return already_released
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
-        """Return up to `limit` attempts, oldest first, for which the caller now asks for permission to start.
+        """Remove and return up to `limit` waiting attempts, oldest first. The caller requests permission to start them.
 
-        If no attempt waits, this blocks for up to `timeout` seconds. Call `record_reply` or `put_back_requested` before you take
-        more.
+        If no attempt waits, this blocks for up to `timeout` seconds. Call `record_reply` or `put_back_requested` before
+        you take more.
         """
         with self._changed:
             if not self._waiting and timeout > 0:
                 self._changed.wait(timeout)
             if self._waiting:
-                self._taken_at = time.monotonic()
+                self._last_taken_at = time.monotonic()
             oldest: list[Attempt] = []
             while self._waiting and len(oldest) < limit:
                 attempt, _ = self._waiting.popitem(last=False)
@@ -97,43 +97,41 @@ class AssignedAttempts:
             return oldest
 
     def record_reply(self, started: Iterable[Attempt], postponed: Sequence[Attempt] = ()) -> None:
-        """Record the answer for the attempts that `take` has returned.
+        """Record the reply to the request to start the attempts that `take` has returned.
 
-        The attempts in `started` may start. Those in `postponed` wait again, at the front. All others are forgotten.
+        The attempts in `started` may start. Those in `postponed` wait again, at the front. All others are dropped.
         """
         with self._changed:
             if postponed:
                 self._waiting = OrderedDict.fromkeys([*postponed, *self._waiting])
             self._requested = ()
-            _remember(self._started, started)
+            _add_to_history(self._started, started)
 
     def put_back_requested(self) -> None:
-        """Let the taken attempts wait again, because no answer came."""
+        """Let the taken attempts wait again, because the request to start them got no reply."""
         self.record_reply((), self._requested)
 
     def release_waiting(self) -> list[Attempt]:
-        """Remove and return all waiting attempts, so that the agent can give them back.
-
-        None of them will start here.
-        """
+        """Remove and return all waiting attempts, and make sure that they never start on this agent."""
         with self._changed:
             removed = list(self._waiting)
             self._waiting.clear()
-            _remember(self._released, removed)
+            _add_to_history(self._released, removed)
             return removed
 
     def release_unknown(self, attempts: Iterable[Attempt]) -> list[Attempt]:
-        """Internal. Return the given attempts that neither wait nor were started, and make sure that they never start
-        here.
+        """Internal. Return the given attempts that are neither waiting nor started.
+
+        They will never start on this agent.
         """
         with self._changed:
-            unused = []
+            unknown = []
             for attempt in attempts:
-                is_in_use = attempt in self._waiting or attempt in self._requested or attempt in self._started
-                if not is_in_use:
-                    unused.append(attempt)
-            _remember(self._released, unused)
-            return unused
+                is_known = attempt in self._waiting or attempt in self._requested or attempt in self._started
+                if not is_known:
+                    unknown.append(attempt)
+            _add_to_history(self._released, unknown)
+            return unknown
 
     def remove(self, tasks: Iterable[tuple[str, int]]) -> None:
         """Remove the attempts that a message names, if they are still waiting."""
@@ -148,10 +146,10 @@ class AssignedAttempts:
 
     def idle_seconds(self) -> float:
         """Return how many seconds ago attempts were last taken."""
-        return time.monotonic() - self._taken_at
+        return time.monotonic() - self._last_taken_at
 
     def was_started(self, attempt: Attempt) -> bool:
-        """Return whether the attempt got permission to start. Only the last MAX_REMEMBERED_ATTEMPTS such attempts are known."""
+        """Return whether the attempt is among the last MAX_REMEMBERED_ATTEMPTS that got permission to start."""
         with self._changed:
             return attempt in self._started
 
@@ -160,21 +158,22 @@ class AssignedAttempts:
             self._changed.notify()
 
     def _to_attempts(self, tasks: Iterable[tuple[str, int]]) -> Iterator[Attempt]:
-        return (Attempt(task_id, attempt, self.agent, self.boot) for task_id, attempt in tasks)
+        """Convert pairs of task id and attempt number to attempts of this agent."""
+        return (Attempt(task_id, number, self.agent, self.boot) for task_id, number in tasks)
 
 
-def _remember(known: OrderedDict[Attempt, None], attempts: Iterable[Attempt]) -> None:
-    """Add attempts to `known`, and drop its oldest ones beyond MAX_REMEMBERED_ATTEMPTS."""
-    known.update(dict.fromkeys(attempts))
-    while len(known) > MAX_REMEMBERED_ATTEMPTS:
-        known.popitem(last=False)
+def _add_to_history(history: OrderedDict[Attempt, None], attempts: Iterable[Attempt]) -> None:
+    """Add attempts to an ordered set, and drop its oldest entries beyond MAX_REMEMBERED_ATTEMPTS."""
+    history.update(dict.fromkeys(attempts))
+    while len(history) > MAX_REMEMBERED_ATTEMPTS:
+        history.popitem(last=False)
 
 
 class AssignedInbox:
     """Inbox for agents that get their tasks from a leader. `take` is called from one thread.
 
-    Messages are only hints. The answers of `start` decide which attempts run, and contain their tasks. `decode` reads
-    the task in such an answer, and raises CorruptTask if its data is invalid.
+    Messages are only hints. The replies of `start` decide which attempts run, and contain their tasks. `decode` reads
+    the task in such a reply, and raises CorruptTask if its data is invalid.
     """
 
     def __init__(
@@ -192,23 +191,24 @@ class AssignedInbox:
         self.interrupt = assigned.interrupt
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
+        """Request permission to start up to `limit` assigned attempts, and return the tasks that may start."""
         requested = self._assigned.take(limit, timeout)
         if not requested:
             return []
         try:
-            answers = self._request_start(requested, self._assigned.agent, self._assigned.boot)
+            replies = self._request_start(requested, self._assigned.agent, self._assigned.boot)
             failpoint("start-granted")
         except Exception:
-            # Ask again later. If the attempts were granted and only the answer was lost, the next call grants them
+            # Ask again later. If the attempts were granted and only the reply was lost, the next call grants them
             # again.
             self._assigned.put_back_requested()
             raise
         granted: list[Task] = []
         failed: list[FinishedAttempt] = []
         postponed: list[Attempt] = []
-        for attempt, (answer, fields) in zip(requested, answers, strict=True):
+        for attempt, (answer, fields) in zip(requested, replies, strict=True):
             log_fields = {"task_id": attempt.task_id, "attempt": attempt.attempt}
-            # The answer had no room for this task's large values, so it is requested again.
+            # This task's large values did not fit into the reply, so it is requested again.
             if answer is Answer.FULL:
                 postponed.append(attempt)
                 continue
@@ -221,7 +221,7 @@ class AssignedInbox:
                 log.warning("failed, because its data is invalid: %s", error, extra=log_fields)
                 failed.append(corrupt_task_result(attempt, error))
         # Attempts with invalid data count too: they were granted, and must not be requested again.
-        started = (attempt for attempt, (answer, _) in zip(requested, answers, strict=True) if answer.done)
+        started = (attempt for attempt, (answer, _) in zip(requested, replies, strict=True) if answer.done)
         self._assigned.record_reply(started, postponed)
         if failed:
             self._report.finished(failed)
@@ -233,8 +233,8 @@ class QueuedAssignments(AssignedAttempts):
 
     `take` first reads new messages. Every two seconds it also checks the store, in case a message was lost.
 
-    `in_flight` returns the attempts that the agent runs or has not reported yet. `take` is called from one thread, so no
-    attempt is requested or started while `take` compares the agent's attempts with the store.
+    `in_flight` returns the attempts that the agent runs or has not reported yet. `take` is called from one thread, so
+    no attempt is requested or started while `take` compares the agent's attempts with the store.
     """
 
     def __init__(
@@ -254,37 +254,38 @@ class QueuedAssignments(AssignedAttempts):
         self._clock = clock
         # Waits stay short, so that the store is checked in time.
         self.interrupt = None
-        self._check_at = 0.0
+        self._next_store_check_at = 0.0
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
-        if self._clock.monotonic() >= self._check_at:
-            self._check_store()
-            self._check_at = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
+        """Read new dispatches from the agent's queue, then return up to `limit` waiting attempts."""
+        if self._clock.monotonic() >= self._next_store_check_at:
+            self._reconcile_with_store()
+            self._next_store_check_at = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
         if len(self) < limit:
             # Wait for messages only if no attempt is waiting here.
-            wait = timeout if len(self) == 0 else 0
-            self._receive(wait)
+            receive_timeout = timeout if len(self) == 0 else 0
+            self._receive_dispatches(receive_timeout)
         return super().take(limit)
 
-    def _receive(self, timeout: float) -> None:
+    def _receive_dispatches(self, timeout: float) -> None:
         messages = self._queue.take(MAX_MESSAGES_PER_READ, timeout)
         if not messages:
             return
         failpoint("work-received")
         for message in messages:
-            # The queue may still have orders for an earlier boot of this agent.
+            # The queue may still have dispatches for an earlier boot of this agent.
             if message.body.boot == self.boot:
                 self.add(message.body.tasks)
         # If this process dies now, no task is lost: the next check of the store finds these attempts.
         self._queue.ack()
 
-    def _check_store(self) -> None:
+    def _reconcile_with_store(self) -> None:
         """Add assigned attempts that no message named, and requeue started attempts that the agent does not have.
 
-        In the second case, either the answer that granted the attempt was lost, or Redis has lost its last second of
+        In the second case, either the reply that granted the attempt was lost, or Redis has lost its last second of
         writes. Such an attempt may have run already.
         """
-        # Read what the agent holds before the store, so that a task that ends in between still counts as held.
+        # Read the agent's attempts before the store's, so that a task that ends in between does not seem unknown.
         known = self._in_flight() | self.waiting()
         tasks = [task for task in self._store.in_flight_tasks(self.agent) if task.boot == self.boot]
         unknown = [task for task in tasks if Attempt.of(task) not in known]

@@ -17,7 +17,7 @@ from stage1_mvp.agent.readiness import Readiness
 from stage2_zk.scheduler.live_agents import AGENT_GROUP
 
 RELEASE_INTERVAL = 0.1
-"""How often a stopping agent returns tasks that it has not started, in seconds."""
+"""How often a stopping agent releases tasks that it has not started, in seconds."""
 STOP_WAIT_TIMEOUT = 0.3
 """How long one step waits for the event `stop`, in seconds, if that event can't wake the service."""
 REGISTRATION_TIMEOUT = 10.0
@@ -25,7 +25,7 @@ REGISTRATION_TIMEOUT = 10.0
 
 
 class AgentRegistration(Service):
-    """Registers the agent. Once `stop` is set, the service leaves the registry and calls `return_waiting` repeatedly.
+    """Registers the agent. Once `stop` is set, the service unregisters it and calls `release_unstarted` repeatedly.
 
     The service must run while the last tasks finish, because a leader may assign tasks until it has seen the agent
     leave.
@@ -43,7 +43,7 @@ class AgentRegistration(Service):
         release_unstarted: Callable[[], None],
         listening: threading.Event | None = None,
     ) -> None:
-        """`release_unstarted` gives back the tasks that have not started. The agent registers after `listening` is set."""
+        """If `listening` is given, the agent registers only after that event is set."""
         self._registry = registry
         self._agent = agent
         self._info = info
@@ -55,27 +55,28 @@ class AgentRegistration(Service):
         """The events that must be set before the agent registers."""
         self._was_registered = False
         self.wakeup = threading.Event()
-        self._stop_wakes = forward(stop, self.wakeup)
-        """Whether setting `stop` also wakes this service. If not, `step` has to wait for `stop` itself."""
+        self._is_woken_by_stop = forward(stop, self.wakeup)
+        """If False, `step` has to wait for `stop` itself."""
 
     def step(self) -> float:
+        """Register the agent once it is ready. When it stops, release its unstarted tasks and unregister it."""
         if self._stop.is_set():
-            # Return the tasks first, because leaving takes a while if the registry is unreachable.
+            # Release the tasks first, because unregistering takes a while if the registry is unreachable.
             self._release_unstarted()
-            self._leave()
+            self._unregister()
             return RELEASE_INTERVAL
         for event in self._preconditions:
             if not event.wait(RELEASE_INTERVAL):
                 return 0
         if self._registration is None:
             self._registration = self._registry.register(AGENT_GROUP, self._agent, self._info)
-        if self._stop_wakes:
+        if self._is_woken_by_stop:
             return SLEEP_UNTIL_WOKEN
         self._stop.wait(STOP_WAIT_TIMEOUT)
         return 0
 
     def close(self) -> None:
-        self._leave()
+        self._unregister()
 
     def link_readiness(self, readiness: Readiness, clock: Clock) -> None:
         """Connect this service with the agent's Readiness.
@@ -107,12 +108,12 @@ class AgentRegistration(Service):
             return 0.0
         return self._registration.proved_until
 
-    def _leave(self) -> None:
+    def _unregister(self) -> None:
         if self._registration:
             self._registration.close()
             self._registration = None
 
 
 def release_assigned(store: TaskReader, report: Report, agent: str, boot_id: str) -> None:
-    """Give back all tasks that the store lists for this boot. The report ignores tasks that have started."""
+    """Release all tasks that the store lists for this boot. The report ignores tasks that have started."""
     report.returned([task for task in store.in_flight_tasks(agent) if task.boot == boot_id])
