@@ -46,16 +46,16 @@ def explain_choice(
     *,
     missing_strategy: str = "",
 ) -> str:
-    """Explain why the strategy chose this agent, and list the load of the agents that fit the task.
+    """Return JSON that says why the strategy chose this agent, and lists the load of the agents that fit the task.
 
     If the task asks for a strategy that does not exist, `missing_strategy` is the name of that strategy.
     """
     loads = {agent.agent: _format_load(agent) for agent in islice(fitting, MAX_LISTED_AGENTS)}
     chosen_load = loads.get(candidate.agent) or _format_load(candidate)
-    # `reason_template` is the strategy's template, with placeholders like {load} for the values of the chosen agent.
-    fields = placeholder_values(candidate)
-    values = [fields[name] for name in values_of(reason_template)]
-    reason = Phrase(reason_template.format_map(fields), id_of(reason_template), *values)
+    # The template has placeholders like {load} for the values of the chosen agent.
+    placeholders = placeholder_values(candidate)
+    used_values = [placeholders[name] for name in values_of(reason_template)]
+    reason = Phrase(reason_template.format_map(placeholders), id_of(reason_template), *used_values)
     if missing_strategy:
         reason = phrase("no-strategy", "there is no strategy {}; {}", missing_strategy, reason)
     decision: dict[str, Any] = {
@@ -81,36 +81,39 @@ def explain_failure(strategy: str, error: StrategyFailed) -> str:
 def explain_no_agent(
     task: Task, agents: Iterable[Candidate], *, placeable: bool = True, note: str = "", untested: int = 0
 ) -> str:
-    """Explain why no agent can run the task now, with a reason for each of the first agents.
+    """Return JSON that says why no agent can run the task now, with a reason for each of the first agents.
 
     `placeable` means that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
     If the task names its agent, `untested` counts further agents, which have other names.
     """
     agents = list(agents)
-    counts: Counter[str] = Counter()
+    agents_per_reason: Counter[str] = Counter()
     full_reasons = {}
     for agent in agents:
         if agent.ownership.serves(task.project):
             short_reason, full_reason = rejection_reason(task, agent)
-            counts[short_reason] += 1
+            agents_per_reason[short_reason] += 1
             full_reasons[agent.agent] = full_reason
     if untested:
-        counts[_have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])] += untested
-    because = _summarize(counts, placeable=placeable)
+        agents_per_reason[_have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])] += untested
+    summary = _summarize_rejections(agents_per_reason, placeable=placeable)
     if not full_reasons and task.project != DEFAULT_PROJECT:
-        because = no_machine(task.project)
-    for remark in filter(None, (note, _describe_open_offer(task, agents))):
-        because = phrase("noted", "{}; {}", because, remark)
-    decision: dict[str, Any] = {"because": because}
+        summary = no_machine(task.project)
+    for remark in filter(None, (note, _describe_unaccepted_loan(task, agents))):
+        summary = phrase("noted", "{}; {}", summary, remark)
+    decision: dict[str, Any] = {"because": summary}
     if full_reasons:
         decision["candidates"] = dict(islice(full_reasons.items(), MAX_LISTED_AGENTS))
-    if counts.total() > MAX_LISTED_AGENTS:
-        decision["others"] = counts.total() - MAX_LISTED_AGENTS
+    if agents_per_reason.total() > MAX_LISTED_AGENTS:
+        decision["others"] = agents_per_reason.total() - MAX_LISTED_AGENTS
     return Phrase(_encode_json(decision), "", *phrases_in(decision))
 
 
-def _describe_open_offer(task: Task, agents: Iterable[Candidate]) -> str:
-    """Return a remark on the first agent that would fit if the task's project accepted its loan, or ''."""
+def _describe_unaccepted_loan(task: Task, agents: Iterable[Candidate]) -> str:
+    """Return a remark on an agent that another project offers to lend, and that would fit the task if accepted.
+
+    Returns '' if there is no such agent.
+    """
     requirements = requirements_of(task)
     for agent in agents:
         if fits_if_accepted(agent, agent.ownership, requirements):
@@ -201,7 +204,7 @@ def _why_no_capacity(agent: Candidate, project: str) -> tuple[str, str]:
     """Return the short and the full reason for an agent that fits the task, but takes none of this project now."""
     if agent.shut == UNREADY:
         return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", agent.unready)
-    # `shut` is "drained" or "quarantined" here.
+    # `shut`, the reason why the agent is cordoned, is "drained" or "quarantined" here.
     if agent.shut:
         return Phrase(f"are {agent.shut}", f"agents.{agent.shut}"), Phrase(agent.shut, f"agent.{agent.shut}")
     if project != agent.ownership.owner and agent.held < agent.slots:
@@ -217,30 +220,31 @@ def _encode_json(decision: Mapping[str, Any]) -> str:
         return json.dumps(decision, ensure_ascii=False, separators=(",", ":"))
 
 
-def _summarize(counted: Counter[str], *, placeable: bool) -> str:
-    if not counted:
+def _summarize_rejections(agents_per_reason: Counter[str], *, placeable: bool) -> str:
+    """Return a text like "no agent can take it now: 2 agents are full, 1 agent is drained"."""
+    if not agents_per_reason:
         return phrase("no-agent", "no agent is there")
-    parts = [_describe_count(count, kind) for kind, count in counted.most_common()]
+    parts = [_describe_count(count, reason) for reason, count in agents_per_reason.most_common()]
     listed = Phrase(", ".join(parts), "list", *parts)
     if placeable:
         return phrase("not-now", "no agent can take it now: {}", listed)
     return Phrase(UNPLACEABLE + listed, "unplaceable", listed)
 
 
-def _describe_count(count: int, kind: str) -> str:
+def _describe_count(count: int, reason: str) -> str:
     """Return a text like "2 agents are full" or "1 agent is full"."""
     if count == 1:
-        verb, _, rest = kind.partition(" ")
+        verb, _, rest = reason.partition(" ")
         english = f"1 agent {_SINGULAR.get(verb, verb)} {rest}"
     else:
-        english = f"{count} agents {kind}"
-    return Phrase(english, "agents.count", count, kind)
+        english = f"{count} agents {reason}"
+    return Phrase(english, "agents.count", count, reason)
 
 
 def _format_load(agent: Candidate) -> str:
-    """Return a text like "3/4" for 3 tasks on 4 slots.
+    """Return the agent's load as a text, like "3/4" for 3 tasks in flight on 4 slots.
 
-    "3/4+2 busy 50%" is for an agent that may get 2 tasks in advance (its window), and has a measured load.
+    "3/4+2 busy 50%" adds a prefetch limit (`window`) of 2, and the load of the agent's machine.
     """
     load = f"{agent.held}/{agent.slots}"
     if agent.window:

@@ -34,7 +34,10 @@ class ForeignEpoch(Service):
         self._zookeeper = zookeeper
 
     def has_conflict(self) -> bool:
-        """Return whether the store refuses this term. If Redis is unreachable, a later term checks again."""
+        """Return whether the store has a larger epoch than this term, and so refuses the leader's writes.
+
+        Returns False if Redis is unreachable; a later term checks again.
+        """
         with suppress(Unavailable):
             return self._store.epoch_conflict(self._term.epoch) is not None
         return False
@@ -53,7 +56,8 @@ class ForeignEpoch(Service):
         if not (self._zookeeper and conflict.zookeeper_can_continue):
             raise BadSetting(problem)
         # The leaders of two registries would overtake each other for ever.
-        if elsewhere := self._store.running_schedulers().difference(self._zookeeper.members("live-schedulers")):
+        elsewhere = self._store.running_schedulers().difference(self._zookeeper.members("live-schedulers"))
+        if elsewhere:
             raise BadSetting(f"{problem}. Not in this ZooKeeper: {', '.join(sorted(elsewhere))}")
         self._zookeeper.raise_epochs(SCHEDULER_ELECTION, conflict.stored)
         log.warning("ZooKeeper is new or has lost data; its epochs now continue after %d", conflict.stored)

@@ -29,7 +29,7 @@ TaskReader.leases).
 """
 
 
-class _Record(NamedTuple):
+class _AgentRecord(NamedTuple):
     """What the registry and the store have about an agent."""
 
     info: Info
@@ -57,30 +57,31 @@ class LiveAgents(Service):
 
         `ownerships` returns which projects of stage 5 may use each agent.
         """
-        self._ownerships = ownerships
+        self._read_ownerships = ownerships
         self._registry = registry
-        self._leases = leases
+        self._read_leases = leases
         self._clock = clock
         self._unneeded_fields = unneeded_fields
         self.wakeup: threading.Event = threading.Event()
-        self._registered: Mapping[str, Info] = {}
+        self._registrations: Mapping[str, Info] = {}
         self._agents: Sequence[Candidate] = []
         self._watch: Closing | None = None
-        self._sweep_at = 0.0
-        self._unreadable: set[str] = set()
-        self._known: dict[str, tuple[_Record, Candidate | None]] = {}
+        self._next_registry_poll_at = 0.0
+        self._logged_as_invalid: set[str] = set()
+        self._cache: dict[str, tuple[_AgentRecord, Candidate | None]] = {}
 
     def agents(self) -> Sequence[Candidate]:
         """Return the live agents. Until one of them changes, each call returns the same list object."""
         return self._agents
 
     def step(self) -> float:
+        """Watch and poll the registry, and update the list of live agents."""
         if self._watch is None:
             self._watch = self._registry.watch(AGENT_GROUP, self._on_members_changed)
-        if self._clock.monotonic() >= self._sweep_at:
-            self._registered = self._registry.members(AGENT_GROUP)
-            self._sweep_at = self._clock.monotonic() + REGISTRY_POLL_INTERVAL
-        self._refresh()
+        if self._clock.monotonic() >= self._next_registry_poll_at:
+            self._registrations = self._registry.members(AGENT_GROUP)
+            self._next_registry_poll_at = self._clock.monotonic() + REGISTRY_POLL_INTERVAL
+        self._refresh_agents()
         return LEASE_POLL_INTERVAL
 
     def close(self) -> None:
@@ -88,38 +89,45 @@ class LiveAgents(Service):
             self._watch.close()
 
     def _on_members_changed(self, members: Mapping[str, Info]) -> None:
-        self._registered = members
+        """Store the registry's new list of agents, and wake this service to read their leases."""
+        self._registrations = members
         self.wakeup.set()
 
-    def _refresh(self) -> None:
-        registered = self._registered
-        leases = self._leases(list(registered))
-        ownerships = self._ownerships()
-        known = {}
-        for name, info in registered.items():
-            record = _Record(info, leases[name], ownerships.get(name))
-            # An unchanged agent keeps its Candidate object, which also holds its counted tasks.
-            old_record, agent = self._known.get(name, (None, None))
-            if record != old_record:
+    def _refresh_agents(self) -> None:
+        """Read the leases of the registered agents, and rebuild the list of live agents."""
+        registrations = self._registrations
+        leases = self._read_leases(list(registrations))
+        ownerships = self._read_ownerships()
+        new_cache = {}
+        for name, info in registrations.items():
+            record = _AgentRecord(info, leases[name], ownerships.get(name))
+            # An unchanged agent keeps its Candidate object, which also holds the count of its tasks.
+            cached_record, agent = self._cache.get(name, (None, None))
+            if record != cached_record:
                 agent = self._build_live_agent(name, record)
-            known[name] = record, agent
-        self._known = known
-        live = [agent for _, agent in known.values() if agent]
+            new_cache[name] = record, agent
+        self._cache = new_cache
+        live_agents = [agent for _, agent in new_cache.values() if agent]
         # Callers detect a change by the identity of the list, so an equal list must not replace it.
-        if set(live) != set(self._agents):
-            self._agents = live
+        if set(live_agents) != set(self._agents):
+            self._agents = live_agents
 
-    def _build_live_agent(self, name: str, record: _Record) -> Candidate | None:
-        """Return the agent if its registration is valid, and the registered boot has the lease."""
+    def _build_live_agent(self, name: str, record: _AgentRecord) -> Candidate | None:
+        """Build a Candidate from an agent's registration and lease.
+
+        Returns None if the registration is invalid, or if the lease has expired or has another boot id.
+        """
         agent = self._parse_registration(name, record.info)
         lease = record.lease
         if agent is None or lease.get("boot") != agent.boot:
             return None
         agent.ownership = record.ownership or agent.ownership
         agent.takes_guests = takes_guests(lease)
-        agent.lacks = (fields_lacking(lease) - self._unneeded_fields) | kinds_refused(lease)
+        unsupported_fields = fields_lacking(lease) - self._unneeded_fields
+        agent.lacks = unsupported_fields | kinds_refused(lease)
         agent.users = frozenset(filter(None, lease.get("users", "").split(",")))
         agent.unready = lease.get("unready", "")
+        # An agent that is not ready is cordoned: it gets no tasks.
         agent.shut = UNREADY if agent.unready else ""
         return agent
 
@@ -129,17 +137,17 @@ class LiveAgents(Service):
         Returns None if the registration is invalid, and logs that once per agent.
         """
         try:
-            agent = _candidate(name, info)
+            agent = _candidate_from_registration(name, info)
         except (KeyError, TypeError, ValueError) as error:
-            if name not in self._unreadable:
+            if name not in self._logged_as_invalid:
                 log.warning("agent %r is left out, because its registration is invalid: %r", name, error)
-            self._unreadable.add(name)
+            self._logged_as_invalid.add(name)
             return None
-        self._unreadable.discard(name)
+        self._logged_as_invalid.discard(name)
         return agent
 
 
-def _candidate(name: str, info: Info) -> Candidate:
+def _candidate_from_registration(name: str, info: Info) -> Candidate:
     """Create a Candidate from an agent's registration. Raises KeyError, TypeError or ValueError if that is invalid."""
     weight = float(info.get("weight", 1))
     slots = int(info["slots"])

@@ -1,9 +1,7 @@
-"""Overtaking: finds tasks for agents with room while the front of the queue waits for full agents. Internal.
+"""Overtaking: finds tasks for agents with capacity while the front of the queue waits for full agents. Internal.
 
 Without it, a backlog for one machine would keep all other machines idle. Most of a long backlog is parked, so that the
 queue stays short enough to search: those tasks leave the queue until `Parking.unpark` puts them back.
-
-A line is a project's tasks with equal requirements, in the order of the queue. These lines exist only in memory.
 """
 
 from collections import defaultdict
@@ -30,23 +28,26 @@ QUEUE_READ_INTERVAL_PER_TASK = 1e-5
 
 
 class Overtaking:
-    """Searches each project's part of the queue by itself, and only while one of its machines has room."""
+    """Searches each project's part of the queue by itself, and only while one of its machines has capacity."""
 
     def __init__(self, store: TaskStore, placement: Placement, clock: Clock, parking: Parking | None = None) -> None:
         self._placement = placement
-        # A function from a project to its lines. The cache keeps them between calls, until `clear_cache`.
-        self._lines_of = cache(partial(_Lines, store, placement, clock, parking))
+        # A function from a project to its groups. The cache keeps them between calls, until `clear_cache`.
+        self._groups_of = cache(partial(_TaskGroups, store, placement, clock, parking))
         self.is_searching = False
         """Whether the last call of `next_tasks` has left a part of the queue unread."""
 
     def next_tasks(self, front: Sequence[Task]) -> list[Task]:
-        """Return ready tasks for which an agent has room. `front` has the tasks that were tried. Raises Unavailable."""
+        """Return ready tasks for which an agent has capacity. Raises Unavailable.
+
+        `front` has the tasks at the front of the queue, which were tried already.
+        """
         front_projects = dict.fromkeys(task.project for task in front)
         projects = [project for project in front_projects if self._placement.has_capacity_for_project(project)]
         found = []
         for project in projects:
-            found += self._lines_of(project).next_tasks(len(front))
-        self.is_searching = any(self._lines_of(project).has_unsorted() for project in projects)
+            found += self._groups_of(project).next_tasks(len(front))
+        self.is_searching = any(self._groups_of(project).has_ungrouped() for project in projects)
         return found
 
     def replace_blocked_tasks(self, front: Sequence[Task]) -> Sequence[Task]:
@@ -59,18 +60,18 @@ class Overtaking:
         if len(projects) <= 1:
             return front
         for project in sorted(projects & self._placement.projects_sharing_capacity()):
-            its_tasks = [task for task in front if task.project == project]
-            requirements = self._placement.requirements_by_task(its_tasks).values()
+            project_tasks = [task for task in front if task.project == project]
+            requirements = self._placement.requirements_by_task(project_tasks).values()
             is_blocked = not any(map(self._placement.has_capacity, requirements))
             if is_blocked:
-                startable = self._lines_of(project).next_tasks(len(its_tasks))
-                later_tasks = (task for task in startable if task not in its_tasks)
+                startable = self._groups_of(project).next_tasks(len(project_tasks))
+                later_tasks = (task for task in startable if task not in project_tasks)
                 front = _replace_tasks(front, project, later_tasks)
         return front
 
     def clear_cache(self) -> None:
-        """Drop the lines, because the queue is short again."""
-        self._lines_of.cache_clear()
+        """Drop the cached groups of tasks. Call this when the queue is short again."""
+        self._groups_of.cache_clear()
 
 
 def _replace_tasks(tasks: Sequence[Task], project: str, replacements: Iterator[Task]) -> list[Task]:
@@ -84,97 +85,99 @@ def _replace_tasks(tasks: Sequence[Task], project: str, replacements: Iterator[T
     return result
 
 
-class _Lines:
-    """Sorts a project's tasks into one line for each set of requirements. The lines are only hints, like the queue."""
+class _TaskGroups:
+    """Groups a project's ready tasks by their requirements, in memory. The groups are only hints, like the queue."""
 
     def __init__(
         self, store: TaskStore, placement: Placement, clock: Clock, parking: Parking | None, project: str
     ) -> None:
         self._parking = parking
-        self._woken = 0
+        self._unparked_count = 0
         """The value of `Parking.unparked_count` when the queue was last read."""
         self._store = store
         self._placement = placement
         self._clock = clock
         self._project = project
-        self._lines: dict[Requirements, dict[str, int]] = {}
-        """For each line, the ids of its tasks with their positions in the queue, in that order."""
-        self._unsorted: dict[str, int] = {}
-        """The same for the tasks that are in no line yet."""
-        self._read_at = 0.0
+        self._groups: dict[Requirements, dict[str, int]] = {}
+        """For each group, the ids of its tasks with their positions in the queue, in that order."""
+        self._ungrouped: dict[str, int] = {}
+        """The same for the tasks that are in no group yet."""
+        self._next_read_at = 0.0
 
     def next_tasks(self, limit: int) -> list[Task]:
-        """Return the first ready tasks for which an agent has room. Raises Unavailable."""
-        self._update_lines()
-        # Collect the front of each line that can start. The keys sort by position, so the earliest tasks are chosen.
-        line_of = {}
-        for requirements, line in self._lines.items():
+        """Return the first ready tasks for which an agent has capacity. Raises Unavailable."""
+        self._update_groups()
+        # Collect the front of each group that can start. The keys sort by position, so the earliest tasks are chosen.
+        group_of = {}
+        for requirements, group in self._groups.items():
             if self._placement.has_capacity(requirements):
-                for task_id, position in islice(line.items(), limit):
-                    line_of[position, task_id] = line
-        first = {task_id: line_of[position, task_id] for position, task_id in nsmallest(limit, line_of)}
-        ready = self._read_ready(list(first))
-        no_longer_ready = first.keys() - {task.task_id for task in ready}
+                for task_id, position in islice(group.items(), limit):
+                    group_of[position, task_id] = group
+        earliest = {task_id: group_of[position, task_id] for position, task_id in nsmallest(limit, group_of)}
+        ready = self._read_ready(list(earliest))
+        no_longer_ready = earliest.keys() - {task.task_id for task in ready}
         for task_id in no_longer_ready:
-            line = first[task_id]
-            del line[task_id]
+            group = earliest[task_id]
+            del group[task_id]
         return ready
 
-    def has_unsorted(self) -> bool:
-        return bool(self._unsorted)
+    def has_ungrouped(self) -> bool:
+        return bool(self._ungrouped)
 
-    def _update_lines(self) -> None:
-        woken = self._parking.unparked_count if self._parking else 0
-        read_at = self._read_at
-        if woken != self._woken:
-            # Woken tasks may come before those that are known, so the queue is read sooner.
-            read_at -= QUEUE_READ_INTERVAL
-        if not self._unsorted and self._clock.monotonic() >= read_at:
-            self._woken = woken
+    def _update_groups(self) -> None:
+        unparked_count = self._parking.unparked_count if self._parking else 0
+        next_read_at = self._next_read_at
+        if unparked_count != self._unparked_count:
+            # Unparked tasks may come before those that are known, so the queue is read sooner.
+            next_read_at -= QUEUE_READ_INTERVAL
+        if not self._ungrouped and self._clock.monotonic() >= next_read_at:
+            self._unparked_count = unparked_count
             self._read_queue()
-        if self._unsorted:
-            self._sort_some()
+        if self._ungrouped:
+            self._group_next_batch()
 
     def _read_queue(self) -> None:
-        """Update the positions in the lines, drop the tasks that have left the queue, and note the new ones."""
+        """Update the positions in the groups, drop the tasks that have left the queue, and note the new ones."""
         positions = {task_id: position for position, task_id in enumerate(self._store.ready_ids(self._project))}
-        self._read_at = self._clock.monotonic() + QUEUE_READ_INTERVAL + QUEUE_READ_INTERVAL_PER_TASK * len(positions)
-        lines = {}
-        for requirements, old_line in self._lines.items():
-            line = {}
-            for task_id in old_line:
+        self._next_read_at = (
+            self._clock.monotonic() + QUEUE_READ_INTERVAL + QUEUE_READ_INTERVAL_PER_TASK * len(positions)
+        )
+        groups = {}
+        for requirements, old_group in self._groups.items():
+            group = {}
+            for task_id in old_group:
                 if task_id in positions:
-                    line[task_id] = positions.pop(task_id)
-            if line:
-                lines[requirements] = line
-        self._lines = lines
-        self._unsorted = positions
+                    group[task_id] = positions.pop(task_id)
+            if group:
+                groups[requirements] = group
+        self._groups = groups
+        self._ungrouped = positions
 
-    def _sort_some(self) -> None:
-        """Move up to MAX_TASKS_PER_READ unsorted tasks to their lines, or park them if their line is long and has to wait."""
-        positions = dict(islice(self._unsorted.items(), MAX_TASKS_PER_READ))
+    def _group_next_batch(self) -> None:
+        """Move a batch of ungrouped tasks to their groups, or park them if their group is long and has to wait."""
+        positions = dict(islice(self._ungrouped.items(), MAX_TASKS_PER_READ))
         for task_id in positions:
-            del self._unsorted[task_id]
-        disordered = set()
+            del self._ungrouped[task_id]
+        groups_to_sort = set()
         tasks = {task.task_id: task for task in self._read_ready(list(positions))}
         has_capacity = cache(self._placement.has_capacity)
-        surplus = defaultdict(list)
+        to_park = defaultdict(list)
         for task_id, requirements in self._placement.requirements_by_task(list(tasks.values())).items():
-            line = self._lines.setdefault(requirements, {})
-            last_position = next(reversed(line.values()), 0)
+            group = self._groups.setdefault(requirements, {})
+            last_position = next(reversed(group.values()), 0)
             if positions[task_id] < last_position:
                 # It has a higher priority than tasks that came earlier.
-                disordered.add(requirements)
-            elif self._parking and len(line) >= MAX_QUEUED_PER_GROUP and not has_capacity(requirements):
-                surplus[requirements].append(tasks[task_id])
+                groups_to_sort.add(requirements)
+            elif self._parking and len(group) >= MAX_QUEUED_PER_GROUP and not has_capacity(requirements):
+                to_park[requirements].append(tasks[task_id])
                 continue
-            line[task_id] = positions[task_id]
-        for requirements in disordered:
-            line = self._lines[requirements]
-            self._lines[requirements] = {task_id: line[task_id] for task_id in sorted(line, key=line.__getitem__)}
+            group[task_id] = positions[task_id]
+        for requirements in groups_to_sort:
+            group = self._groups[requirements]
+            self._groups[requirements] = {task_id: group[task_id] for task_id in sorted(group, key=group.__getitem__)}
         if self._parking:
-            for requirements, alike in surplus.items():
-                self._parking.park_backlog(alike, requirements)
+            for requirements, backlog in to_park.items():
+                self._parking.park_backlog(backlog, requirements)
 
     def _read_ready(self, task_ids: list[str]) -> list[Task]:
         """Return those of these tasks that are still in the queue."""

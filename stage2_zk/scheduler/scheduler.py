@@ -22,8 +22,8 @@ TERM_CHECK_INTERVAL = 10.0
 class Scheduler(Service):
     """Leads while it is elected, and does nothing while another scheduler leads.
 
-    `leader_services` creates the services of one term, which are stopped when the term ends. If one of them still sends a
-    command, the store refuses it: each command carries the term's epoch, and the store knows the newest epoch.
+    `leader_services` creates the services of one term, which are stopped when the term ends. If one of them still
+    sends a command, the store refuses it: each command carries the term's epoch, and the store has the newest one.
     """
 
     name = "scheduler"
@@ -55,6 +55,7 @@ class Scheduler(Service):
             self._campaign.close()
 
     def _lead(self, term: Term) -> None:
+        """Run the leader's services until the term ends. Blocks for the whole term."""
         log_fields = {"scheduler": self._name, "epoch": term.epoch}
         log.info("leading", extra=log_fields)
         host = ServiceHost(self._leader_services(term), self._clock, self._health)

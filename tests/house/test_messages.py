@@ -6,7 +6,7 @@ import re
 import pytest
 
 from common.domain.messages import Heartbeat, LogUpdate, StatusUpdate, decode_order
-from stage2_zk.scheduler.live_agents import _candidate
+from stage2_zk.scheduler.live_agents import _candidate_from_registration
 from tests.support.doc_pages import ROOT
 
 EXAMPLES = dict(
@@ -28,4 +28,4 @@ def test_an_example_has_the_fields_that_dts_sends(name: str) -> None:
 
 
 def test_a_scheduler_accepts_the_registration() -> None:
-    assert _candidate("agent-1", json.loads(EXAMPLES["registration"])).slots == 1
+    assert _candidate_from_registration("agent-1", json.loads(EXAMPLES["registration"])).slots == 1

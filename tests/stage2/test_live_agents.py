@@ -66,7 +66,7 @@ def test_while_the_store_is_unavailable_each_call_fails(
     def away(_: object) -> None:
         raise Unavailable("away")
 
-    monkeypatch.setattr(harness.live, "_leases", away)
+    monkeypatch.setattr(harness.live, "_read_leases", away)
     for _ in range(2):
         with pytest.raises(Unavailable):
             harness.live.step()
