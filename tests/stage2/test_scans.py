@@ -224,7 +224,7 @@ def test_a_long_task_is_read_again_when_its_time_limit_and_the_delay_of_the_serv
     harness.look()
     tasks = given(harness, started=True, timeout=500)
     started = harness.store.now()
-    reads = record_calls(monkeypatch, harness.store, "each")
+    reads = record_calls(monkeypatch, harness.store, "get_many_or_errors")
     overdue = OverdueTaskScan(harness.store, harness.term, grace=1, margin=4, server_delay=lambda: 60)
     for age in (100, 200, 530):
         monkeypatch.setattr(harness.store, "now", lambda age=age: started + age)
@@ -243,7 +243,7 @@ def test_the_tasks_of_a_healthy_agent_are_not_counted_until_it_is_in_doubt(
     harness.look()
     given(harness, 2)
     lost.step()
-    counted = record_calls(monkeypatch, harness.store, "held")
+    counted = record_calls(monkeypatch, harness.store, "count_in_flight")
     lost.step()
     assert (counted, lost.may_idle()) == ([], True)
     harness.registry.put("agent-1", None)

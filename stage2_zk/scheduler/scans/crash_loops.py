@@ -38,9 +38,10 @@ class CrashLoopScan(Service):
         self._agents = agents
         self._clock = clock
         self._boot_ids: dict[str, str] = {}
-        self._restarts: defaultdict[str, deque[float]] = defaultdict(deque)
+        self._restart_times: defaultdict[str, deque[float]] = defaultdict(deque)
 
     def step(self) -> float:
+        """Detect restarts by a change of the boot id, and quarantine the agents that restart too often."""
         now = self._clock.monotonic()
         for agent in self._agents():
             last_boot_id = self._boot_ids.get(agent.agent, agent.boot)
@@ -48,12 +49,14 @@ class CrashLoopScan(Service):
             if agent.boot == last_boot_id:
                 continue
             lease = self._store.leases([agent.agent])[agent.agent]
+            # A restart after an expired lease is not a crash.
             if "lapsedAt" not in lease:
-                self._count_restart(agent.agent, now)
+                self._record_restart(agent.agent, now)
         return SCAN_INTERVAL
 
-    def _count_restart(self, agent: str, now: float) -> None:
-        restarts = self._restarts[agent]
+    def _record_restart(self, agent: str, now: float) -> None:
+        """Record a restart, and quarantine the agent if it is in a crash loop."""
+        restarts = self._restart_times[agent]
         restarts.append(now)
         while restarts[0] < now - CRASH_LOOP_PERIOD:
             restarts.popleft()

@@ -13,6 +13,7 @@ class DueTaskScans(Service):
         self._expire = expire
 
     def step(self) -> float:
+        """Run the promotion scan, then the expiry scan. Returns the shorter of their pauses."""
         try:
             promote_pause = self._promote.step()
         finally:

@@ -37,8 +37,8 @@ class LostAgentScan(Service):
     A registration alone, or a lease alone, proves that a boot is alive. The tasks of a live boot are read only
     once, so healthy agents cost nothing. At most SCRIPT_BATCH_SIZE tasks are taken back at once.
 
-    The store may refuse for days to take back attempts with `onAgentLost: wait`, so these attempts take turns in a
-    batch of their own.
+    The store may refuse for days to take back attempts with `onAgentLost: wait`, so these attempts are retried in
+    rotation, in batches of their own.
     """
 
     name = "lost"
@@ -55,92 +55,103 @@ class LostAgentScan(Service):
     ) -> None:
         """`without_pending_results` gets the tasks of lost boots, and returns the tasks that may be taken back now.
 
-        From stage 3 on, results wait in a queue, and `without_pending_results` leaves out each task whose result may still be there.
+        From stage 3 on, results wait in a queue, and it leaves out each task whose result may still be there.
         To find that out, it sends markers through the queue (BlameCheck).
         """
         self._without_pending_results = without_pending_results
         self._store = store
         self._registry = registry
         self._term = term
-        self._agents = agents
+        self._get_live_agents = agents
         self._clock = clock or SystemClock()
-        self._holders: Sequence[str] = ()
+        self._agents_with_tasks: Sequence[str] = ()
         self._next_search_at = 0.0
-        self._live: Sequence[Candidate] = ()
-        self._read_known_at = 0.0
-        self._doubtful: list[str] = []
+        self._live_agents: Sequence[Candidate] = ()
+        self._next_poll_at = 0.0
+        self._agents_to_check: list[str] = []
         """The agents that may have tasks of a boot that is not live."""
-        self._healthy: dict[str, str] = {}
+        self._healthy_boot_ids: dict[str, str] = {}
         """The live agents whose tasks all belong to their current boot, with that boot.
 
         They need no further check, because they can't get tasks for another boot.
         """
-        self._waiting: dict[str, Task] = {}
-        """Running attempts with `onAgentLost: wait` whose boot is not live, in the order of their turns."""
-        self._try_waiting_at = 0.0
+        self._waiting_attempts: dict[str, Task] = {}
+        """Running attempts with `onAgentLost: wait` whose boot is not live, in the order of their retries."""
+        self._next_retry_at = 0.0
 
     def step(self) -> float:
-        agents = self._agents()
-        live = {agent.agent: agent.boot for agent in agents}
+        """Find the tasks whose agent has died or restarted, and requeue them."""
+        live_agents = self._get_live_agents()
+        live_boot_ids = {agent.agent: agent.boot for agent in live_agents}
         # The list stays the same object until an agent changes.
-        if agents is not self._live or self._clock.monotonic() >= self._read_known_at:
-            self._healthy = {agent: boot_id for agent, boot_id in self._healthy.items() if live.get(agent) == boot_id}
-            self._doubtful = [agent for agent in self._list_known_agents() if agent not in self._healthy]
-            self._live = agents
-            self._read_known_at = self._clock.monotonic() + KNOWN_AGENTS_POLL_INTERVAL
+        if live_agents is not self._live_agents or self._clock.monotonic() >= self._next_poll_at:
+            self._update_agents_to_check(live_boot_ids)
+            self._live_agents = live_agents
+            self._next_poll_at = self._clock.monotonic() + KNOWN_AGENTS_POLL_INTERVAL
         # Read the tasks before the leases. Otherwise a task that is assigned in between would count as lost.
-        suspects = self._find_suspects(live) if self._doubtful else []
+        suspects = self._find_suspects(live_boot_ids) if self._agents_to_check else []
         if suspects:
-            self._take_back(self._gone(suspects[:SCRIPT_BATCH_SIZE]))
-        if self._waiting and self._clock.monotonic() >= self._try_waiting_at:
-            self._try_waiting(live)
+            self._requeue(self._confirm_lost(suspects[:SCRIPT_BATCH_SIZE]))
+        if self._waiting_attempts and self._clock.monotonic() >= self._next_retry_at:
+            self._retry_waiting_attempts(live_boot_ids)
         return SCAN_INTERVAL
 
     def may_idle(self) -> bool:
-        return not (self._doubtful or self._waiting)
+        """Return whether no agent remains to be checked, and no attempt remains to be requeued."""
+        return not (self._agents_to_check or self._waiting_attempts)
 
-    def _find_suspects(self, live: Mapping[str, str]) -> list[Task]:
-        """Return tasks whose boot is not live. An agent without such tasks is not doubtful any more."""
+    def _update_agents_to_check(self, live_boot_ids: Mapping[str, str]) -> None:
+        """Select all known agents, except those that were found healthy and have not died or restarted since."""
+        self._healthy_boot_ids = {
+            agent: boot_id for agent, boot_id in self._healthy_boot_ids.items() if live_boot_ids.get(agent) == boot_id
+        }
+        self._agents_to_check = [agent for agent in self._list_known_agents() if agent not in self._healthy_boot_ids]
+
+    def _find_suspects(self, live_boot_ids: Mapping[str, str]) -> list[Task]:
+        """Return the tasks in flight whose boot id is not that of a live agent.
+
+        Agents without such tasks are removed from the agents to check.
+        """
         suspects: list[Task] = []
-        cleared = set()
-        counts = self._store.count_in_flight(self._doubtful)
-        for agent, in_flight in zip(self._doubtful, counts, strict=True):
+        without_orphans = set()
+        counts = self._store.count_in_flight(self._agents_to_check)
+        for agent, in_flight in zip(self._agents_to_check, counts, strict=True):
             if not in_flight:
-                cleared.add(agent)
+                without_orphans.add(agent)
                 continue
-            tasks = self._store.in_flight_tasks(agent, exclude=self._waiting)
-            of_other_boots = [task for task in tasks if task.boot != live.get(agent)]
+            tasks = self._store.in_flight_tasks(agent, exclude=self._waiting_attempts)
+            orphans = [task for task in tasks if task.boot != live_boot_ids.get(agent)]
             # Only a running attempt with `onAgentLost: wait` has `wait_until`.
-            suspects += [task for task in of_other_boots if not task.wait_until]
-            self._waiting |= {task.task_id: task for task in of_other_boots if task.wait_until}
-            if not of_other_boots:
-                cleared.add(agent)
+            suspects += [task for task in orphans if not task.wait_until]
+            self._waiting_attempts |= {task.task_id: task for task in orphans if task.wait_until}
+            if not orphans:
+                without_orphans.add(agent)
             if len(suspects) >= SCRIPT_BATCH_SIZE:
                 break
-        self._healthy |= {agent: live[agent] for agent in cleared if agent in live}
-        self._doubtful = [agent for agent in self._doubtful if agent not in cleared]
+        self._healthy_boot_ids |= {agent: live_boot_ids[agent] for agent in without_orphans if agent in live_boot_ids}
+        self._agents_to_check = [agent for agent in self._agents_to_check if agent not in without_orphans]
         return suspects
 
-    def _try_waiting(self, live: Mapping[str, str]) -> None:
+    def _retry_waiting_attempts(self, live_boot_ids: Mapping[str, str]) -> None:
         """Try to take back the next batch of attempts with `onAgentLost: wait`. Refused ones go to the end."""
-        batch = list(islice(self._waiting.values(), SCRIPT_BATCH_SIZE))
-        ended_ids = self._take_back(self._gone(batch))
+        batch = list(islice(self._waiting_attempts.values(), SCRIPT_BATCH_SIZE))
+        ended_ids = self._requeue(self._confirm_lost(batch))
         for task in batch:
-            del self._waiting[task.task_id]
-            if task.task_id not in ended_ids and task.boot != live.get(task.agent):
-                self._waiting[task.task_id] = task
+            del self._waiting_attempts[task.task_id]
+            if task.task_id not in ended_ids and task.boot != live_boot_ids.get(task.agent):
+                self._waiting_attempts[task.task_id] = task
         pause = WAITING_RETRY_INTERVAL if len(batch) < SCRIPT_BATCH_SIZE else 0
-        self._try_waiting_at = self._clock.monotonic() + pause
+        self._next_retry_at = self._clock.monotonic() + pause
 
     def _list_known_agents(self) -> list[str]:
         """Return all agents that may have tasks, even if somebody removed them from the list of known agents."""
         now = self._clock.monotonic()
         if now >= self._next_search_at:
-            self._holders = self._store.agents_with_tasks()
+            self._agents_with_tasks = self._store.agents_with_tasks()
             self._next_search_at = now + UNLISTED_AGENTS_SEARCH_INTERVAL
-        return sorted({*self._store.agents(), *self._holders})
+        return sorted({*self._store.agents(), *self._agents_with_tasks})
 
-    def _gone(self, suspects: Sequence[Task]) -> list[Task]:
+    def _confirm_lost(self, suspects: Sequence[Task]) -> list[Task]:
         """Return the tasks whose boot has neither a lease in Redis nor an entry in the registry."""
         leases = self._store.leases(task.agent for task in suspects)
         unleased = [task for task in suspects if task.boot != leases[task.agent].get("boot")]
@@ -148,16 +159,16 @@ class LostAgentScan(Service):
             return []
         # Read the registry without a cache, and only now, because reading many members takes time.
         registered = self._registry.members(AGENT_GROUP)
-        gone = [task for task in unleased if task.boot != _registered_boot(registered, task.agent)]
-        if not gone:
+        lost = [task for task in unleased if task.boot != _registered_boot_id(registered, task.agent)]
+        if not lost:
             return []
-        return self._without_pending_results(gone)
+        return self._without_pending_results(lost)
 
-    def _take_back(self, tasks: Sequence[Task]) -> set[str]:
+    def _requeue(self, tasks: Sequence[Task]) -> set[str]:
         """Requeue the tasks. Returns the ids of the tasks whose attempts are over now, whoever ended them."""
-        answers = self._store.requeue(tasks, Reason.AGENT_LOST, self._term.leader, self._term.epoch)
-        self._term.check(answer for answer, _ in answers)
-        for task, (answer, new_status) in zip(tasks, answers, strict=True):
+        outcomes = self._store.requeue(tasks, Reason.AGENT_LOST, self._term.leader, self._term.epoch)
+        self._term.check(answer for answer, _ in outcomes)
+        for task, (answer, new_status) in zip(tasks, outcomes, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "taken back, because agent %s is lost: now %s",
@@ -166,8 +177,8 @@ class LostAgentScan(Service):
                     extra=task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch),
                 )
         still_running = (Answer.STALE_STATE, Status.RUNNING)
-        return {task.task_id for task, answer in zip(tasks, answers, strict=True) if answer != still_running}
+        return {task.task_id for task, outcome in zip(tasks, outcomes, strict=True) if outcome != still_running}
 
 
-def _registered_boot(registered: Mapping[str, Info], agent: str) -> str:
+def _registered_boot_id(registered: Mapping[str, Info], agent: str) -> str:
     return str(registered.get(agent, {}).get("boot", ""))

@@ -16,7 +16,9 @@ from common.text.timestamps import to_seconds
 log = logging.getLogger("dts.scans")
 
 SCAN_INTERVAL = 1.0
-"""Seconds between two checks. Each long task adds two milliseconds."""
+"""Seconds between two checks."""
+TASKS_PER_EXTRA_SECOND = 500
+"""This many long tasks lengthen the pause between two checks by one second."""
 EVICTION_MARGIN = 30.0
 """How many more seconds an agent has to stop a task, after the task's time limit and the grace period."""
 
@@ -48,21 +50,22 @@ class OverdueTaskScan(Service):
         self._store = store
         self._term = term
         self._may_blame = may_blame
-        self._extra_time = grace + margin
+        self._allowed_overrun = grace + margin
         self._server_delay = server_delay
-        self._read_at: dict[tuple[str, float], float] = {}
+        self._next_check_at: dict[tuple[str, float], float] = {}
         """When to read each long task next, by its id and the start of its attempt."""
 
     def step(self) -> float:
+        """Find the tasks that still run long after their time limit, and evict their agents."""
         # While reports are delayed, a task that has ended still looks RUNNING, so the delay is not counted.
         now = self._store.now() - self._server_delay()
-        long_attempts = self._store.running_since(now - self._extra_time)
-        self._read_at = {attempt: self._read_at.get(attempt, 0.0) for attempt in long_attempts}
-        due = [attempt for attempt, read_at in self._read_at.items() if read_at < now]
-        for first in range(0, len(due), SCRIPT_BATCH_SIZE):
-            overdue = self._find_overdue(due[first : first + SCRIPT_BATCH_SIZE], now)
-            self._evict(self._may_blame(overdue))
-        return SCAN_INTERVAL + len(self._read_at) / 500
+        long_attempts = self._store.running_since(now - self._allowed_overrun)
+        self._next_check_at = {attempt: self._next_check_at.get(attempt, 0.0) for attempt in long_attempts}
+        due = [attempt for attempt, check_at in self._next_check_at.items() if check_at < now]
+        for start in range(0, len(due), SCRIPT_BATCH_SIZE):
+            overdue = self._find_overdue(due[start : start + SCRIPT_BATCH_SIZE], now)
+            self._evict_agents(self._may_blame(overdue))
+        return SCAN_INTERVAL + len(self._next_check_at) / TASKS_PER_EXTRA_SECOND
 
     def _find_overdue(self, attempts: list[tuple[str, float]], now: float) -> list[Task]:
         """Read these tasks, note when their time limits end, and return the overdue ones."""
@@ -70,25 +73,24 @@ class OverdueTaskScan(Service):
         tasks = self._store.get_many_or_errors([task_id for task_id, _ in attempts])
         for attempt, task in zip(attempts, tasks, strict=True):
             if isinstance(task, Task) and task.status is Status.RUNNING:
-                self._read_at[attempt] = overdue_at(task, self._extra_time)
-                if self._read_at[attempt] < now:
+                self._next_check_at[attempt] = overdue_at(task, self._allowed_overrun)
+                if self._next_check_at[attempt] < now:
                     overdue.append(task)
         return overdue
 
-    def _evict(self, overdue: list[Task]) -> None:
+    def _evict_agents(self, overdue: list[Task]) -> None:
         for agent, boot_id in sorted({(task.agent, task.boot) for task in overdue}):
-            if self._may_report_yet(agent, boot_id):
+            if self._may_still_report(agent, boot_id):
                 continue
             answer = self._store.evict(agent, boot_id, self._term.leader, self._term.epoch)
             self._term.check([answer])
             if answer is Answer.OK:
-                tasks = [
-                    (task.task_id, task.attempt) for task in overdue if (task.agent, task.boot) == (agent, boot_id)
-                ]
-                log_fields = task_fields(tasks, boot=boot_id, epoch=self._term.epoch)
+                agent_tasks = [task for task in overdue if task.agent == agent and task.boot == boot_id]
+                attempts = [(task.task_id, task.attempt) for task in agent_tasks]
+                log_fields = task_fields(attempts, boot=boot_id, epoch=self._term.epoch)
                 log.warning("%s is evicted: it did not stop tasks at their time limit", agent, extra=log_fields)
 
-    def _may_report_yet(self, agent: str, boot_id: str) -> bool:
+    def _may_still_report(self, agent: str, boot_id: str) -> bool:
         """Return whether this boot has attempts with `onAgentLost: wait`, and is cut off or has only just come back.
 
         The overdue tasks of such a boot may have ended in time, without a report so far. Evicting the boot would stop
@@ -102,4 +104,4 @@ class OverdueTaskScan(Service):
         if lease.get("boot") != boot_id:
             return True
         back_since = to_seconds(lease["startedAt"])
-        return self._store.now() < back_since + self._extra_time
+        return self._store.now() < back_since + self._allowed_overrun

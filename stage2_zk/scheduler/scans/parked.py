@@ -1,7 +1,7 @@
-"""ParkedTaskScan: opens the lines of parked tasks that an agent fits, and updates why the other lines wait.
+"""ParkedTaskScan: finds the wait queues that an agent fits, and updates why the tasks of the others wait.
 
-Parked tasks wait outside the queue, in one line for each set of requirements. The assigner wakes the tasks of an open
-line, which puts them back into the queue (parking.py).
+Parked tasks wait outside the ready queue, in one wait queue for each set of requirements. When an agent fits a wait
+queue, the assigner moves its tasks back to the ready queue (parking.py).
 """
 
 from collections.abc import Callable, Sequence
@@ -20,14 +20,15 @@ from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import AddRequiredLabels, Placement, requirements_digest
 
 SCAN_INTERVAL = 1.0
-"""Seconds between two checks of the agents. If they have changed, all lines are checked."""
+"""Seconds between two checks of the agents. If they have changed, all wait queues are checked."""
 RECHECK_INTERVAL = 5.0
-"""Seconds between two checks of a batch of lines while the agents stay the same."""
+"""Seconds between two checks of a batch of wait queues while the agents stay the same."""
 URGENT_BATCH_INTERVAL = 0.1
+"""Seconds between two batches after the agents have changed."""
 
 
 class ParkedTaskScan(Service):
-    """Judges each line by its first task, so the number of tasks does not matter. Internal."""
+    """Checks each wait queue by its first task, so the number of tasks does not matter. Internal."""
 
     name = "parked"
 
@@ -44,84 +45,94 @@ class ParkedTaskScan(Service):
         self._store = store
         self._term = term
         self._parking = parking
-        self._agents = agents
+        self._get_live_agents = agents
         self._clock = clock
         # This Placement only tests which agents fit, and never chooses one, so it needs no strategies.
-        self._placement = Placement(store, self._copied_agents, {}, "", clock, add_required_labels=add_required_labels)
-        self._live: Sequence[Candidate] = ()
-        self._copies: Sequence[Candidate] = ()
+        self._placement = Placement(
+            store, self._copy_live_agents, {}, "", clock, add_required_labels=add_required_labels
+        )
+        self._live_agents: Sequence[Candidate] = ()
+        self._agent_copies: Sequence[Candidate] = ()
         self._cursor = ""
-        """The last line that the current round has checked; '' between two rounds."""
-        self._check_at = 0.0
+        """The last wait queue that the current round has checked; '' between two rounds."""
+        self._next_check_at = 0.0
         self._urgent_rounds = 0
-        """How many rounds over all lines to finish without the usual pauses."""
+        """How many rounds over all wait queues to finish without the usual pauses."""
 
     def step(self) -> float:
+        """Check the next batch of wait queues when that is due. After a change of the agents, check them all soon."""
         if self._placement.refresh_agents():
-            # A round that has begun has judged its first lines by the earlier agents.
+            # A round in progress has checked its first wait queues against the old agents, so another must follow.
             self._urgent_rounds = 2 if self._cursor else 1
-        if self._urgent_rounds or self._clock.monotonic() >= self._check_at:
+        if self._urgent_rounds or self._clock.monotonic() >= self._next_check_at:
             self._check_next_wait_queues()
         if self._urgent_rounds:
             return URGENT_BATCH_INTERVAL
         return SCAN_INTERVAL
 
     def _check_next_wait_queues(self) -> None:
+        """Check the batch of wait queues after the cursor, and unpark tasks that an agent fits."""
         wait_queues = self._store.wait_queues(self._cursor, SCRIPT_BATCH_SIZE)
         is_end_of_round = len(wait_queues) < SCRIPT_BATCH_SIZE
         self._cursor = "" if is_end_of_round else wait_queues[-1].name
-        self._check_at = self._clock.monotonic() + RECHECK_INTERVAL
+        self._next_check_at = self._clock.monotonic() + RECHECK_INTERVAL
         if self._urgent_rounds and is_end_of_round:
             self._urgent_rounds -= 1
-        wakes = self._judge(wait_queues)
-        if wakes:
-            results = self._store.wake(wakes, self._term.leader, self._term.epoch)
+        requests = self._check_placeability(wait_queues)
+        if requests:
+            results = self._store.wake(requests, self._term.leader, self._term.epoch)
             self._term.check([result.answer for result in results])
 
-    def _judge(self, wait_queues: Sequence[WaitQueue]) -> list[WakeRequest]:
-        """Open the lines that an agent fits. Returns the requests to wake tasks, or to store a line's new reason."""
-        samples = self._read_samples(wait_queues)
-        obstacles = self._placement.unplaceable_reasons(list(samples.values()))
-        requirements = self._placement.requirements_by_task(list(samples.values()))
-        wakes = []
-        for wait_queue in wait_queues:
-            why = obstacles.get(wait_queue.first.task_id)
-            if wait_queue.name not in samples:
-                # Its first task has changed or left. The assigner parks the woken tasks in the right lines.
-                wakes.append(WakeRequest(wait_queue.name, SCRIPT_BATCH_SIZE, wait_queue.why))
-                self._check_at = 0.0
-            elif not why:
-                self._parking.mark_placeable(wait_queue.name, requirements[wait_queue.first.task_id])
-                # One task in the queue makes the assigner run, and it wakes as many more as can start.
-                wakes.append(WakeRequest(wait_queue.name, 1))
-            elif why != wait_queue.why:
-                # This wakes no task, and only stores the new reason.
-                wakes.append(WakeRequest(wait_queue.name, 0, why))
-        return wakes
+    def _check_placeability(self, wait_queues: Sequence[WaitQueue]) -> list[WakeRequest]:
+        """Mark the wait queues that an agent fits as placeable.
 
-    def _read_samples(self, wait_queues: Sequence[WaitQueue]) -> dict[str, Task]:
-        """Return the first task of each line, by the line's name, if the task still belongs to that line.
-
-        The assigner reads all fields of a task only while some agents are old, so both forms of the task are tried.
+        Returns requests for the store, which unpark tasks or update why the tasks of a wait queue wait.
         """
-        # `since` is empty if the first task has left its line. A line's name contains the digest of its tasks.
-        waiting = [wait_queue for wait_queue in wait_queues if wait_queue.since]
-        samples = {
-            wait_queue.name: wait_queue.first
-            for wait_queue in waiting
-            if requirements_digest(wait_queue.first) in wait_queue.name
-        }
-        if others := [wait_queue for wait_queue in waiting if wait_queue.name not in samples]:
-            detailed = zip(others, self._store.read_details([wait_queue.first for wait_queue in others]), strict=True)
-            samples |= {
-                wait_queue.name: task for wait_queue, task in detailed if requirements_digest(task) in wait_queue.name
-            }
-        return samples
+        first_tasks = self._read_first_tasks(wait_queues)
+        unplaceable_reasons = self._placement.unplaceable_reasons(list(first_tasks.values()))
+        requirements = self._placement.requirements_by_task(list(first_tasks.values()))
+        requests = []
+        for queue in wait_queues:
+            reason = unplaceable_reasons.get(queue.first.task_id)
+            if queue.name not in first_tasks:
+                # Its first task has changed or left. The assigner parks the tasks again, in the right wait queues.
+                requests.append(WakeRequest(queue.name, wanted=SCRIPT_BATCH_SIZE, why=queue.why))
+                self._next_check_at = 0.0
+            elif not reason:
+                self._parking.mark_placeable(queue.name, requirements[queue.first.task_id])
+                # One ready task makes the assigner run, which unparks as many more as can start.
+                requests.append(WakeRequest(queue.name, wanted=1))
+            elif reason != queue.why:
+                # This only stores the new reason.
+                requests.append(WakeRequest(queue.name, wanted=0, why=reason))
+        return requests
 
-    def _copied_agents(self) -> Sequence[Candidate]:
-        """Return copies of the live agents. A Placement changes its agents, and the assigner's uses the originals."""
-        live = self._agents()
-        if live is not self._live:
-            self._live = live
-            self._copies = list(map(copy, live))
-        return self._copies
+    def _read_first_tasks(self, wait_queues: Sequence[WaitQueue]) -> dict[str, Task]:
+        """Return the first task of each wait queue, by the queue's name, if the task still belongs to that queue."""
+        # `since` is empty if the first task has left its wait queue.
+        queues = [queue for queue in wait_queues if queue.since]
+        first_tasks = {queue.name: queue.first for queue in queues if _belongs_to(queue.first, queue)}
+        # While some agents are old, the assigner parks tasks by all their fields. So try again with all fields.
+        unmatched = [queue for queue in queues if queue.name not in first_tasks]
+        if unmatched:
+            detailed_tasks = self._store.read_details([queue.first for queue in unmatched])
+            for queue, task in zip(unmatched, detailed_tasks, strict=True):
+                if _belongs_to(task, queue):
+                    first_tasks[queue.name] = task
+        return first_tasks
+
+    def _copy_live_agents(self) -> Sequence[Candidate]:
+        """Return copies of the live agents, which are cached until an agent changes.
+
+        A Placement modifies its agents, and the assigner's Placement uses the originals.
+        """
+        live_agents = self._get_live_agents()
+        if live_agents is not self._live_agents:
+            self._live_agents = live_agents
+            self._agent_copies = list(map(copy, live_agents))
+        return self._agent_copies
+
+
+def _belongs_to(task: Task, wait_queue: WaitQueue) -> bool:
+    """Return whether the task has the requirements of the wait queue, whose name contains their digest."""
+    return requirements_digest(task) in wait_queue.name

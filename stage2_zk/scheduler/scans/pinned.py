@@ -1,7 +1,7 @@
 """PinnedTaskScan: tasks that only one agent may run fail when that agent is lost.
 
-While no agent can run them, such tasks are parked: they wait outside the queue, in one line for each set of
-requirements (parking.py). A rollout is a workflow that runs its steps on each of several agents.
+While no agent can run them, such tasks are parked: they wait outside the queue, in one wait queue for each set
+of requirements (parking.py). A rollout is a workflow that runs its steps on each of several agents.
 """
 
 import logging
@@ -26,6 +26,9 @@ MAX_TASKS_PER_SCAN = 1000
 """About how many tasks one check fails."""
 GRACE_PERIOD = 30.0
 """Seconds that an agent may be away, for example to restart."""
+MAX_SAMPLES_PER_PROJECT = 100
+SAMPLES_PER_INTERVAL = 200
+"""Each time a check has read this many tasks, the pause after it grows by SCAN_INTERVAL."""
 
 
 class _Absence(NamedTuple):
@@ -61,12 +64,13 @@ class PinnedTaskScan(Service):
         self._absent_since: dict[_Absence, float] = {}
 
     def step(self) -> float:
-        # All tasks of a line need the same agent, so one task stands for its line, and the others fail with it.
-        waiting = self._store.unplaceable(per_project=100, per_line=1)
-        overdue = self._find_overdue(waiting)
+        """Fail the tasks that are pinned to an agent which has been away for longer than the grace period."""
+        # All tasks of a wait queue need the same agent, so one sample of each is enough. The others fail with it.
+        samples = self._store.unplaceable(per_project=MAX_SAMPLES_PER_PROJECT, per_line=1)
+        overdue = self._find_overdue(samples)
         if not overdue:
             # Reading a thousand tasks each second would slow the leader's other work.
-            return SCAN_INTERVAL * (1 + len(waiting) // 200)
+            return SCAN_INTERVAL * (1 + len(samples) // SAMPLES_PER_INTERVAL)
         tasks_per_wait_queue = 1 + MAX_TASKS_PER_SCAN // len(overdue)
         abandoned = []
         for task, agent in overdue:
@@ -77,14 +81,14 @@ class PinnedTaskScan(Service):
         log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
         return SCAN_INTERVAL
 
-    def _find_overdue(self, waiting: Sequence[Task]) -> list[tuple[Task, str]]:
-        """Note which agents are missing. Returns each task whose agent has been missing too long, with that agent."""
-        live = {agent.agent: agent for agent in self._agents()}
+    def _find_overdue(self, tasks: Sequence[Task]) -> list[tuple[Task, str]]:
+        """Return each task whose agent has been missing for the whole grace period, with that agent."""
+        live_agents = {agent.agent: agent for agent in self._agents()}
         now = self._clock.monotonic()
         absent_since = {}
         overdue = []
-        for task in waiting:
-            agent = _missing_agent(task, live)
+        for task in tasks:
+            agent = _missing_agent(task, live_agents)
             if not agent:
                 continue
             absence = _Absence(agent, task.project, task.trust.in_rollout)
@@ -93,20 +97,20 @@ class PinnedTaskScan(Service):
                 overdue.append((task, agent))
         self._absent_since = absent_since
         # An agent that still has its lease is running, and only the registry misses it.
-        leases = self._store.leases({agent for _, agent in overdue} - live.keys()) if overdue else {}
+        leases = self._store.leases({agent for _, agent in overdue} - live_agents.keys()) if overdue else {}
         return [(task, agent) for task, agent in overdue if not leases.get(agent)]
 
 
-def _missing_agent(task: Task, live: Mapping[str, Candidate]) -> str:
+def _missing_agent(task: Task, live_agents: Mapping[str, Candidate]) -> str:
     """Return the agent that a pinned task waits for in vain, like "web1" or "web1 with role=web"; or ''."""
     labels = dict(task.spec.labels)
     name = labels.pop(AGENT_LABEL, "")
-    if name not in live or not _may_use(task, live[name].ownership):
+    if name not in live_agents or not _may_use(task, live_agents[name].ownership):
         return name
     if not task.trust.in_rollout:
         return ""
     # A rollout has chosen the agent for its labels. If it waited for them, it would block the runs behind it.
-    lost_labels = sorted(labels.items() - live[name].labels.items())
+    lost_labels = sorted(labels.items() - live_agents[name].labels.items())
     if not lost_labels:
         return ""
     listed = ", ".join(f"{label}={value}" for label, value in lost_labels)

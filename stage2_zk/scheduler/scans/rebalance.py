@@ -19,7 +19,7 @@ log = logging.getLogger("dts.scans")
 SCAN_INTERVAL = 0.2
 """Seconds between two checks."""
 MAX_WAIT = 0.4
-"""How many seconds a task may wait at a full agent. Agents get work for a tenth of a second in advance."""
+"""How many seconds a task may wait at a full agent. Agents prefetch work for a tenth of a second."""
 MAX_WAIT_WITHOUT_ALTERNATIVE = 5.0
 """The same for a task that fits no other agent. In the queue, it has a reason for waiting, and its priority counts."""
 
@@ -27,7 +27,7 @@ MAX_WAIT_WITHOUT_ALTERNATIVE = 5.0
 class RebalanceScan(Service):
     """Takes back tasks that wait at a full agent: soon if they fit another agent, and otherwise later.
 
-    Fast agents get a few tasks in advance. If an agent's running tasks then take long, its other tasks would have to
+    Fast agents prefetch a few tasks. If an agent's running tasks then take long, its other tasks would have to
     wait.
 
     A task that is taken back keeps its position in the queue. This requires agents that use the start gate, because the
@@ -46,9 +46,10 @@ class RebalanceScan(Service):
         add_required_labels: AddRequiredLabels = lambda _: {},
         server_delay: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`pause_prefetch` is called with each agent before its tasks are taken back. For `add_required_labels` see Placement.
+        """`pause_prefetch` is called with each agent before its tasks are taken back.
 
-        For `server_delay` see OverdueTaskScan. An agent seems full until its results are stored.
+        For `add_required_labels` see Placement. For `server_delay` see OverdueTaskScan. An agent seems full until its
+        results are stored.
         """
         self._server_delay = server_delay
         self._add_required_labels = add_required_labels
@@ -58,56 +59,53 @@ class RebalanceScan(Service):
         self._pause_prefetch = pause_prefetch
 
     def step(self) -> float:
-        late = self._store.in_status_longer_than(Status.DISPATCHED, MAX_WAIT + self._server_delay(), SCRIPT_BATCH_SIZE)
-        if not late:
+        """Requeue the tasks that have waited too long at an agent whose slots are all busy."""
+        max_wait = MAX_WAIT + self._server_delay()
+        waiting = self._store.in_status_longer_than(Status.DISPATCHED, max_wait, SCRIPT_BATCH_SIZE)
+        if not waiting:
             return SCAN_INTERVAL
-        full_agents = self._full_agents({task.agent for task in late})
+        full_agents = self._find_full_agents({task.agent for task in waiting})
         if full_agents:
-            self._take_back(self._choose_tasks(late, full_agents))
+            self._requeue(self._choose_tasks(waiting, full_agents))
         return SCAN_INTERVAL
 
-    def _choose_tasks(self, late: Sequence[Task], full_agents: set[str]) -> list[Task]:
-        """Return the late tasks of full agents that fit another agent, or have waited for MAX_WAIT_WITHOUT_ALTERNATIVE seconds."""
+    def _choose_tasks(self, waiting: Sequence[Task], full_agents: set[str]) -> list[Task]:
+        """Return the waiting tasks of full agents that fit another agent, or have waited very long."""
         other_agents = [agent for agent in self._agents() if agent.agent not in full_agents and not agent.shut]
-        narrowed = self._add_required_labels(late)
-        overdue_ids = {
-            task.task_id
-            for task in self._store.in_status_longer_than(
-                Status.DISPATCHED, MAX_WAIT_WITHOUT_ALTERNATIVE, SCRIPT_BATCH_SIZE
-            )
-        }
+        with_added_labels = self._add_required_labels(waiting)
+        overdue = self._store.in_status_longer_than(Status.DISPATCHED, MAX_WAIT_WITHOUT_ALTERNATIVE, SCRIPT_BATCH_SIZE)
+        overdue_ids = {task.task_id for task in overdue}
         chosen = []
-        for stored in late:
-            # Some tasks need more labels than they have themselves. `narrowed` has copies with those labels.
-            task, _ = narrowed.get(stored.task_id) or (stored, "")
+        for original in waiting:
+            task, _ = with_added_labels.get(original.task_id) or (original, "")
             if task.agent not in full_agents:
                 continue
             if task.task_id in overdue_ids or _fits_any(task, other_agents):
                 chosen.append(task)
         return chosen
 
-    def _full_agents(self, names: set[str]) -> set[str]:
+    def _find_full_agents(self, names: set[str]) -> set[str]:
         agents = [agent for agent in self._agents() if agent.agent in names]
         counts = self._store.count_in_flight([agent.agent for agent in agents])
         # Counting an agent's tasks costs much less than reading them.
-        crowded = [agent for agent, in_flight in zip(agents, counts, strict=True) if in_flight > agent.slots]
-        return {agent.agent for agent in crowded if self._is_full(agent)}
+        prefetching = [agent for agent, in_flight in zip(agents, counts, strict=True) if in_flight > agent.slots]
+        return {agent.agent for agent in prefetching if self._is_full(agent)}
 
     def _is_full(self, agent: Candidate) -> bool:
         running = sum(task.status is Status.RUNNING for task in self._store.in_flight_tasks(agent.agent))
         return running >= agent.slots
 
-    def _take_back(self, tasks: Sequence[Task]) -> None:
+    def _requeue(self, tasks: Sequence[Task]) -> None:
         if not tasks:
             return
         for agent in {task.agent for task in tasks}:
             self._pause_prefetch(agent)
-        answers = self._store.requeue(tasks, "MOVED", self._term.leader, self._term.epoch)
-        self._term.check(answer for answer, _ in answers)
-        moved = [task for task, (answer, _) in zip(tasks, answers, strict=True) if answer is Answer.OK]
+        outcomes = self._store.requeue(tasks, "MOVED", self._term.leader, self._term.epoch)
+        self._term.check(answer for answer, _ in outcomes)
+        moved = [task for task, (answer, _) in zip(tasks, outcomes, strict=True) if answer is Answer.OK]
         if moved:
-            attempts = task_fields(((task.task_id, task.attempt) for task in moved), epoch=self._term.epoch)
-            log.info("taken back from agents without a free slot: %d tasks", len(moved), extra=attempts)
+            log_fields = task_fields(((task.task_id, task.attempt) for task in moved), epoch=self._term.epoch)
+            log.info("taken back from agents without a free slot: %d tasks", len(moved), extra=log_fields)
 
 
 def _fits_any(task: Task, agents: Sequence[Candidate]) -> bool:

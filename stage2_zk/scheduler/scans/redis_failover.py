@@ -25,15 +25,16 @@ class RedisFailoverScan(Service):
     def __init__(self, leases: Leases, term: Term) -> None:
         self._leases = leases
         self._term = term
-        self._server = ""
+        self._last_server_id = ""
 
     def step(self) -> float:
-        server = self._leases.server()
-        if self._server and server != self._server:
+        """End the leader's term if the id of the Redis server has changed since the last step."""
+        server_id = self._leases.server()
+        if self._last_server_id and server_id != self._last_server_id:
             log.warning(
                 "another Redis answers: it was restarted, or a replica took over. Its last changes may be lost, so "
                 "the leader starts a new term"
             )
             self._term.end("another Redis answers")
-        self._server = server
+        self._last_server_id = server_id
         return SCAN_INTERVAL

@@ -31,27 +31,27 @@ class Rewinder:
     def __init__(self, store: TaskStore, term: Term) -> None:
         self._store = store
         self._term = term
-        self._last_time = math.inf
+        self._previous_store_time = math.inf
         """The store's time at the last step. It starts at infinity, so that the first step checks all schedules."""
-        self._unchecked: list[str] = []
+        self._unchecked_ids: list[str] = []
 
     def step(self, now: float) -> bool:
-        """Check the next batch of schedules.
+        """Rewind the next batch of schedules whose last handled time is after `now`, the store's time.
 
-        `now` is the store's time. Returns whether to call `step` again at once.
+        All schedules are checked again when the clock has gone back. Returns whether to call `step` again at once.
         """
-        if now < self._last_time:
-            self._unchecked = self._store.schedule_ids()
-        self._last_time = now
-        if not self._unchecked:
+        if now < self._previous_store_time:
+            self._unchecked_ids = self._store.schedule_ids()
+        self._previous_store_time = now
+        if not self._unchecked_ids:
             return False
-        ahead = self._store.schedules_ahead(self._unchecked[:SCRIPT_BATCH_SIZE], now)
-        for stored in self._read_schedules(ahead):
+        ids_ahead = self._store.schedules_ahead(self._unchecked_ids[:SCRIPT_BATCH_SIZE], now)
+        for stored in self._read_schedules(ids_ahead):
             # A schedule that can't be read is reported when it is due.
             with suppress(InvalidSchedule):
                 self._rewind(stored, now)
-        del self._unchecked[:SCRIPT_BATCH_SIZE]
-        return bool(ahead or self._unchecked)
+        del self._unchecked_ids[:SCRIPT_BATCH_SIZE]
+        return bool(ids_ahead or self._unchecked_ids)
 
     def undo_rewinds(self, all_due: Sequence[DueSchedule], now: float) -> bool:
         """Undo the rewinding of schedules if the clock was set back by mistake and is right again.
@@ -59,14 +59,13 @@ class Rewinder:
         Returns whether any schedule was moved. Without this, all scheduled times between the wrong time and now,
         perhaps since 1970, would count as missed.
         """
-        behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
+        ids_behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
         moved = False
-        for stored in self._read_schedules(behind):
-            # This is the last time that the schedule had before it was rewound.
-            before = stored.fields.get("rewoundFrom")
-            if before and stored.due.state.last < parse_time(before) <= now:
+        for stored in self._read_schedules(ids_behind):
+            rewound_from = stored.fields.get("rewoundFrom")
+            if rewound_from and stored.due.state.last < parse_time(rewound_from) <= now:
                 with suppress(InvalidSchedule):
-                    if self._move(stored, parse_time(before), []):
+                    if self._set_last_time(stored, parse_time(rewound_from), []):
                         moved = True
         return moved
 
@@ -85,12 +84,12 @@ class Rewinder:
             return
         ran, skipped = self._read_outcomes(stored)
         # If the clock went back only a little, no scheduled time may get a second outcome.
-        settled = ran | {time for time in skipped if time <= now + ON_TIME}
+        handled = ran | {time for time in skipped if time <= now + ON_TIME}
         for time in schedule.timing.times(last):
-            if time > due.state.last or time not in settled:
+            if time > due.state.last or time not in handled:
                 break
             last = time
-        self._move(stored, last, sorted(time for time in ran if time > now))
+        self._set_last_time(stored, last, sorted(time for time in ran if time > now))
 
     def _read_outcomes(self, stored: StoredSchedule) -> tuple[set[int], set[int]]:
         """Return the scheduled times that have run, and those that were skipped. Manual runs don't count."""
@@ -105,7 +104,7 @@ class Rewinder:
                 skipped.add(parse_time(entry["time"]))
         return ran, skipped
 
-    def _move(self, stored: StoredSchedule, last: int, ran: Sequence[int]) -> bool:
+    def _set_last_time(self, stored: StoredSchedule, last: int, ran: Sequence[int]) -> bool:
         """Let the schedule continue after the time `last`, without the times in `ran`.
 
         Returns whether the store has accepted the change.

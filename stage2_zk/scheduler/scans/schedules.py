@@ -22,14 +22,14 @@ from stage2_zk.scheduler.scans.rewind import Rewinder
 log = logging.getLogger("dts.schedules")
 
 POLL_INTERVAL = 0.1
-"""The longest pause between two checks, in seconds, while the service does not wait for the bell.
+"""The longest pause between two checks, in seconds, while the service does not wait for a wake-up signal.
 
 The pause is short, because a new schedule may be due before all others.
 """
 WAKEUP_TIMEOUT = 1.0
-"""How long one step waits for the bell, in seconds. The wait is limited, because somebody may set the store's clock."""
+"""How many seconds one step waits for a wake-up signal. It is limited, because somebody may set the store's clock."""
 REDIS_TIMEOUT_SLACK = 0.15
-"""How many seconds later than requested Redis may end a wait for the bell."""
+"""How many seconds later than requested Redis may end a wait for a wake-up signal."""
 MAX_CACHED_DEFINITIONS = 10_000
 """How many definitions of schedules to keep in memory."""
 RECOMPUTE_BATCH_SIZE = 50
@@ -41,7 +41,7 @@ RECOMPUTE_INTERVAL = 1.0
 class ScheduleScan(Service):
     """Starts the runs of schedules that are due by the store's clock.
 
-    One script records the outcome and creates the task, so that a lost answer or a new leader neither loses nor repeats
+    One script records the outcome and creates the task, so that a lost reply or a new leader neither loses nor repeats
     a run. `wait_for_wakeup` waits until a schedule has changed.
     """
 
@@ -55,56 +55,57 @@ class ScheduleScan(Service):
         self._clock = clock
         self._wait_for_wakeup = wait_for_wakeup
         self._definitions: OrderedDict[tuple[str, str], Schedule] = OrderedDict()
-        self._unreviewed: list[str] | None = None
+        self._ids_to_recompute: list[str] | None = None
         """Schedules whose next time has to be computed again; None before the first check."""
-        self._next_review = 0.0
+        self._next_recompute_at = 0.0
         self._rewinder = Rewinder(store, term)
 
     def step(self) -> float:
-        now, next_due_at, all_due = self._store.due_schedules(self._term.leader)
+        """Start the runs of the schedules that are due. If none is due, wait for the next one."""
+        now, next_due_at, due_schedules = self._store.due_schedules(self._term.leader)
         # After a jump of the clock, correct the schedules first. That may change which are due, so read them again.
         if self._rewinder.step(now):
             return 0
-        if self._rewinder.undo_rewinds(all_due, now):
+        if self._rewinder.undo_rewinds(due_schedules, now):
             return 0
-        if all_due:
-            self._act(all_due, now)
+        if due_schedules:
+            self._run_due_schedules(due_schedules, now)
             return POLL_INTERVAL if self._term.lost.is_set() else 0
-        if self._clock.monotonic() >= self._next_review:
-            self._next_review = self._clock.monotonic() + RECOMPUTE_INTERVAL
-            self._review()
-        return self._wait(now, next_due_at)
+        if self._clock.monotonic() >= self._next_recompute_at:
+            self._next_recompute_at = self._clock.monotonic() + RECOMPUTE_INTERVAL
+            self._recompute_next_times()
+        return self._wait_until_due(now, next_due_at)
 
     def may_idle(self) -> bool:
-        """Return whether the service may rest. It must not while next times remain to be computed again."""
-        return not self._unreviewed
+        """Return whether the service may sleep. It must not while next times remain to be computed again."""
+        return not self._ids_to_recompute
 
-    def _wait(self, now: float, next_due_at: float | None) -> float:
-        """Wait for the bell, unless a schedule is due soon. Returns the seconds to rest afterwards."""
+    def _wait_until_due(self, now: float, next_due_at: float | None) -> float:
+        """Wait for a wake-up signal, unless a schedule is due soon. Returns the seconds to sleep afterwards."""
         longest_wait = WAKEUP_TIMEOUT
-        if self.interrupt and not self._unreviewed:
+        if self.interrupt and not self._ids_to_recompute:
             longest_wait = INTERRUPTIBLE_WAIT
         seconds_left = longest_wait
         if next_due_at is not None:
             seconds_left = max(0.001, next_due_at - now)
         if self._wait_for_wakeup is None or seconds_left <= POLL_INTERVAL + REDIS_TIMEOUT_SLACK:
             return min(POLL_INTERVAL, seconds_left)
-        # Stop waiting early, because Redis may end the wait late. The next step rests for the remaining time.
+        # Stop waiting early, because Redis may end the wait late. The next step sleeps for the remaining time.
         self._wait_for_wakeup(min(longest_wait, seconds_left - REDIS_TIMEOUT_SLACK))
         return 0
 
-    def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:
+    def _run_due_schedules(self, due_schedules: Sequence[DueSchedule], now: float) -> None:
         """Decide what each due schedule does, and store that."""
-        self._read_definitions(all_due)
+        self._read_definitions(due_schedules)
         names = Names(self._store)
-        changes = [self._decide(due, now, names.project(due.schedule_id)) for due in all_due]
+        changes = [self._decide(due, now, names.project(due.schedule_id)) for due in due_schedules]
         results = self._store.act_on_schedules(changes, self._term.leader, self._term.epoch)
         self._term.check(result.answer for result in results)
         # The script has decided which runs to cancel. It lists them again until they have ended.
         runs_to_cancel = [run for result in results for run in result.cancel]
         if runs_to_cancel:
             self._store.cancel_runs(runs_to_cancel, self._term.leader)
-        for due, change, result in zip(all_due, changes, results, strict=True):
+        for due, change, result in zip(due_schedules, changes, results, strict=True):
             _log_result(due, change, result)
 
     def _decide(self, due: DueSchedule, now: float, project: str = "") -> ScheduleChange:
@@ -135,9 +136,9 @@ class ScheduleScan(Service):
             due.schedule_id, due.revisions, schedule.overlap, due.next, decision, run=(next_run, work)
         )
 
-    def _read_definitions(self, all_due: Sequence[DueSchedule]) -> None:
+    def _read_definitions(self, due_schedules: Sequence[DueSchedule]) -> None:
         """Read new and changed definitions."""
-        new = [due for due in all_due if (due.schedule_id, due.revisions) not in self._definitions]
+        new = [due for due in due_schedules if (due.schedule_id, due.revisions) not in self._definitions]
         # A calendar may be newer than the revision in `due`. The script then refuses a decision that is based on it.
         calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         definitions = self._store.schedules([due.schedule_id for due in new])
@@ -149,24 +150,22 @@ class ScheduleScan(Service):
                 self._definitions[due.schedule_id, due.revisions] = stored.schedule.loaded(calendars)
             except InvalidSchedule as error:
                 log.warning("schedule %s can't be read: %s", due.schedule_id, error)
-        while len(self._definitions) > max(MAX_CACHED_DEFINITIONS, len(all_due)):
+        while len(self._definitions) > max(MAX_CACHED_DEFINITIONS, len(due_schedules)):
             self._definitions.popitem(last=False)
 
-    def _review(self) -> None:
+    def _recompute_next_times(self) -> None:
         """Compute the next times of some schedules again, because this scheduler may have newer time zone rules."""
-        if self._unreviewed is None:
-            self._unreviewed = self._store.schedule_ids()
-        batch = self._unreviewed[:RECOMPUTE_BATCH_SIZE]
-        self._unreviewed = self._unreviewed[RECOMPUTE_BATCH_SIZE:]
+        if self._ids_to_recompute is None:
+            self._ids_to_recompute = self._store.schedule_ids()
+        batch = self._ids_to_recompute[:RECOMPUTE_BATCH_SIZE]
+        self._ids_to_recompute = self._ids_to_recompute[RECOMPUTE_BATCH_SIZE:]
         if not batch:
             return
-        found = self._store.schedules(batch)
-        moved = [
-            stored.due for stored in found if stored and stored.fields.get("next") and self._has_other_next_time(stored)
-        ]
-        if moved:
-            log.info("the next times of %d schedules change, because the rules of their time zones did", len(moved))
-            self._act(moved, self._store.now())
+        with_next_time = [stored for stored in self._store.schedules(batch) if stored and stored.fields.get("next")]
+        changed = [stored.due for stored in with_next_time if self._has_other_next_time(stored)]
+        if changed:
+            log.info("the next times of %d schedules change, because the rules of their time zones did", len(changed))
+            self._run_due_schedules(changed, self._store.now())
 
     def _has_other_next_time(self, stored: StoredSchedule) -> bool:
         if '"timezone"' not in stored.fields.get("spec", ""):

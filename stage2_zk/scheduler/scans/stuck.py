@@ -64,24 +64,30 @@ class StuckTaskScan(Service):
         """DISPATCHED attempts that were sent again already."""
 
     def step(self) -> float:
+        """Resend the assigned tasks that have not started in time, and requeue those that still don't start."""
         unsent = self._store.in_status_longer_than(Status.SCHEDULED, self._resend_after, SCRIPT_BATCH_SIZE)
         unstarted = self._store.in_status_longer_than(Status.DISPATCHED, self._resend_after, SCRIPT_BATCH_SIZE)
         sent_once = [task for task in unstarted if (task.task_id, task.attempt) not in self._resent]
-        self._send([*unsent, *sent_once])
+        self._resend([*unsent, *sent_once])
         self._resent = {(task.task_id, task.attempt) for task in unstarted}
-        late = self._store.in_status_longer_than(Status.DISPATCHED, self._requeue_after, SCRIPT_BATCH_SIZE)
-        # Ask before the tasks are late, because the answer takes some seconds.
-        blamed = self._may_blame([task for task in unstarted + late if not self._may_have_started(task)])
-        attempts = set(map(Attempt.of, blamed))
-        self._take_back([task for task in late if Attempt.of(task) in attempts])
+        self._requeue(self._find_stuck(unstarted))
         return SCAN_INTERVAL
 
-    def _send(self, tasks: Sequence[Task]) -> None:
+    def _find_stuck(self, unstarted: list[Task]) -> list[Task]:
+        """Return the tasks that have not started for `requeue_after` seconds through the fault of their agent."""
+        overdue = self._store.in_status_longer_than(Status.DISPATCHED, self._requeue_after, SCRIPT_BATCH_SIZE)
+        # Ruling out a delay of the bus takes some seconds, so that check begins before the tasks are overdue.
+        suspects = [task for task in unstarted + overdue if not self._may_have_started(task)]
+        confirmed = {Attempt.of(task) for task in self._may_blame(suspects)}
+        return [task for task in overdue if Attempt.of(task) in confirmed]
+
+    def _resend(self, tasks: Sequence[Task]) -> None:
+        """Send each agent one dispatch with its tasks, and mark the tasks as DISPATCHED."""
         if not tasks:
             return
         dispatches = []
-        for (agent, boot_id), its_tasks in groupby(sorted(tasks, key=_agent_and_boot_id), key=_agent_and_boot_id):
-            pairs = [(task.task_id, task.attempt) for task in its_tasks]
+        for (agent, boot_id), agent_tasks in groupby(sorted(tasks, key=_agent_and_boot_id), key=_agent_and_boot_id):
+            pairs = [(task.task_id, task.attempt) for task in agent_tasks]
             dispatches.append(Dispatch(agent, boot_id, pairs))
         self._dispatches.publish(dispatches)
         log_fields = task_fields(((task.task_id, task.attempt) for task in tasks), epoch=self._term.epoch)
@@ -91,15 +97,16 @@ class StuckTaskScan(Service):
         answers = self._store.mark_dispatched(attempts, self._term.leader, self._term.epoch)
         self._term.check(answers)
 
-    def _take_back(self, tasks: Sequence[Task]) -> None:
+    def _requeue(self, tasks: Sequence[Task]) -> None:
+        """Requeue tasks that were not started, and quarantine those of their agents that have free slots."""
         for agent in sorted({task.agent for task in tasks}):
             if self._has_free_slots(agent):
                 # The agent has free slots but receives nothing. Because it looks idle, it would get all new tasks.
                 self._store.quarantine(agent, QUARANTINE_DURATION, self._term.leader)
                 log.warning("%s gets no tasks for %g s: it does not start them", agent, QUARANTINE_DURATION)
-        answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
-        self._term.check(answer for answer, _ in answers)
-        for task, (answer, new_status) in zip(tasks, answers, strict=True):
+        outcomes = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
+        self._term.check(answer for answer, _ in outcomes)
+        for task, (answer, new_status) in zip(tasks, outcomes, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "not started by %s within %g s: now %s",

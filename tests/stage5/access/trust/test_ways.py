@@ -140,7 +140,7 @@ CALLERS = {
     "common/features/workflows/operations.py retry_failed": "retry_workflow retry_steps retry_child retry_nested",
     "common/features/workflows/operations.py submit_workflow": "workflow",
     "stage1_mvp/agent/intake.py _submit": "push replay",
-    "stage2_zk/scheduler/scans/schedules.py _act": "schedule_time",
+    "stage2_zk/scheduler/scans/schedules.py _run_due_schedules": "schedule_time",
     "stage5_ops/automation/jobs/flows/children.py _start": "child grandchild item_child after_child",
     "stage5_ops/automation/jobs/flows/followers.py _try": "after",
     "stage5_ops/automation/jobs/flows/items.py _expand": "item",
