@@ -74,10 +74,10 @@ class _WatchResult:
 class Fence:
     """Starts the agent, watches its deadline, and starts it again if it dies.
 
-    `last_kill` describes the last boot that the fence has ended, so that the next boot can prove that no process of that
-    boot is left. `children_fd` is the descriptor of a file that lists the children of the fence, for agents that can't see
-    the fence in /proc. It is None if the kernel has no such list. `is_subreaper` is False if the system does not let
-    the fence adopt orphans. Then no proof is certain.
+    `last_kill` describes the last boot that the fence has ended, so that the next boot can prove that no process of
+    that boot is left. `children_fd` is for a file that lists the children of the fence, for agents that can't see the
+    fence in /proc. It is None if the kernel has no such list. `is_subreaper` is False if the system does not let the
+    fence adopt orphans. Then no proof is certain.
     """
 
     def __init__(self) -> None:
@@ -143,7 +143,7 @@ class Fence:
     def _record_kill(self, proof: TerminationProof) -> None:
         """Keep the proof for the next boot, which inherits `last_kill` when it is forked."""
         if not self._boot_id:
-            # The agent died before it sent its boot id, so it ran no tasks. `last_kill` still describes the previous boot.
+            # The agent died before it sent its boot id, so it ran no tasks. The proof of the previous boot stays.
             return
         self.last_kill = KillResult(self._boot_id, proof)
         self._boot_id = ""
@@ -254,11 +254,11 @@ def kill_descendants(known_children: Set[int] = frozenset()) -> TerminationProof
     child. /proc would not prove that, because it can hide processes (hidepid).
     """
     killed: set[int] = set()
-    began = time.monotonic()
+    started_at = time.monotonic()
     alive = set(known_children)
     while True:
         all_gone = _reap_and_check_childless()
-        if all_gone or time.monotonic() >= began + KILL_TIMEOUT:
+        if all_gone or time.monotonic() >= started_at + KILL_TIMEOUT:
             break
         for pid in alive:
             # Skip processes of other users, which can't be killed.
@@ -268,7 +268,7 @@ def kill_descendants(known_children: Set[int] = frozenset()) -> TerminationProof
         alive = _descendants(os.getpid())
     if not killed:
         return TerminationProof(TERMINATION_MEANS, certain=all_gone)
-    seconds = time.monotonic() - began
+    seconds = time.monotonic() - started_at
     signals = (("KILL", len(killed)),)
     return TerminationProof(TERMINATION_MEANS, certain=all_gone, signals=signals, seconds=seconds, after_kill=seconds)
 
@@ -315,8 +315,8 @@ def own_children() -> list[int]:
     The list is empty if the kernel doesn't offer it.
     """
     try:
-        with open(CHILDREN_FILE, "rb") as listed:
-            return list(map(int, listed.read().split()))
+        with open(CHILDREN_FILE, "rb") as file:
+            return list(map(int, file.read().split()))
     except OSError:
         return []
 

@@ -28,7 +28,7 @@ class FenceLink:
         *,
         is_subreaper: bool = True,
     ) -> None:
-        """`fence_socket` is the socket to the fence. For `last_kill`, `children_fd` and `is_subreaper` see Fence."""
+        """For `last_kill`, `children_fd` and `is_subreaper` see Fence."""
         self.is_subreaper = is_subreaper
         self._socket = fence_socket
         self.last_kill = last_kill
@@ -37,7 +37,7 @@ class FenceLink:
         self._lock = threading.Lock()
         self._disconnected = False
         # Read the id now: after the death of the fence, the parent is another process.
-        self._parent = os.getppid()
+        self._parent_pid = os.getppid()
         if fence_socket is not None:
             threading.Thread(
                 target=self._wait_for_disconnect, args=[fence_socket], name="fence-link", daemon=True
@@ -53,10 +53,10 @@ class FenceLink:
         """The process id of the fence; None without a fence."""
         if self._socket is None:
             return None
-        return self._parent
+        return self._parent_pid
 
     def send_boot_id(self, boot_id: str) -> None:
-        """Send the id of this process' boot."""
+        """Send the boot id, with which the fence labels its proof if it has to kill the tasks."""
         self._send(boot_id.encode())
 
     def send_deadline(self, deadline: float) -> None:

@@ -15,6 +15,9 @@ from common.process.service import Service
 
 log = logging.getLogger("dts.lease")
 
+IDLE_INTERVAL = 1.0
+"""Seconds between two steps after the lease is lost."""
+
 
 class LeaseStore(Protocol):
     """Where an agent keeps its lease. See common.store.leases.Leases, which keeps it in Redis."""
@@ -44,11 +47,9 @@ class LeaseTiming:
 
     duration: float
     request_timeout: float
-    """The time limit of a request."""
     renew_interval: float
     """The pause after a renewal, whether it succeeded or not."""
     acquire_retry_interval: float = 0.2
-    """The pause after the lease could not be taken."""
 
     @property
     def safety_margin(self) -> float:
@@ -66,11 +67,11 @@ class LeaseHolder:
     boot_id: str
     info: Mapping[str, str | int]
     duration: float
-    """The duration of the lease."""
+    """The duration of the lease, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Obstacle:
+class _AcquireFailure:
     """Why the lease could not be taken."""
 
     message: str
@@ -84,9 +85,9 @@ class LeaseKeeper(Service):
     deadline is the lease's duration minus a margin, counted from the moment before the request was sent. So it passes
     before other processes see the lease expire. A request takes at most `request_timeout` seconds.
 
-    `registered_until` returns the monotonic time until which something else, such as a registration, proves that this boot is
-    alive. Schedulers check both the lease and the registration. So if only the lease expires, tasks keep running, and
-    the lease is taken again.
+    `registered_until` returns the monotonic time until which something else, such as a registration, proves that this
+    boot is alive. Schedulers check both the lease and the registration. So if only the lease expires, tasks keep
+    running, and the lease is taken again.
 
     If the lease store decides the duration of the lease, pass `timing`, which returns the current LeaseTiming.
     """
@@ -119,7 +120,7 @@ class LeaseKeeper(Service):
         """Returns whether the agent was killed. If so, `close` lets the lease expire, because a released lease means
         that the agent stopped on purpose.
         """
-        self._server = ""
+        self._server_id = ""
 
     def acquire(self, pause: Callable[[float], bool]) -> bool:
         """Wait until this boot has the lease, and return True.
@@ -132,9 +133,9 @@ class LeaseKeeper(Service):
         """
         refused_since = self._clock.monotonic()
         last_logged = ""
-        while obstacle := self._try_to_take():
+        while failure := self._try_acquire():
             timing = self._timing()
-            if obstacle.store_unavailable:
+            if failure.store_unavailable:
                 # An outage does not show that another boot holds the lease, so the count starts again.
                 refused_since = self._clock.monotonic()
             elif self._clock.monotonic() > refused_since + timing.duration + timing.safety_margin:
@@ -142,9 +143,9 @@ class LeaseKeeper(Service):
                     f"another live process is agent {self._holder.agent!r}; "
                     "stop it, or give this one another id with --id"
                 )
-            if obstacle.message != last_logged:
-                last_logged = obstacle.message
-                log.warning("waiting: %s", obstacle.message)
+            if failure.message != last_logged:
+                last_logged = failure.message
+                log.warning("waiting: %s", failure.message)
             should_stop = pause(timing.acquire_retry_interval)
             if should_stop:
                 return False
@@ -152,9 +153,10 @@ class LeaseKeeper(Service):
         return True
 
     def step(self) -> float:
+        """Renew the lease, or give it up if that can't be done in time. Returns the seconds until the next renewal."""
         if self._gave_up:
             # The boot is ending. This service only idles until it is stopped.
-            return 1.0
+            return IDLE_INTERVAL
         sent_at = self._clock.monotonic()
         deadline = self._announce_deadline()
         latest_reply_at = sent_at + self._timing().request_timeout
@@ -162,7 +164,7 @@ class LeaseKeeper(Service):
         too_late = latest_reply_at > deadline
         if too_late and not self._survives():
             self._give_up("it could not be renewed in time")
-            return 1.0
+            return IDLE_INTERVAL
         try:
             holds_lease = self._renew_or_retake(sent_at)
         except Unavailable:
@@ -170,11 +172,11 @@ class LeaseKeeper(Service):
             if too_late:
                 # Only a boot that outlives its lease gets here, and it has no deadline to meet.
                 return self._timing().renew_interval
-            return self._pause_before_retry(deadline)
+            return self._retry_delay(deadline)
         if not holds_lease:
             self._give_up("it has expired, or another boot has it")
             self._log_server_change()
-            return 1.0
+            return IDLE_INTERVAL
         self._extend_deadline(sent_at)
         if self.survivor:
             self.survivor.on_lease_renewed()
@@ -193,22 +195,22 @@ class LeaseKeeper(Service):
         except Unavailable as error:
             log.warning("could not release the lease, it will expire: %s", error)
 
-    def _try_to_take(self) -> _Obstacle | None:
+    def _try_acquire(self) -> _AcquireFailure | None:
         """Request the lease once. Returns None if this boot holds it now, and otherwise what prevents that."""
         holder = self._holder
         sent_at = self._clock.monotonic()
         try:
             taken = self._leases.take(holder.agent, holder.boot_id, holder.duration, holder.info)
         except Unavailable as error:
-            return _Obstacle(str(error), store_unavailable=True)
+            return _AcquireFailure(str(error), store_unavailable=True)
         if not taken:
             seconds = self._timing().duration
-            return _Obstacle(f"the lease of agent {holder.agent!r} is still held; it ends within {seconds:g} s")
+            return _AcquireFailure(f"the lease of agent {holder.agent!r} is still held; it ends within {seconds:g} s")
         self._extend_deadline(sent_at)
         return None
 
-    def _pause_before_retry(self, deadline: float) -> float:
-        """Return the seconds to wait after a failed renewal, so that the next answer can arrive before `deadline`."""
+    def _retry_delay(self, deadline: float) -> float:
+        """Return the seconds to wait after a failed renewal, so that the next reply can arrive before `deadline`."""
         timing = self._timing()
         last_chance = deadline - timing.request_timeout
         seconds_left = max(0.0, last_chance - self._clock.monotonic())
@@ -230,21 +232,22 @@ class LeaseKeeper(Service):
         return taken
 
     def _survives(self) -> bool:
+        """Return whether the agent may go on without its lease. That is possible only in stage 5."""
         return self.survivor is not None and self.survivor.survives()
 
     def _log_server_change(self) -> None:
         """Log if Redis was restarted or replaced since the last call."""
         try:
             # This id of the Redis server changes with each restart and failover.
-            server = self._leases.server()
+            server_id = self._leases.server()
         except Unavailable:
             return
-        if self._server and server != self._server:
+        if self._server_id and server_id != self._server_id:
             log.warning("Redis was restarted, or a replica took over. Its last changes may be lost")
-        self._server = server
+        self._server_id = server_id
 
     def _extend_deadline(self, sent_at: float) -> None:
-        """Set the deadline after a successful request. It counts from `sent_at`, because answers can be delayed."""
+        """Set the deadline after a successful request. It counts from `sent_at`, because replies can be delayed."""
         timing = self._timing()
         self._deadline = sent_at + timing.duration - timing.safety_margin
         self._announce_deadline()
@@ -255,7 +258,8 @@ class LeaseKeeper(Service):
         self._on_deadline(deadline)
         return deadline
 
-    def _give_up(self, why: str) -> None:
+    def _give_up(self, reason: str) -> None:
+        """Treat the lease as lost: stop renewing it, and call `on_lost`, which ends the tasks."""
         self._gave_up = True
-        log.error("lease lost: %s", why, extra={"agent": self._holder.agent, "boot": self._holder.boot_id})
+        log.error("lease lost: %s", reason, extra={"agent": self._holder.agent, "boot": self._holder.boot_id})
         self._on_lost()

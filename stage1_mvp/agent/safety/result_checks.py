@@ -14,29 +14,28 @@ from common.executors.lost_options import with_lost_options
 MAX_ERROR_CHARACTERS = 4096
 """The longest error to store, in characters."""
 
-_SUCCESS = success()
+_DEFAULT_SUCCESS = success()
 SHORT_REPR = Repr()
 """A repr of limited length that never raises."""
 SHORT_REPR.maxother = MAX_ERROR_CHARACTERS
 
 
 def sanitize_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
-    """Return a result that the store accepts, with the right reason if the attempt was stopped."""
+    """Turn whatever an executor has returned into a valid Result, with the right reason if it was cancelled."""
     if type(returned) is Result and returned.decorator_options:
         # Warn if the function's decorator has options, like a timeout, that the task was submitted without.
         returned = with_lost_options(returned, task.spec)
     if _is_plain_success(returned):
         return returned
-    result = _with_valid_fields(returned, task)
+    result = _with_valid_basic_fields(returned, task)
     if result.status is not Status.SUCCESS:
         result = _with_stop_reason(result, task, cancelled)
     if type(returned) is not Result:
         return result
-    # `_with_valid_fields` has kept only the basic fields.
-    return _with_details(result, returned, task)
+    return _with_builtin_executor_fields(result, returned, task)
 
 
-def _with_details(result: Result, returned: Result, task: Task) -> Result:
+def _with_builtin_executor_fields(result: Result, returned: Result, task: Task) -> Result:
     """Copy the fields that only the executors of dts set from `returned` to the checked result."""
     if returned.has_artifacts or returned.warnings:
         text = result.error or _storable_text(returned.error or "")
@@ -72,12 +71,12 @@ def _is_plain_success(returned: Any) -> bool:
         and returned.error == ""
         and returned.output == ""
         and returned.output_bytes == 0
-        and (type(returned.proof) is TerminationProof or returned == _SUCCESS)
+        and (type(returned.proof) is TerminationProof or returned == _DEFAULT_SUCCESS)
     )
 
 
-def _with_valid_fields(returned: Any, task: Task) -> Result:
-    """Return the result with fields of the right types, or a failure if the executor returned something else."""
+def _with_valid_basic_fields(returned: Any, task: Task) -> Result:
+    """Return a Result with only the status, reason, exit code and error, or a failure if these are invalid."""
     try:
         status = Status(returned.status)
         reason = None

@@ -43,10 +43,10 @@ class Spool:
     def __init__(self, directory: Path, boot_id: str) -> None:
         self.directory = directory
         self._path = directory / boot_id
-        self._file: int | None = None
+        self._fd: int | None = None
         self._size = 0
         self._all_stored = True
-        self._failing = False
+        self._write_failed = False
 
     def append(self, results: Sequence[FinishedAttempt]) -> None:
         """Append results to the file.
@@ -55,31 +55,31 @@ class Spool:
         """
         lines = b"".join(to_json(encode_finished(finished)) + b"\n" for finished in results)
         if self._all_stored and self._size:
-            # Write the mark that `mark_all_stored` has put off, so that a later boot skips the older results.
+            # The older results in the file are stored. Mark that, so that they are not replayed after a crash.
             lines = ALL_STORED_MARKER + lines
         self._all_stored = False
         try:
             self._write_lines(lines)
-            self._failing = False
+            self._write_failed = False
         except OSError as error:
-            if not self._failing:
-                self._failing = True
+            if not self._write_failed:
+                self._write_failed = True
                 log.warning("results can't be written to disk: %s: %s", self._path, error.strerror)
 
     def _write_lines(self, lines: bytes) -> None:
         """Write whole lines to the file. The first call creates and locks the file. Raises OSError."""
-        if self._file is None:
+        if self._fd is None:
             self.directory.mkdir(0o700, parents=True, exist_ok=True)
-            self._file = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
-            fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        written = os.write(self._file, lines)
+            self._fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+            fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        written = os.write(self._fd, lines)
         if written == len(lines):
             self._size += written
             return
         # The disk is full. Remove the line that was written only in part, or else the next line could not be read.
         end_of_whole_lines = lines.rfind(b"\n", 0, written) + 1
         self._size += end_of_whole_lines
-        os.ftruncate(self._file, self._size)
+        os.ftruncate(self._fd, self._size)
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     @property
@@ -88,38 +88,39 @@ class Spool:
         return self._size > MAX_FILE_BYTES
 
     def mark_all_stored(self) -> None:
-        """Note that all results are stored. The file records that later: with the next results, or in `truncate_if_all_stored`."""
+        """Note that all results are stored. The file records that later, when it is appended to or truncated."""
         self._all_stored = True
         if self.is_oversized:
             self.truncate_if_all_stored()
 
     def truncate_if_all_stored(self) -> None:
         """Empty the file if all its results are stored. Call it when there is nothing else to do."""
-        if self._all_stored and self._size and self._file is not None:
+        if self._all_stored and self._size and self._fd is not None:
             try:
-                os.ftruncate(self._file, 0)
+                os.ftruncate(self._fd, 0)
                 self._size = 0
             except OSError as error:
                 log.warning("the spool can't be emptied: %s: %s", self._path, error.strerror)
 
     def close(self) -> None:
         """Close the file, and delete it if all its results are stored."""
-        if self._file is not None:
-            os.close(self._file)
-            self._file = None
+        if self._fd is not None:
+            os.close(self._fd)
+            self._fd = None
             if self._all_stored:
                 self._path.unlink(missing_ok=True)
 
     def replay(self, report: Report) -> None:
-        """Report the results of earlier boots, and delete their files. If this raises Unavailable, it can be repeated.
+        """Report the results that this agent left on disk before it restarted, and delete their files.
 
-        Files of boots that still run are locked, and left alone.
+        If this raises Unavailable, it can be repeated.
         """
         for path in self._files_of_other_boots():
             with path.open("rb") as file:
                 try:
                     fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 except BlockingIOError:
+                    # The process that writes this file still runs.
                     continue
                 results = _read_unstored(file, path)
                 report.finished(results)
@@ -138,11 +139,14 @@ class Spool:
         return results
 
     def _files_of_other_boots(self) -> list[Path]:
+        """Return the spool files that other runs of this agent have written, sorted by name."""
         try:
-            others = [path for path in self.directory.iterdir() if path != self._path]
+            paths = [path for path in self.directory.iterdir() if path != self._path]
         except FileNotFoundError:
             return []
-        return sorted(path for path in others if not str(path).startswith(f"{self._path}."))
+        # From stage 3 on, this run has further files, named `<boot id>.<letter>`.
+        own_prefix = f"{self._path}."
+        return sorted(path for path in paths if not str(path).startswith(own_prefix))
 
 
 def _read_unstored(file: IO[bytes], path: Path) -> list[FinishedAttempt]:

@@ -1,8 +1,8 @@
 """Watchdog: enforces the time limit of tasks with a custom executor. Built-in executors do that themselves. Internal.
 
 1. At the time limit, the watchdog sets `cancelled`.
-2. If the executor still runs DTS_GRACE + ESCALATION_DELAY seconds later, the watchdog raises Interrupted in its thread.
-3. If it still runs after another ESCALATION_DELAY, the watchdog parks the thread (blocks it for ever), and the task ends.
+2. If the executor still runs DTS_GRACE + ESCALATION_DELAY seconds later, it raises Interrupted in that thread.
+3. If it still runs after another ESCALATION_DELAY, it parks the thread (blocks it for ever), and the task ends.
 """
 
 import logging
@@ -47,8 +47,8 @@ class _Parked(BaseException):
 
 
 @dataclass(slots=True)
-class _Call:
-    """A running call of an executor."""
+class _ExecutorCall:
+    """A call of an executor that has not returned yet."""
 
     thread: threading.Thread
     deadline: float = 0.0
@@ -67,28 +67,32 @@ class Watchdog(Service):
         self._running_attempts = running_attempts
         self.watched_types = types
         self._grace = grace
-        self._calls: dict[RunningAttempt, _Call] = {}
+        self._calls: dict[RunningAttempt, _ExecutorCall] = {}
         self.wakeup = threading.Event()
 
     def watch(self, attempt: RunningAttempt, execute: Callable[[], Result]) -> Result:
-        """Call `execute` in this thread, and return its result. Never returns if the thread is parked."""
+        """Call `execute` in this thread, under the attempt's time limit, and return its result.
+
+        If `execute` can't be interrupted, the watchdog blocks this thread for ever and reports the result itself.
+        """
         if attempt.task.spec.type not in self.watched_types:
             return execute()
-        call = _Call(threading.current_thread())
+        call = _ExecutorCall(threading.current_thread())
         self._calls[attempt] = call
         try:
             result = execute()
             # Not in a `finally`: Interrupted can be raised until this call has returned, and must still be caught.
             self._stop_watching(attempt, call)
         except Interrupted:
-            result = _stop_result(attempt)
+            result = _cancellation_result(attempt)
             self._stop_watching(attempt, call)
         # An attempt that has passed its time limit has timed out, whatever its executor returns afterwards.
         if attempt.cancelled.reason == Reason.TIMEOUT and result.reason is not Reason.TIMEOUT:
-            result = replace(_stop_result(attempt), proof=result.proof, has_artifacts=result.has_artifacts)
+            result = replace(_cancellation_result(attempt), proof=result.proof, has_artifacts=result.has_artifacts)
         return result
 
     def step(self) -> float:
+        """Cancel attempts that have passed their time limit, and escalate against executors that ignore that."""
         for attempt, call in self._calls.copy().items():
             if attempt.elapsed_seconds >= attempt.task.spec.timeout:
                 attempt.cancelled.set(Reason.TIMEOUT)
@@ -100,7 +104,7 @@ class Watchdog(Service):
             return SLEEP_UNTIL_WOKEN
         return CHECK_INTERVAL
 
-    def _escalate(self, attempt: RunningAttempt, call: _Call, now: float) -> None:
+    def _escalate(self, attempt: RunningAttempt, call: _ExecutorCall, now: float) -> None:
         """Take the next step against the executor of a cancelled attempt, if that step is due."""
         if not call.deadline:
             call.deadline = now + self._grace + ESCALATION_DELAY
@@ -111,18 +115,17 @@ class Watchdog(Service):
             call.interrupted = True
             _interrupt(attempt, call.thread, Interrupted)
             return
-        stopped = _stop_result(attempt)
+        stopped = _cancellation_result(attempt)
         if stopped.handed_back:
             # This result would let the task start elsewhere, while its thread may still work in a blocking call.
             return
         log.error("executor %s hangs", attempt.task.spec.type, extra={"task_id": attempt.task.task_id})
         del self._calls[attempt]
         _interrupt(attempt, call.thread, _Parked)
-        self._running_attempts.finish(
-            attempt, replace(stopped, error=f"{stopped.error}. {HUNG_EXECUTOR_HINT}", retryable=False)
-        )
+        result = replace(stopped, error=f"{stopped.error}. {HUNG_EXECUTOR_HINT}", retryable=False)
+        self._running_attempts.finish(attempt, result)
 
-    def _stop_watching(self, attempt: RunningAttempt, call: _Call) -> None:
+    def _stop_watching(self, attempt: RunningAttempt, call: _ExecutorCall) -> None:
         with call.lock:
             self._calls.pop(attempt, None)
 
@@ -134,7 +137,7 @@ def _interrupt(attempt: RunningAttempt, thread: threading.Thread, error: type[Ba
     send_signal(processes, signal.SIGKILL)
 
 
-def _stop_result(attempt: RunningAttempt) -> Result:
+def _cancellation_result(attempt: RunningAttempt) -> Result:
     return stopped_result(Reason(attempt.cancelled.reason), None, attempt.task.spec.timeout)
 
 

@@ -18,6 +18,9 @@ from common.process.service import Service
 from common.text.phrases import phrase
 from stage1_mvp.agent.safety.spool import Spool
 
+IDLE_INTERVAL = 60.0
+"""Seconds between two steps of the BootRecovery after it has done its work."""
+
 
 class WorkDirectory:
     """The directory `<work>/<agent>/<boot>`. Its boot locks it, so that other boots can see that the boot still runs.
@@ -29,14 +32,14 @@ class WorkDirectory:
         self._parent = parent
         self._boot_id = boot_id
         self.path = parent / boot_id
-        self._lock: int | None = None
+        self._lock_fd: int | None = None
         self._cgroups: Sequence[Path] = ()
 
     def open(self, cgroups: Sequence[Path] = ()) -> None:
-        """Create and lock the directory, and record this boot's control groups in it.
+        """Create and lock the directory, and record this boot's cgroups in it.
 
-        With that record, a later boot can end the processes in these groups. If the directory can't be created, nothing
-        is raised, and `check` tries again.
+        With that record, a later boot can end the processes in these cgroups. If the directory can't be created,
+        nothing is raised, and `check` tries again.
         """
         self._cgroups = cgroups
         self.check()
@@ -48,7 +51,7 @@ class WorkDirectory:
                 # Release the lock of a deleted directory first.
                 self.unlock()
                 self.path.mkdir(0o700, parents=True, exist_ok=True)
-                self._lock = lock_directory(self.path)
+                self._lock_fd = lock_directory(self.path)
                 record_groups(self.path, self._cgroups)
             disk = os.statvfs(self.path)
         except OSError as error:
@@ -68,40 +71,41 @@ class WorkDirectory:
         return ""
 
     def clean_up_dead_boots(self) -> None:
-        """End the processes of dead boots, and delete their directories. May block for seconds."""
+        """Kill the processes that dead runs of this agent have left, and delete their directories. May take seconds."""
         for directory in self._directories_of_other_boots():
             try:
-                lock = lock_directory(directory)
+                lock_fd = lock_directory(directory)
             except OSError:
-                # The directory's boot still runs, or has just deleted the directory.
+                # The directory's owner still runs, or has just deleted the directory.
                 continue
-            # Find the processes in two ways: by the boot's control groups, and by its id in their environment.
+            # Find the processes in two ways: by the recorded cgroups, and by the boot id in their environment.
             kill_recorded_groups(directory)
             kill_marked({"DTS_BOOT": directory.name}, except_pid=os.getpid())
             ShortPathLink(directory.absolute()).remove()
             remove_directory(directory)
-            os.close(lock)
+            os.close(lock_fd)
 
     def remove(self) -> None:
         """Delete the directory. Call it after all tasks have ended."""
-        if self._lock is not None:
+        if self._lock_fd is not None:
             ShortPathLink(self.path.absolute()).remove()
             remove_directory(self.path)
             self.unlock()
 
     def unlock(self) -> None:
         """Unlock the directory and keep it."""
-        if self._lock is not None:
-            os.close(self._lock)
-            self._lock = None
+        if self._lock_fd is not None:
+            os.close(self._lock_fd)
+            self._lock_fd = None
 
     def _exists_and_is_locked(self) -> bool:
-        if self._lock is None:
+        if self._lock_fd is None:
             return False
-        # `_lock` is a descriptor of the directory, and a deleted directory has no links.
-        return os.fstat(self._lock).st_nlink > 0
+        # A deleted directory has no links.
+        return os.fstat(self._lock_fd).st_nlink > 0
 
     def _directories_of_other_boots(self) -> Iterator[Path]:
+        """Yield the work directories of this agent's other runs. Each is named after its boot id."""
         with contextlib.suppress(OSError), os.scandir(self._parent) as entries:
             for entry in entries:
                 if entry.name != self._boot_id and entry.is_dir(follow_symlinks=False):
@@ -123,11 +127,12 @@ class BootRecovery(Service):
         self.done = threading.Event()
 
     def step(self) -> float:
+        """Once after a restart, kill leftover task processes, and report the results that were left on disk."""
         if not self.done.is_set():
             self._work_directory.clean_up_dead_boots()
             self._spool.replay(self._report)
             self.done.set()
-        return 60.0
+        return IDLE_INTERVAL
 
     def read_unreported_results(self) -> list[FinishedAttempt]:
         """Internal. Return the results that this service has yet to report. Thread-safe."""
