@@ -38,9 +38,9 @@ class RedisBackend:
         from common.features.outputs.needed import NeededResults
         from common.store.leases import Leases
 
-        seconds = resources.settings.lease
+        duration = resources.settings.lease
         keys = resources.keys
-        self._timing = LeaseTiming(seconds, request_timeout=max(0.2, seconds / 10), renew_interval=seconds / 5)
+        self._timing = LeaseTiming(duration, request_timeout=max(0.2, duration / 10), renew_interval=duration / 5)
         self.leases = Leases(resources.redis(), keys)
         # No repeats: the LeaseKeeper must know how long a request can take, and tries again itself.
         renewal_client = resources.redis(repeats=0, answer_within=self._timing.request_timeout)

@@ -26,17 +26,18 @@ class CancelListener(Service):
         self._running_attempts = running_attempts
         self._clock = clock
         self._subscription = Subscription(redis, store.keys.control(agent), clock)
-        self._poll_at = 0.0
+        self._next_poll_at = 0.0
 
     def step(self) -> float:
-        hint = self._subscription.receive(RECEIVE_TIMEOUT)
-        if self._clock.monotonic() >= self._poll_at:
+        """Cancel the task that a control message names, or poll the store for cancel requests if that is due."""
+        message = self._subscription.receive(RECEIVE_TIMEOUT)
+        if self._clock.monotonic() >= self._next_poll_at:
             # Check the store regularly even while messages arrive, because other messages may have been lost.
             running_ids = {attempt.task.task_id for attempt in self._running_attempts.running()}
             self._cancel_if_requested(sorted(running_ids))
-            self._poll_at = self._clock.monotonic() + POLL_INTERVAL
-        elif hint and hint["type"] == "message":
-            task_id = str(hint["data"])
+            self._next_poll_at = self._clock.monotonic() + POLL_INTERVAL
+        elif message and message["type"] == "message":
+            task_id = str(message["data"])
             # Anybody can publish on the channel. Text that is not ASCII is not a task id, and can't be part of a key.
             if task_id.isascii():
                 self._cancel_if_requested([task_id])
@@ -46,6 +47,7 @@ class CancelListener(Service):
         self._subscription.close()
 
     def _cancel_if_requested(self, task_ids: list[str]) -> None:
+        """Cancel those of these tasks for which the store has a cancel request."""
         if not task_ids:
             return
         for task_id in self._store.ids_with_cancel_request(task_ids):

@@ -44,47 +44,52 @@ class Intake(Service):
         self._store = store
         self._agent = agent
         self._ids = ids
-        self._waiting: Sequence[Message[Submission]] = []
-        self._full = False
+        self._unsubmitted: Sequence[Message[Submission]] = []
+        self._was_full = False
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        timeout = INTERRUPTIBLE_WAIT if self.interrupt else RECEIVE_TIMEOUT
-        messages = self._waiting or self._queue.take(MAX_MESSAGES_PER_STEP, timeout)
+        """Receive messages, submit their tasks, and acknowledge them. Returns the seconds until the next step."""
+        messages = self._unsubmitted or self._queue.take(MAX_MESSAGES_PER_STEP, self._receive_timeout())
         if messages:
             # (1) Redis keeps the messages until `ack`. If the agent dies here, its next boot gets them again.
-            self._waiting = messages  # kept in case `_submit` raises
-            self._waiting = self._submit(messages)
-            self._log_if_full_changed()
-            if self._waiting:
+            self._unsubmitted = messages  # kept in case `_submit` raises
+            self._unsubmitted = self._submit(messages)
+            self._log_if_queue_full_changed()
+            if self._unsubmitted:
                 return QUEUE_FULL_RETRY_INTERVAL
         # Acknowledge even without messages, because `take` may have moved invalid ones to the dead-letter list.
         self._queue.ack()
         return 0
 
+    def _receive_timeout(self) -> float:
+        """Return how many seconds to wait for messages. The wait may be long if a shutdown can interrupt it."""
+        return INTERRUPTIBLE_WAIT if self.interrupt else RECEIVE_TIMEOUT
+
     def _submit(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
         """Submit the tasks. Returns the messages that have to wait, because the task queue is full."""
         admitted = self._reject_invalid(messages)
-        submissions = [_with_id(message) for message in admitted]
+        submissions = [_submission_with_id(message) for message in admitted]
         failpoint("push-received")
         # A message that waited for its project's quota would hold up the messages of all other projects.
-        answers = self._store.submit(submissions, f"{self._agent}/intake", self._ids, quotas=False)
+        replies = self._store.submit(submissions, f"{self._agent}/intake", self._ids, quotas=False)
         failpoint("push-stored")
-        # 0 is the number of the attempt, because none has begun.
-        outcomes = [(submitted.answer, submitted.task_id, 0) for submitted in answers]
+        attempt_number = 0  # no attempt has started yet
+        outcomes = [(submitted.answer, submitted.task_id, attempt_number) for submitted in replies]
         log_by_outcome(log, "submitted from queue:tasks", outcomes)
-        must_wait = []
-        for message, submitted in zip(admitted, answers, strict=True):
+        deferred = []
+        for message, submitted in zip(admitted, replies, strict=True):
             if submitted.answer is Answer.CONFLICT:
                 # The id has the prefix of another project, or else a task with other fields has it already.
-                why = why_id_is_foreign(self._store, submitted.task_id, message.body.project)
-                self._queue.reject(message, why or f"task {submitted.task_id!r} exists already with another body")
+                foreign_id_error = why_id_is_foreign(self._store, submitted.task_id, message.body.project)
+                reason = foreign_id_error or f"task {submitted.task_id!r} exists already with another body"
+                self._queue.reject(message, reason)
             elif submitted.answer is Answer.NOT_FOUND:
                 # With this answer, `task_id` is the id of the missing task.
                 self._queue.reject(message, f"it needs the task {submitted.task_id!r}, which does not exist")
             elif submitted.answer is Answer.FULL:
-                must_wait.append(message)
-        return must_wait
+                deferred.append(message)
+        return deferred
 
     def _reject_invalid(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
         """Move the messages whose task is not admitted to the dead-letter list. Returns the other messages.
@@ -104,11 +109,11 @@ class Intake(Service):
     def close(self) -> None:
         self._queue.close()
 
-    def _log_if_full_changed(self) -> None:
-        is_full = bool(self._waiting)
-        if is_full == self._full:
+    def _log_if_queue_full_changed(self) -> None:
+        is_full = bool(self._unsubmitted)
+        if is_full == self._was_full:
             return
-        self._full = is_full
+        self._was_full = is_full
         if is_full:
             log.warning("pushed tasks wait: the task queue is full")
         else:
@@ -116,7 +121,7 @@ class Intake(Service):
 
 
 def open_submission_queue(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:
-    """Return the queue into which people push tasks.
+    """Return the Redis list into which clients push new tasks, as a Queue.
 
     `redis` must be a blocking client. Messages that a consumer has not acknowledged are delivered again to the next
     consumer with the same name. So in later stages, all schedulers use one name.
@@ -125,7 +130,7 @@ def open_submission_queue(resources: Resources, redis: Redis, consumer: str) -> 
     return RedisListQueue(redis, keys, keys.tasks_queue, consumer, ids=resources.ids, encode=encode, decode=decode)
 
 
-def _with_id(message: Message[Submission]) -> Submission:
+def _submission_with_id(message: Message[Submission]) -> Submission:
     """Return the message's submission. If it has no task id, it gets the id of the message."""
     submission = message.body
     if submission.task_id:

@@ -35,23 +35,31 @@ class LiveTails:
         self._read_at = clock.monotonic()
 
     def read(self, running: Iterable[RunningAttempt], *, watched: bool) -> list[LogChunk]:
-        """Return the newest output of these attempts that is not reported yet. Report it after their heads."""
+        """Return the newest unreported output of attempts that have printed more than the head of their log holds.
+
+        Report these chunks after the heads. The rate limit is lower unless the output is `watched` by a user.
+        """
         with_tail = [attempt for attempt in running if attempt.result is None and attempt.output.full_head()]
         # Rebuilding the dict also drops the tails of attempts that have ended.
         self._tails = {attempt: self._tails.get(attempt) or _LiveTail(attempt) for attempt in with_tail}
-        seconds = self._clock.monotonic() - self._read_at
-        if seconds >= TAIL_READ_INTERVAL:
-            self._read_at += seconds
-            rate = MAX_BYTES_PER_SECOND if watched else MAX_UNWATCHED_BYTES_PER_SECOND
-            for tail in self._tails.values():
-                tail.read(int(seconds * rate))
+        self._refresh_if_due(watched=watched)
         chunks: list[LogChunk] = []
         for tail in self._tails.values():
             chunks += tail.waiting
         return chunks
 
+    def _refresh_if_due(self, *, watched: bool) -> None:
+        """Once in each TAIL_READ_INTERVAL, let each tail read as many bytes as the rate limit allows."""
+        elapsed = self._clock.monotonic() - self._read_at
+        if elapsed < TAIL_READ_INTERVAL:
+            return
+        self._read_at += elapsed
+        bytes_per_second = MAX_BYTES_PER_SECOND if watched else MAX_UNWATCHED_BYTES_PER_SECOND
+        for tail in self._tails.values():
+            tail.read(int(elapsed * bytes_per_second))
+
     def mark_reported(self, chunks: Sequence[LogChunk]) -> None:
-        """Note that these chunks have been reported."""
+        """Remove these chunks from the waiting ones, because they have been reported."""
         reported_ids = set(map(id, chunks))
         for tail in self._tails.values():
             while tail.waiting and id(tail.waiting[0]) in reported_ids:
@@ -68,25 +76,25 @@ class _LiveTail:
         self._attempt = attempt
         self._head_length = attempt.output.full_head()
         self._sent_until = self._head_length
-        self._after_gap = self._head_length
+        self._gap_end = self._head_length
         """The server has all output from this position up to `_sent_until`."""
-        self._burst = attempt.task.spec.output_limit - self._head_length
-        self._allowance = self._burst
+        self._max_allowance = attempt.task.spec.output_limit - self._head_length
+        self._allowance = self._max_allowance
         self.waiting: list[LogChunk] = []
         self.read(0)
 
     def read(self, more_bytes: int) -> None:
         """Add `more_bytes` to the allowance, and replace `waiting` by the output that may be sent now."""
-        self._allowance = min(self._burst, self._allowance + more_bytes)
+        self._allowance = min(self._max_allowance, self._allowance + more_bytes)
         newest = self._attempt.output.newest(self._sent_until, self._allowance, BYTES_AFTER_GAP)
         self.waiting = []
         if newest.text:
             self.waiting.append(self._as_chunk(newest))
         has_caught_up = newest.position == self._sent_until
         if has_caught_up:
-            # Use the spare bytes to fill the last gap, where the cause of a hang or a crash may be.
-            spare_bytes = more_bytes - (newest.end - newest.position)
-            older = self._attempt.output.before(self._after_gap, spare_bytes)
+            # Use the unused bytes to fill the last gap, where the cause of a hang or a crash may be.
+            unused_bytes = more_bytes - (newest.end - newest.position)
+            older = self._attempt.output.before(self._gap_end, unused_bytes)
             pieces = list(self._as_chunk(older).pieces(BACKFILL_PIECE_CHARACTERS))
             # Newest piece first, so that the output that the server has stays without a hole.
             self.waiting += reversed(pieces)
@@ -98,7 +106,7 @@ class _LiveTail:
             return
         # The part either follows a new gap, or fills the last gap backwards. Unbroken output now begins with it.
         if part.position != self._sent_until:
-            self._after_gap = part.position
+            self._gap_end = part.position
         # Bytes that were left out count too, so a task that stays too fast never saves up for a burst.
         used = part.end - min(part.position, self._sent_until)
         self._allowance = max(0, self._allowance - used)

@@ -33,7 +33,7 @@ class Outbox:
         self._progress: dict[RunningAttempt, LogChunk] = {}
         """Only the newest progress of each attempt waits."""
         self._lock = threading.Lock()
-        self._changed = threading.Condition(self._lock)
+        self._results_emptied = threading.Condition(self._lock)
         self._chunks: list[LogChunk] = []
         self._results: dict[RunningAttempt, FinishedAttempt] = {}
 
@@ -43,14 +43,13 @@ class Outbox:
         The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
         """
         with self._lock:
-            # Each attempt has its own Task object, so `id` identifies the attempt. Its last chunk overwrites the
-            # others.
+            # Each attempt has its own Task object, so `id` identifies the attempt.
             last_chunk_index = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
             for attempt in running:
                 if attempt.result is None:
                     self._read_progress(attempt)
-                # Once an attempt has ended, `build_finished_attempt` sends the rest of its output with the result. Check that again,
-                # because the attempt may have ended while its progress was read.
+                # Check again, because the attempt may have ended meanwhile. Its remaining output then goes with its
+                # result.
                 if attempt.result is None:
                     self._read_output(attempt, last_chunk_index.get(id(attempt.task)))
             return [*self._chunks, *self._progress.values()]
@@ -87,24 +86,18 @@ class Outbox:
             offset, text = attempt.output.finish()
             self._progress.pop(attempt, None)
             # Another thread may be sending some of these chunks now. Reporting them twice does no harm.
-            waiting = self._take_chunks_of(attempt)
-            if waiting:
-                offset = waiting[0].offset
-                text = "".join(chunk.text for chunk in waiting) + text
+            unreported_chunks = self._pop_chunks_of(attempt)
+            if unreported_chunks:
+                offset = unreported_chunks[0].offset
+                text = "".join(chunk.text for chunk in unreported_chunks) + text
         if attempt.output.total:
-            encoding = attempt.task.spec.output_encoding
-            if result.status is Status.FAILED:
-                excerpt = attempt.output.failure_excerpt(encoding)
-            else:
-                excerpt = attempt.output.excerpt(encoding)
-            result = result.with_output(excerpt, attempt.output.total)
+            result = _with_output_excerpt(result, attempt)
         progress = self._progress_files.finish(attempt.task)
-        return FinishedAttempt(
-            attempt.task, result, LogChunk(attempt.task, offset, text), attempt.elapsed_seconds, progress=progress
-        )
+        unreported_output = LogChunk(attempt.task, offset, text)
+        return FinishedAttempt(attempt.task, result, unreported_output, attempt.elapsed_seconds, progress=progress)
 
-    def _take_chunks_of(self, attempt: RunningAttempt) -> list[LogChunk]:
-        """Remove the waiting chunks of this attempt, and return them. The caller holds the lock."""
+    def _pop_chunks_of(self, attempt: RunningAttempt) -> list[LogChunk]:
+        """Remove the unreported output chunks of this attempt, and return them. The caller holds the lock."""
         if not self._chunks:
             return []
         taken = [chunk for chunk in self._chunks if chunk.task is attempt.task]
@@ -127,17 +120,15 @@ class Outbox:
             return list(self._results.items())
 
     def result_batches(self) -> list[list[tuple[RunningAttempt, FinishedAttempt]]]:
-        """Return the same results in batches. Those with much output come last, because they can take long."""
-        results = self.results()
-        short = [
-            (attempt, finished)
-            for attempt, finished in results
-            if chunk_length(finished.log) <= SHORT_OUTPUT_CHARACTERS
-        ]
-        long = [
-            (attempt, finished) for attempt, finished in results if chunk_length(finished.log) > SHORT_OUTPUT_CHARACTERS
-        ]
-        return [*split_by_size(short, _output_length), *split_by_size(long, _output_length)]
+        """Return the unreported results in batches. Those with long output come last, because they are slow to send."""
+        with_short_output = []
+        with_long_output = []
+        for attempt, finished in self.results():
+            if chunk_length(finished.log) <= SHORT_OUTPUT_CHARACTERS:
+                with_short_output.append((attempt, finished))
+            else:
+                with_long_output.append((attempt, finished))
+        return [*split_by_size(with_short_output, _output_length), *split_by_size(with_long_output, _output_length)]
 
     def remove_results(self, attempts: Iterable[RunningAttempt]) -> None:
         """Remove the results of these attempts after they have been reported."""
@@ -145,12 +136,22 @@ class Outbox:
             for attempt in attempts:
                 del self._results[attempt]
             if not self._results:
-                self._changed.notify_all()
+                self._results_emptied.notify_all()
 
     def wait_until_empty(self, timeout: float = 0.0) -> bool:
-        """Wait up to `timeout` until all results are reported. Returns whether they are."""
+        """Wait up to `timeout` seconds until all results are reported. Returns whether they are."""
         with self._lock:
-            return not self._results or self._changed.wait_for(lambda: not self._results, timeout)
+            return not self._results or self._results_emptied.wait_for(lambda: not self._results, timeout)
+
+
+def _with_output_excerpt(result: Result, attempt: RunningAttempt) -> Result:
+    """Return the result with an excerpt of the attempt's output, and with that output's total size."""
+    encoding = attempt.task.spec.output_encoding
+    if result.status is Status.FAILED:
+        excerpt = attempt.output.failure_excerpt(encoding)
+    else:
+        excerpt = attempt.output.excerpt(encoding)
+    return result.with_output(excerpt, attempt.output.total)
 
 
 def chunk_length(chunk: LogChunk) -> int:
@@ -160,23 +161,24 @@ def chunk_length(chunk: LogChunk) -> int:
     return len(chunk.text)
 
 
-def _output_length(ended: tuple[RunningAttempt, FinishedAttempt]) -> int:
-    _, finished = ended
+def _output_length(entry: tuple[RunningAttempt, FinishedAttempt]) -> int:
+    """Return how many characters of output are sent with this result."""
+    _, finished = entry
     return chunk_length(finished.log)
 
 
 def split_by_size(
     items: Iterable[T], size_of: Callable[[T], int], target_size: int = MAX_BATCH_CHARACTERS
 ) -> Iterator[list[T]]:
-    """Split the items into lists. A list ends as soon as the sizes of its items add up to `target_size` or more."""
+    """Split the items into batches. A batch ends as soon as the sizes of its items add up to `target_size`."""
     batch: list[T] = []
-    total = 0
+    batch_size = 0
     for item in items:
         batch.append(item)
-        total += size_of(item)
-        if total >= target_size:
+        batch_size += size_of(item)
+        if batch_size >= target_size:
             yield batch
             batch = []
-            total = 0
+            batch_size = 0
     if batch:
         yield batch

@@ -26,9 +26,9 @@ class Readiness(Service):
 
     An agent that is not ready takes no tasks, and schedulers assign none to it.
 
-    Add the `checks` of a stage before the service starts. The event `first_check_done` is set when they have run. From stage 2
-    on, the agent then registers, and the further check `check_registration` passes when it has done so. While the agent is not
-    ready, each step calls `release_waiting_tasks`, which gives back the tasks that wait for this agent.
+    Add the `checks` of a stage before the service starts. From stage 2 on, the agent registers after the first check,
+    and `check_registration` passes when it has done so. While the agent is not ready, each step releases the tasks that
+    wait for this agent.
     """
 
     name = "readiness"
@@ -41,50 +41,56 @@ class Readiness(Service):
         self.checks: list[Check] = []
         self.check_registration: Check = lambda: ""
         self.check_sending: Check = lambda: ""
-        """From stage 3 on, checks that the agent can send. If not, it keeps its tasks, because it can't return them."""
+        """From stage 3 on, checks that the agent can send. If not, it keeps its tasks, as it can't release them."""
         self.release_waiting_tasks: Callable[[], None] = lambda: None
         self.ready = threading.Event()
         """Set while all `checks` pass."""
         self.first_check_done = threading.Event()
         """Set once the first result of `checks` is in the lease."""
-        self._stored_reason = ""
-        self._logged_reason: str | None = None
+        self._stored_problem = ""
+        self._logged_problem: str | None = None
 
     def step(self) -> float:
-        # Each result, like `reason`, is the text of a problem, '' if there is none, or None if that is not known yet.
+        """Run the readiness checks, and publish the first problem. Returns the seconds until the next check."""
+        # Each check returns the text of a problem, '' if there is none, or None if that is not known yet.
         results = [check() for check in self.checks]
         problems = [result for result in results if result]
         if problems:
             self.ready.clear()
-            reason: str | None = problems[0]
+            problem: str | None = problems[0]
         elif None in results:
             return PENDING_CHECK_INTERVAL
         else:
             self.ready.set()
-            reason = self.check_registration()
-        # This reason comes first, because it keeps the leader from evicting the agent.
-        cant_send = self.check_sending()
-        reason = cant_send or reason
-        self._log_change(reason)
-        # Store the reason at every step, because a lease that has expired is taken again without the reason.
-        if reason or self._stored_reason:
-            self._leases.set_unready(self._agent, self._boot_id, reason or "")
-            self._stored_reason = reason or ""
+            problem = self.check_registration()
+        # A problem with sending takes precedence, because it keeps the leader from evicting the agent.
+        send_problem = self.check_sending()
+        problem = send_problem or problem
+        self._log_if_changed(problem)
+        self._store_in_lease(problem or "")
         self.first_check_done.set()
-        if reason and not cant_send:
+        if problem and not send_problem:
             self.release_waiting_tasks()
-        if reason is None:
+        if problem is None:
             return PENDING_CHECK_INTERVAL
         return next_tick(CHECK_INTERVAL)
 
-    def _log_change(self, reason: str | None) -> None:
-        if reason is None or reason == self._logged_reason:
+    def _store_in_lease(self, problem: str) -> None:
+        """Store in the lease why the agent is not ready. An empty `problem` clears the stored one."""
+        # Store even an unchanged problem, because a lease that has expired is taken again without it.
+        if problem or self._stored_problem:
+            self._leases.set_unready(self._agent, self._boot_id, problem)
+            self._stored_problem = problem
+
+    def _log_if_changed(self, problem: str | None) -> None:
+        """Log when the agent becomes ready or unready. `problem` is '' if it is ready, and None if that is unknown."""
+        if problem is None or problem == self._logged_problem:
             return
         log_fields = {"agent": self._agent, "boot": self._boot_id}
-        if not reason:
+        if not problem:
             log.info("ready: %d slots", self._slots, extra=log_fields)
             report_ready("agent")
         # Log only the first problem, and not each change from one problem to another.
-        elif not self._logged_reason:
-            log.error("can't start tasks, and gets none: %s", reason, extra=log_fields)
-        self._logged_reason = reason
+        elif not self._logged_problem:
+            log.error("can't start tasks, and gets none: %s", problem, extra=log_fields)
+        self._logged_problem = problem

@@ -1,6 +1,7 @@
 """TaskRunner: takes tasks while the agent has free slots, and runs each of them in a thread, with its executor.
 
-This is the loop of tiny_agent.py: `step` takes tasks, `_run_attempt` runs one, and `_finish_attempt` passes its result to reporter.py.
+This is the loop of tiny_agent.py: `step` takes tasks, `_run_attempt` runs one, and `_finish_attempt` passes its
+result to reporter.py.
 """
 
 import logging
@@ -25,6 +26,8 @@ log = logging.getLogger("dts.agent")
 
 RECEIVE_TIMEOUT = 0.3
 """How long one step waits for tasks, in seconds. The wait is short, so that the process can stop soon."""
+DRAIN_POLL_INTERVAL = 0.1
+"""Seconds between two checks for a second stop signal while the agent waits for its last tasks."""
 
 
 class TaskRunner(Service):
@@ -55,11 +58,12 @@ class TaskRunner(Service):
         self._settings = settings
         self._signals = signals
         self._watchdog = watchdog
-        self._threads = ThreadPool(self._run_attempt, self._fail_without_thread)
+        self._thread_pool = ThreadPool(self._run_attempt, self._fail_without_thread)
         self.interrupt = interrupt_of(inbox)
-        running_attempts.wait_until_started = self._threads.wait_until_started
+        running_attempts.wait_until_started = self._thread_pool.wait_until_started
 
     def step(self) -> float:
+        """Take a task from the inbox for each free slot, and start it. Returns the seconds until the next step."""
         free_slots = self._running_attempts.wait_for_free_slots(self._settings.slots, RECEIVE_TIMEOUT)
         if self._signals.stop.is_set():
             # Idle until `close` is called, which happens after the services that were started later have closed.
@@ -69,31 +73,36 @@ class TaskRunner(Service):
             return 0
         if not free_slots:
             return 0
-        is_idle = free_slots == self._settings.slots
-        timeout = RECEIVE_TIMEOUT
-        # A long wait saves wake-ups, and `interrupt` can end it when the process stops.
-        if is_idle and self.interrupt:
-            timeout = INTERRUPTIBLE_WAIT
-        tasks = self._inbox.take(free_slots, timeout)
+        tasks = self._inbox.take(free_slots, self._receive_timeout(free_slots))
         attempts = self._running_attempts.add(tasks)
         if attempts:
             failpoint("task-accepted")
-        self._threads.submit(attempts)
+        self._thread_pool.submit(attempts)
         return 0
 
+    def _receive_timeout(self, free_slots: int) -> float:
+        """Return how many seconds to wait for new tasks."""
+        is_idle = free_slots == self._settings.slots
+        # A long wait saves wake-ups, and `interrupt` can end it when the process stops.
+        if is_idle and self.interrupt:
+            return INTERRUPTIBLE_WAIT
+        return RECEIVE_TIMEOUT
+
     def _run_attempt(self, attempt: RunningAttempt) -> None:
+        """Execute the attempt's task in this thread, and report its result."""
         # (2) The task is RUNNING under this boot's lease. If the agent dies, RecoveryScan makes it PENDING again.
         failpoint("task-started")
         if log.isEnabledFor(logging.INFO):
             log.info("started", extra={"task_id": attempt.task.task_id, "attempt": attempt.task.attempt})
-        work = partial(execute, attempt.task, self._executors, attempt.cancelled, attempt.output)
+        execute_task = partial(execute, attempt.task, self._executors, attempt.cancelled, attempt.output)
         if self._watchdog:
-            result = self._watchdog.watch(attempt, work)
+            result = self._watchdog.watch(attempt, execute_task)
         else:
-            result = work()
+            result = execute_task()
         self._finish_attempt(attempt, result)
 
     def _finish_attempt(self, attempt: RunningAttempt, result: Result) -> None:
+        """Log the end of an attempt, free its slot, and report its result."""
         if log.isEnabledFor(logging.INFO):
             # Don't log the error, because it may contain data of the task.
             reason = f" ({result.reason})" if result.reason else ""
@@ -102,6 +111,7 @@ class TaskRunner(Service):
         self._running_attempts.finish(attempt, result)
 
     def _fail_without_thread(self, attempt: RunningAttempt, error: RuntimeError) -> None:
+        """Fail an attempt for which no thread could be started."""
         self._finish_attempt(attempt, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
 
     def close(self) -> None:
@@ -113,10 +123,10 @@ class TaskRunner(Service):
             )
             self._running_attempts.cancel_all(Reason.AGENT_STOPPED)
         self._running_attempts.wait_until_idle()
-        self._threads.close()
+        self._thread_pool.close()
 
     def after_crash(self) -> None:
-        self._threads.close()
+        self._thread_pool.close()
 
     def _drain(self) -> bool:
         """Wait for the running tasks. Returns whether all have ended."""
@@ -124,9 +134,9 @@ class TaskRunner(Service):
             log.info("stopping: waiting for %d running tasks", self._running_attempts.busy_slots())
         waited = 0.0
         while waited < self._settings.drain and not self._signals.hurry.is_set():
-            if self._running_attempts.wait_until_idle(0.1):
+            if self._running_attempts.wait_until_idle(DRAIN_POLL_INTERVAL):
                 return True
-            waited += 0.1
+            waited += DRAIN_POLL_INTERVAL
         return self._running_attempts.wait_until_idle(0)
 
 
@@ -134,21 +144,22 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
     """Run a task with the executor for its type. Never raises, even if an executor of another package does."""
     executor = executors.get(task.spec.type)
     if executor is None:
-        known = ", ".join(sorted(executors))
-        return failure(Reason.UNKNOWN_TYPE, f"this agent can't run tasks of type {task.spec.type}, only {known}")
+        known_types = ", ".join(sorted(executors))
+        message = f"this agent can't run tasks of type {task.spec.type}, only {known_types}"
+        return failure(Reason.UNKNOWN_TYPE, message)
     if cancelled.is_set():
         # Don't even start the executor: if the lease is over, another agent may be running this task now.
         return stopped_result(Reason(cancelled.reason), None, task.spec.timeout)
     try:
-        returned = executor.run(task, cancelled, output)
+        result = executor.run(task, cancelled, output)
     # Catch SystemExit too: it would end this thread, and the task would stay RUNNING.
     except BaseException as error:
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
-        raised = SHORT_REPR.repr(error) + place_of(error)
-        returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {raised}")
-    # An executor of another package may return any object. `total` is the number of bytes that it has written.
-    returned_output = type(returned) is Result and returned.output
-    if returned_output and not getattr(output, "total", 0):
-        # A custom executor may return `success("text")` instead of writing its output.
-        output.write(str(returned.output).encode(errors="replace"))
-    return sanitize_result(returned, task, cancelled)
+        description = SHORT_REPR.repr(error) + place_of(error)
+        result = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {description}")
+    # An executor of another package may return any object, or `success("text")` instead of writing its output.
+    if type(result) is Result and result.output:
+        bytes_written = getattr(output, "total", 0)
+        if not bytes_written:
+            output.write(str(result.output).encode(errors="replace"))
+    return sanitize_result(result, task, cancelled)

@@ -2,7 +2,7 @@
 
 Each attempt has a CancelToken, with which the agent can end it.
 
-An attempt is held until its result is stored, but it uses a slot only while it runs.
+An attempt is in flight until its result is stored, but it uses a slot only while it runs.
 """
 
 import logging
@@ -26,9 +26,11 @@ have to wake them each time.
 MORE_SLOTS_TIMEOUT = 0.001
 """How long a busy agent waits for more free slots before it takes tasks, in seconds."""
 SHORT_ATTEMPTS_TIMEOUT = 0.005
-"""The longest extra wait of `wait_for_free_slots` after `expect_short_attempts`, in seconds. A request to a server takes about as
+"""How long an agent waits for attempts that it expects to be short, in seconds. A request to a server takes about as
 long.
 """
+MAX_IN_FLIGHT_PER_SLOT = 2
+"""Results pile up while the store is unavailable. This limit then stops the agent from taking more tasks."""
 
 
 class CancelToken:
@@ -40,16 +42,16 @@ class CancelToken:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._reason = ""
-        self._event: int | None = None
+        self._eventfd: int | None = None
         self._closed = False
 
     def set(self, reason: Reason) -> None:
-        """Request the end of the attempt. Only the first call has an effect."""
+        """Cancel the attempt. Only the first call has an effect."""
         with self._lock:
             if not self._reason:
                 self._reason = reason.value
-                if self._event is not None:
-                    os.eventfd_write(self._event, 1)
+                if self._eventfd is not None:
+                    os.eventfd_write(self._eventfd, 1)
 
     @property
     def reason(self) -> str:
@@ -59,23 +61,26 @@ class CancelToken:
         return bool(self._reason)
 
     def fileno(self) -> int:
-        """Return the descriptor to wait on. Raises OSError if no descriptors are left, ValueError after `close`."""
+        """Return a file descriptor that becomes readable when the attempt is cancelled.
+
+        Raises OSError if no descriptors are left, and ValueError after `close`.
+        """
         with self._lock:
             if self._closed:
                 raise ValueError("this cancellation is closed: its attempt is over")
-            if self._event is None:
+            if self._eventfd is None:
                 # An eventfd is readable while its counter is above 0.
                 counter = 1 if self._reason else 0
-                self._event = os.eventfd(counter)
-            return self._event
+                self._eventfd = os.eventfd(counter)
+            return self._eventfd
 
     def close(self) -> None:
         """Close the descriptor after the executor has returned. Repeated calls, and `set` afterwards, do nothing."""
         with self._lock:
             self._closed = True
-            if self._event is not None:
-                os.close(self._event)
-                self._event = None
+            if self._eventfd is not None:
+                os.close(self._eventfd)
+                self._eventfd = None
 
 
 @dataclass(slots=True, eq=False)
@@ -106,9 +111,9 @@ class RunningAttempts:
         waking another thread takes longer.
         """
         self.wait_until_started: Callable[[float], None] = lambda _: None
-        """Waits until all attempts that were added have begun. Its argument is the longest wait, in seconds."""
+        """Waits until all attempts that were added have started. Its argument is the longest wait, in seconds."""
         self.on_added: Callable[[list[RunningAttempt]], None] = lambda _: None
-        """Called with new attempts before they begin. An attempt that this function cancels does not run."""
+        """Called with new attempts before they start. An attempt that this function cancels does not run."""
         self.on_ended: Callable[[RunningAttempt, Result], Result] = lambda _, result: result
         """Called when an attempt has ended. Returns the result to report."""
         self._lock = threading.Lock()
@@ -117,50 +122,47 @@ class RunningAttempts:
         self._idle = threading.Condition(self._lock)
         self._attempt_added = threading.Condition(self._lock)
         self._in_flight: dict[Attempt, RunningAttempt] = {}
-        self._ended: list[tuple[RunningAttempt, Result]] = []
-        self._executing = 0
+        self._ended_attempts: list[tuple[RunningAttempt, Result]] = []
+        self._busy_slots = 0
         self._slots = 0
-        self._free_soon = 0
+        self._expected_free_slots = 0
         """How many slots `expect_short_attempts` expects to be free again soon."""
         self._wanted_slots = 0
         """How many free slots the thread in `wait_for_free_slots` waits for; 0 if no thread waits."""
-        self._end_reason: Reason | None = None
+        self._cancel_reason: Reason | None = None
         self._reporting_stopped = False
-        self._added_at = 0.0
-        self._sleepers: list[threading.Event] = []
+        self._became_busy_at = 0.0
+        self._wakeups: list[threading.Event] = []
         """The events of the services that sleep until the next attempt is added."""
 
     def add(self, tasks: Iterable[Task]) -> list[RunningAttempt]:
-        """Add attempts that start now. After `cancel_all` they are cancelled at once."""
-        attempts = [
-            RunningAttempt(task, TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding))
-            for task in tasks
-        ]
+        """Create a running attempt for each task, which takes a slot. After `cancel_all`, it is cancelled at once."""
+        attempts = []
+        for task in tasks:
+            output = TaskOutput(task.spec.output_limit, encoding=task.spec.output_encoding)
+            attempts.append(RunningAttempt(task, output))
         with self._lock:
-            # These are the first attempts of an idle agent, so wake the services that sleep.
             if attempts and not self._in_flight:
-                self._added_at = attempts[0].started_at
-                self._attempt_added.notify_all()
-                while self._sleepers:
-                    self._sleepers.pop().set()
+                self._became_busy_at = attempts[0].started_at
+                self._wake_sleeping_services()
             for attempt in attempts:
-                if self._end_reason:
-                    attempt.cancelled.set(self._end_reason)
+                if self._cancel_reason:
+                    attempt.cancelled.set(self._cancel_reason)
                 self._in_flight[Attempt.of(attempt.task)] = attempt
-            self._executing += len(attempts)
+            self._busy_slots += len(attempts)
         self.on_added(attempts)
         return attempts
 
     def finish(self, attempt: RunningAttempt, result: Result) -> None:
-        """Set the result of an attempt, free its slot, and deliver the result."""
+        """Set the result of an attempt, free its slot, and report the result."""
         result = self.on_ended(attempt, result)
         with self._lock:
             attempt.ended_at = time.monotonic()
             attempt.result = result
-            self._executing -= 1
-            self._ended.append((attempt, result))
+            self._busy_slots -= 1
+            self._ended_attempts.append((attempt, result))
             self._notify_if_enough_free_slots()
-            if self._executing == 0:
+            if self._busy_slots == 0:
                 self._idle.notify_all()
         attempt.cancelled.close()
         self.report_results()
@@ -178,17 +180,17 @@ class RunningAttempts:
             return list(self._in_flight.values())
 
     def wait_for_attempt(self, timeout: float) -> bool:
-        """Wait up to `timeout` until the agent holds an attempt. Returns whether it holds any."""
+        """Wait up to `timeout` seconds until an attempt is in flight. Returns whether one is."""
         with self._lock:
             return bool(self._attempt_added.wait_for(lambda: self._in_flight, timeout))
 
     def may_sleep(self, wakeup: threading.Event | None = None) -> bool:
         """Return whether the agent has been without attempts for a while. If so, the next new attempt sets `wakeup`."""
         with self._lock:
-            if self._in_flight or time.monotonic() < self._added_at + STAY_AWAKE_SECONDS:
+            if self._in_flight or time.monotonic() < self._became_busy_at + STAY_AWAKE_SECONDS:
                 return False
-            if wakeup and wakeup not in self._sleepers:
-                self._sleepers.append(wakeup)
+            if wakeup and wakeup not in self._wakeups:
+                self._wakeups.append(wakeup)
             return True
 
     def running(self) -> list[RunningAttempt]:
@@ -196,14 +198,13 @@ class RunningAttempts:
         return [attempt for attempt in self.in_flight() if attempt.result is None]
 
     def in_flight_keys(self) -> set[Attempt]:
-        """Return the same attempts as `in_flight`, each as an Attempt: task id, number, agent and boot."""
+        """Return the key of each attempt in flight: its task id, number, agent and boot id."""
         with self._lock:
             return set(self._in_flight)
 
     def busy_slots(self) -> int:
-        """Return how many slots are busy."""
         with self._lock:
-            return self._executing
+            return self._busy_slots
 
     def cancel(self, task_id: str, attempt: int | None = None) -> None:
         """Cancel the running attempts of a task. If the number `attempt` is given, cancel only that attempt."""
@@ -216,7 +217,7 @@ class RunningAttempts:
     def cancel_all(self, reason: Reason) -> None:
         """Cancel all attempts, including those that are added later."""
         with self._lock:
-            self._end_reason = reason
+            self._cancel_reason = reason
         for attempt in self.running():
             attempt.cancelled.set(reason)
 
@@ -229,23 +230,20 @@ class RunningAttempts:
             self._reporting_stopped = True
 
     def wait_for_free_slots(self, slots: int, timeout: float) -> int:
-        """Return how many more tasks may start. Waits up to `timeout` for the first free slot.
+        """Wait up to `timeout` seconds until one of the agent's `slots` is free, and return how many are free.
 
-        While results can't be stored, the agent holds at most 2 × `slots` attempts. After `cancel_all`, this returns 0.
+        Taking one task costs as much as taking many. So if most slots are busy, this waits a moment for more of them.
         """
         with self._lock:
             self._slots = slots
-            # `expect_short_attempts` was called: let those attempts end, so that one request can fill all their slots.
-            if self._free_soon:
-                self._wait_until_free(self._free_soon, SHORT_ATTEMPTS_TIMEOUT)
-                self._free_soon = 0
+            if self._expected_free_slots:
+                self._wait_for_short_attempts()
+            min_batch_size = slots // 4
             free_slots = self._free_slots()
-            if free_slots > slots // 4:
+            if free_slots > min_batch_size:
                 return free_slots
-            self._wait_until_free(1, timeout)
-            # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more free
-            # slots.
-            self._wait_until_free(slots // 4, MORE_SLOTS_TIMEOUT)
+            self._wait_until_slots_free(1, timeout)
+            self._wait_until_slots_free(min_batch_size, MORE_SLOTS_TIMEOUT)
             return self._free_slots()
 
     def expect_short_attempts(self) -> None:
@@ -254,43 +252,58 @@ class RunningAttempts:
         The next `wait_for_free_slots` then waits up to SHORT_ATTEMPTS_TIMEOUT seconds for those attempts to end.
         """
         with self._lock:
-            self._free_soon = self._free_slots()
+            self._expected_free_slots = self._free_slots()
 
     def has_capacity_for(self, count: int) -> bool:
         """Internal. Return whether `count` further attempts may start even if no result is stored until then."""
-        return len(self._in_flight) + count <= 2 * self._slots
+        return len(self._in_flight) + count <= MAX_IN_FLIGHT_PER_SLOT * self._slots
 
     def wait_until_idle(self, timeout: float | None = None) -> bool:
-        """Wait until no attempt runs, for up to `timeout` or without a limit. Returns whether no attempt runs."""
+        """Wait until no attempt runs, for up to `timeout` seconds or without a limit. Returns whether none runs."""
         with self._lock:
-            return self._idle.wait_for(lambda: self._executing == 0, timeout)
+            return self._idle.wait_for(lambda: self._busy_slots == 0, timeout)
 
     def has_ended_attempts(self) -> bool:
         """Return whether `take_ended_attempts` would return any attempts."""
-        return bool(self._ended) and not self._reporting_stopped
+        return bool(self._ended_attempts) and not self._reporting_stopped
 
     def take_ended_attempts(self) -> list[tuple[RunningAttempt, Result]]:
-        """Return the attempts that have ended since the last call."""
+        """Return the attempts that have ended since the last call, each with its result."""
         with self._lock:
             if self._reporting_stopped:
                 return []
-            ended = self._ended
-            self._ended = []
+            ended = self._ended_attempts
+            self._ended_attempts = []
             return ended
 
-    def _free_slots(self) -> int:
-        if self._end_reason:
-            return 0
-        unused_slots = self._slots - self._executing
-        # Results pile up while the store is unavailable. This limit then stops the agent from taking more tasks.
-        in_flight_capacity = 2 * self._slots - len(self._in_flight)
-        return max(0, min(unused_slots, in_flight_capacity))
+    def _wake_sleeping_services(self) -> None:
+        """Wake the services that sleep while no attempt is in flight. The caller holds the lock."""
+        self._attempt_added.notify_all()
+        while self._wakeups:
+            wakeup = self._wakeups.pop()
+            wakeup.set()
 
-    def _wait_until_free(self, wanted: int, timeout: float) -> None:
+    def _free_slots(self) -> int:
+        """Return how many more tasks may start: none after `cancel_all`, and fewer if unstored results pile up."""
+        if self._cancel_reason:
+            return 0
+        unused_slots = self._slots - self._busy_slots
+        max_in_flight = MAX_IN_FLIGHT_PER_SLOT * self._slots
+        remaining_capacity = max_in_flight - len(self._in_flight)
+        return max(0, min(unused_slots, remaining_capacity))
+
+    def _wait_for_short_attempts(self) -> None:
+        """Give attempts that are expected to be short a moment to end, so that one request can refill their slots."""
+        self._wait_until_slots_free(self._expected_free_slots, SHORT_ATTEMPTS_TIMEOUT)
+        self._expected_free_slots = 0
+
+    def _wait_until_slots_free(self, wanted: int, timeout: float) -> None:
+        """Wait up to `timeout` seconds until `wanted` slots are free. The caller holds the lock."""
         self._wanted_slots = wanted
         self._slots_freed.wait_for(lambda: self._free_slots() >= wanted, timeout)
         self._wanted_slots = 0
 
     def _notify_if_enough_free_slots(self) -> None:
+        """Wake the thread that waits for free slots, if as many are free as it wants. The caller holds the lock."""
         if self._wanted_slots and self._free_slots() >= self._wanted_slots:
             self._slots_freed.notify()

@@ -1,9 +1,8 @@
-"""Periodic duties: take back lost tasks, start delayed ones, fail those that wait too long, delete old ones.
+"""Periodic scans: requeue lost tasks, start delayed ones, fail those that wait too long, delete old ones.
 
 The DependencyScan starts or skips a task that needs other tasks, as soon as the needed tasks have ended.
 
-A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. A bell is a
-Redis list that gets an entry when there is new work, so that a scan can wait for it instead of polling.
+A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id.
 """
 
 import logging
@@ -21,14 +20,26 @@ from common.store import SCRIPT_BATCH_SIZE
 from common.store.core import CoreStore
 
 log = logging.getLogger("dts.scans")
+
+# All times are in seconds.
+RECOVERY_INTERVAL = 2.0
+BOOT_RECOVERY_POLL_INTERVAL = 0.05
+PROMOTION_INTERVAL = 0.2
+EXPIRY_INTERVAL = 0.2
+PURGE_INTERVAL = 10.0
 WAKEUP_TIMEOUT = 1.0
-"""Seconds for which one step of the DependencyScan waits for its bell, if the wait can't be interrupted."""
+"""How long one step of the DependencyScan waits for its wake-up signal, if the wait can't be interrupted."""
+STEPS_PER_SWEEP = 5
+"""The PromotionScan searches for ready tasks that are in no queue once in this many steps. Such tasks exist only if
+somebody edits Redis by hand.
+"""
 
 
 class RecoveryScan(Service):
     """Requeues the tasks of earlier boots of this agent, whose leases are over.
 
-    The scan waits until `boot_recovery_done` is set. By then, the results that the earlier boots left on disk are reported.
+    The scan waits until `boot_recovery_done` is set. By then, the results that the earlier boots left on disk
+    are reported.
     """
 
     name = "recover"
@@ -40,8 +51,9 @@ class RecoveryScan(Service):
         self._boot_recovery_done = boot_recovery_done
 
     def step(self) -> float:
+        """Requeue the tasks that this agent was running before it restarted."""
         if not self._boot_recovery_done.is_set():
-            return 0.05
+            return BOOT_RECOVERY_POLL_INTERVAL
         # This boot holds the lease, so the leases of this agent's earlier boots have ended.
         lost_tasks = [task for task in self._store.in_flight_tasks(self._agent) if task.boot != self._boot_id]
         for task in lost_tasks:
@@ -55,13 +67,7 @@ class RecoveryScan(Service):
                     new_status,
                     extra={"task_id": task.task_id, "attempt": task.attempt},
                 )
-        return 2.0
-
-
-STEPS_PER_SWEEP = 5
-"""The PromotionScan searches for ready tasks that are in no queue once in this many steps. Such tasks exist only if
-somebody edits Redis by hand.
-"""
+        return RECOVERY_INTERVAL
 
 
 class PromotionScan(Service):
@@ -72,33 +78,34 @@ class PromotionScan(Service):
     def __init__(self, store: CoreStore, agent: str) -> None:
         self._store = store
         self._agent = agent
-        self._rank = 0
-        self._steps = 0
+        self._sweep_cursor = 0
+        self._step_count = 0
 
     def step(self) -> float:
-        _promote_all(self._store, self._agent)
-        self._steps += 1
-        # Comparing with 1 makes the first step sweep too.
-        if self._steps % STEPS_PER_SWEEP == 1:
-            self._sweep()
-        return 0.2
+        """Queue the delayed tasks that are due. Every few steps, also repair tasks that are in no queue."""
+        _promote_due_tasks(self._store, self._agent)
+        self._step_count += 1
+        # Comparing with 1 includes the first step.
+        if self._step_count % STEPS_PER_SWEEP == 1:
+            self._restore_queue_entries()
+        return PROMOTION_INTERVAL
 
-    def _sweep(self) -> None:
-        """Put PENDING tasks that are in no queue back. `_rank` is where to continue in the index of PENDING tasks."""
-        # Check a part of the index each time, so that a million waiting tasks cost no more than a few.
-        requeued, checked = self._store.restore_queue_entries(self._agent, self._rank)
+    def _restore_queue_entries(self) -> None:
+        """Check the next page of the index of PENDING tasks, and requeue those that are in no queue."""
+        # Check only one page each time, so that a million waiting tasks cost no more than a few.
+        requeued, checked = self._store.restore_queue_entries(self._agent, self._sweep_cursor)
         reached_end = checked != SCRIPT_BATCH_SIZE
         if reached_end:
-            self._rank = 0
+            self._sweep_cursor = 0
         else:
-            # Tasks that are back in the queue have left this index, so the next part begins at a lower rank.
-            self._rank += checked - requeued
+            # Tasks that are back in the queue have left this index, so the next page begins earlier.
+            self._sweep_cursor += checked - requeued
         if requeued:
             log.warning("%d waiting tasks were in no queue; they are in it again", requeued)
 
 
-def _promote_all(store: CoreStore, actor: str) -> None:
-    """Run the script `promote` until it has no more work. Each call handles at most SCRIPT_BATCH_SIZE tasks."""
+def _promote_due_tasks(store: CoreStore, actor: str) -> None:
+    """Queue all tasks whose delay is over or whose dependencies have ended, one batch at a time."""
     while True:
         promoted = store.promote(actor)
         if promoted != SCRIPT_BATCH_SIZE:
@@ -115,11 +122,12 @@ class ExpiryScan(Service):
         self._agent = agent
 
     def step(self) -> float:
+        """Fail one batch of tasks that have missed their start deadline. Returns the seconds until the next step."""
         expired, checked = self._store.expire(self._agent)
         if expired:
             log.info("%d tasks failed, because they did not start in time", expired)
         has_more_work = checked == SCRIPT_BATCH_SIZE
-        return 0 if has_more_work else 0.2
+        return 0 if has_more_work else EXPIRY_INTERVAL
 
 
 class PurgeScan(Service):
@@ -132,19 +140,20 @@ class PurgeScan(Service):
         self._agent = agent
 
     def step(self) -> float:
+        """Delete one batch of old tasks and audit entries. Returns the seconds until the next step."""
         deleted_tasks = self._store.purge(self._agent)
         deleted_entries = self._store.trim_audit()
         if deleted_tasks or deleted_entries:
             return 0
-        return 10.0
+        return PURGE_INTERVAL
 
 
 class DependencyScan(Service):
     """Makes a task ready, or skips it, as soon as the tasks that it needs have ended.
 
-    `wait_for_wakeup` waits up to the given number of seconds until a needed task has ended, and returns whether one has. The
-    script `promote` reads everything from the store, so any process may repeat it. `PromotionScan` runs that script
-    too, and so finishes the work that a killed process left behind.
+    `wait_for_wakeup` waits up to the given number of seconds until a needed task has ended, and returns whether one
+    has. The script `promote` reads everything from the store, so any process may repeat it. `PromotionScan` runs that
+    script too, and so finishes the work that a killed process left behind.
     """
 
     name = "judge"
@@ -155,8 +164,9 @@ class DependencyScan(Service):
         self._wait_for_wakeup = wait_for_wakeup
 
     def step(self) -> float:
+        """Wait until a task ends that other tasks depend on, and then queue or skip those tasks."""
         timeout = INTERRUPTIBLE_WAIT if self.interrupt else WAKEUP_TIMEOUT
         needed_task_ended = self._wait_for_wakeup(timeout)
         if needed_task_ended:
-            _promote_all(self._store, self._actor)
+            _promote_due_tasks(self._store, self._actor)
         return 0

@@ -8,10 +8,10 @@ from stage1_mvp.agent.running_tasks import RunningAttempt
 
 
 class ThreadPool:
-    """A thread pool. `work` is called for each run, and must not raise.
+    """A thread pool. `work` is called for each attempt, and must not raise.
 
-    Threads are started when they are needed, and are reused. `on_start_failure` is called with each run for which the machine
-    can't start a thread. Thread-safe.
+    Threads are started when they are needed, and are reused. `on_start_failure` is called with each attempt for which
+    the machine can't start a thread. Thread-safe.
     """
 
     def __init__(
@@ -20,75 +20,79 @@ class ThreadPool:
         self._work = work
         self._on_start_failure = on_start_failure
         self._lock = threading.Lock()
-        self._ready: deque[RunningAttempt] = deque()
-        self._all_taken = threading.Condition(self._lock)
-        self._idle = 0
-        self._asleep: list[threading.Lock] = []
+        self._queue: deque[RunningAttempt] = deque()
+        self._queue_emptied = threading.Condition(self._lock)
+        self._idle_threads = 0
+        self._wakeup_locks: list[threading.Lock] = []
         """The locks on which idle threads wait. The last thread is woken first: its memory is still in the caches."""
-        self._waking = False
+        self._wakeup_pending = False
         """Whether a thread was notified and has not woken up yet."""
         self._closed = False
 
     def submit(self, attempts: Sequence[RunningAttempt]) -> None:
-        """Start these runs, each in its own thread. Does not block."""
+        """Start these attempts, each in its own thread. Does not block."""
         with self._lock:
-            # Each run that waits in `_ready` has an idle thread reserved. Runs beyond the spare threads get new ones.
-            spare_threads = self._idle - len(self._ready)
-            self._ready.extend(attempts[:spare_threads])
+            # Each attempt in the queue has an idle thread reserved.
+            available_threads = self._idle_threads - len(self._queue)
+            self._queue.extend(attempts[:available_threads])
             self._wake_one_thread()
-        for attempt in attempts[spare_threads:]:
+        # The remaining attempts get new threads.
+        for attempt in attempts[available_threads:]:
             try:
                 threading.Thread(target=self._work_until_closed, args=[attempt], name="slot", daemon=True).start()
             except RuntimeError as error:
                 self._on_start_failure(attempt, error)
 
     def wait_until_started(self, timeout: float) -> None:
-        """Wait up to `timeout` until each run has a thread that works on it."""
-        if self._ready:
+        """Wait up to `timeout` seconds until each submitted attempt has a thread that works on it."""
+        if self._queue:
             with self._lock:
-                self._all_taken.wait_for(lambda: not self._ready, timeout)
+                self._queue_emptied.wait_for(lambda: not self._queue, timeout)
 
     def close(self) -> None:
-        """End the threads. A busy thread finishes its run first."""
+        """End the threads. A busy thread finishes its attempt first."""
         with self._lock:
             self._closed = True
-            while self._asleep:
-                self._asleep.pop().release()
+            while self._wakeup_locks:
+                self._wakeup_locks.pop().release()
 
     def _work_until_closed(self, attempt: RunningAttempt | None) -> None:
+        """Run this attempt, and then attempts from the queue, until the pool is closed."""
         # The thread sleeps by acquiring this lock a second time. Another thread wakes it by releasing the lock.
-        alarm = threading.Lock()
-        alarm.acquire()
+        wakeup_lock = threading.Lock()
+        wakeup_lock.acquire()
         while attempt:
             self._work(attempt)
-            attempt = self._wait_for_attempt(alarm)
+            attempt = self._wait_for_attempt(wakeup_lock)
 
-    def _wait_for_attempt(self, alarm: "threading.Lock") -> RunningAttempt | None:
-        """Wait for another run. Returns None if the pool is closed."""
+    def _wait_for_attempt(self, wakeup_lock: "threading.Lock") -> RunningAttempt | None:
+        """Take the next attempt from the queue, and sleep while there is none. Returns None if the pool is closed."""
         with self._lock:
-            self._idle += 1
-            while not (self._ready or self._closed):
-                self._asleep.append(alarm)
-                self._lock.release()
-                alarm.acquire()
-                self._lock.acquire()
-                self._waking = False
-            self._idle -= 1
-            attempt = None
-            if self._ready:
-                attempt = self._ready.popleft()
-            if self._ready:
+            self._idle_threads += 1
+            while not self._queue and not self._closed:
+                self._sleep_until_woken(wakeup_lock)
+            self._idle_threads -= 1
+            attempt = self._queue.popleft() if self._queue else None
+            if self._queue:
                 self._wake_one_thread()
             else:
-                self._all_taken.notify_all()
+                self._queue_emptied.notify_all()
             return attempt
 
-    def _wake_one_thread(self) -> None:
-        """Wake one thread if runs are waiting. That thread wakes the next thread if more runs are waiting.
+    def _sleep_until_woken(self, wakeup_lock: "threading.Lock") -> None:
+        """Block until another thread releases `wakeup_lock`. Like Condition.wait, this unlocks the pool meanwhile."""
+        self._wakeup_locks.append(wakeup_lock)
+        self._lock.release()
+        wakeup_lock.acquire()
+        self._lock.acquire()
+        self._wakeup_pending = False
 
-        A thread that has finished a short run also takes another run. So short runs need few threads, and waking a
-        thread for each of them would cost more than the run itself.
+    def _wake_one_thread(self) -> None:
+        """Wake one idle thread if attempts are queued. That thread wakes the next one if more are queued.
+
+        A thread that has finished a short attempt also takes another one. So short attempts need few threads, and
+        waking a thread for each of them would cost more than the attempt itself.
         """
-        if self._ready and self._asleep and not self._waking:
-            self._waking = True
-            self._asleep.pop().release()
+        if self._queue and self._wakeup_locks and not self._wakeup_pending:
+            self._wakeup_pending = True
+            self._wakeup_locks.pop().release()

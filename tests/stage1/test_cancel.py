@@ -32,7 +32,7 @@ def patient(own_redis: OwnRedis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
     def without_checks(listener: CancelListener, *args: Any, **options: Any) -> None:
         create(listener, *args, **options)
-        listener._poll_at = float("inf")
+        listener._next_poll_at = float("inf")
 
     # Not POLL_INTERVAL, which the shared agent reads too.
     monkeypatch.setattr(CancelListener, "__init__", without_checks)

@@ -68,7 +68,7 @@ def test_threads_are_used_again(slots: Make) -> None:
     pool = slots(lambda _: names.add(threading.get_ident()))
     for run in runs(50):
         pool.submit([run])
-        until(lambda: pool._idle == 1 and not pool._ready)
+        until(lambda: pool._idle_threads == 1 and not pool._queue)
     assert len(names) == 1
 
 
@@ -79,9 +79,9 @@ def test_waiting_for_all_runs_to_begin_does_not_wait_for_their_ends(slots: Make)
         # The second time, the runs wait for threads that exist.
         pool.submit(runs(8))
         pool.wait_until_started(20)
-        assert not pool._ready
+        assert not pool._queue
         together.wait(20)
-        until(lambda: pool._idle == 8)
+        until(lambda: pool._idle_threads == 8)
 
 
 def test_a_long_task_delays_no_others(slots: Make) -> None:
