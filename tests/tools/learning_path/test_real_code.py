@@ -64,7 +64,7 @@ def test_a_stage_has_six_short_excerpts_of_each_version(stage: int) -> None:
 @pytest.mark.parametrize(
     ("stage", "calls"),
     [
-        (1, ["redis.call('RPOP'", "subprocess.Popen", "redis.call('PEXPIRE'", "end_descendants("]),
+        (1, ["redis.call('RPOP'", "subprocess.Popen", "redis.call('PEXPIRE'", "kill_descendants("]),
         (2, ["ephemeral=True", "sequence=True", "asked < newest"]),
         (3, ["producer.send(", "consumer.poll(", "consumer.commit("]),
         (4, ["flask.request", "app.add_url_rule(", "rpyc.Connection"]),
