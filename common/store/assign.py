@@ -1,8 +1,7 @@
 """The leading scheduler gives a waiting task to an agent, or stores why the task waits.
 
-A boot is one run of an agent, from its start to its end. An epoch is the number of a leader's term: the scripts answer
-FENCED to a leader with an old one. To park a task is to move it from the queue to a line, in which all tasks wait for
-the same agents. Their digest is a hash of what they require of an agent.
+The epoch is the fencing token of a leader's term: the scripts answer FENCED to a leader with an old one. A parked task
+waits outside the queue, in a wait queue with all tasks that need the same agents.
 """
 
 from collections.abc import Sequence
@@ -35,7 +34,7 @@ class Assignment:
     agent: str
     boot_id: str
     max_in_flight: int = 1_000_000
-    """How many tasks the agent may hold, including this one."""
+    """The agent's limit. This task counts towards it."""
     why: str = ""
 
 
@@ -51,42 +50,41 @@ class Deferral:
 
 
 class WakeRequest(NamedTuple):
-    """A request to move tasks from a line of parked tasks back to the queue. Internal."""
+    """A request to move tasks from a wait queue back to the queue. Internal."""
 
     wait_queue: str
     wanted: int
-    """How many tasks of the line should be in the queue afterwards."""
+    """How many of its tasks should be in the queue of ready tasks afterwards."""
     why: str = ""
-    """Why no agent fits the tasks of the line; empty if an agent fits."""
+    """Why no agent fits its tasks; empty if an agent fits."""
 
 
 class WakeResult(NamedTuple):
-    """The result of a Wake. Internal."""
+    """The result of a WakeRequest. Internal."""
 
     answer: Answer
     enqueued: int
-    """How many tasks have joined the queue."""
     still_parked: int
-    """How many more tasks the line has, behind the wanted ones."""
+    """How many more tasks the wait queue has, behind the wanted ones."""
 
 
 class AssignOperations(BaseWriter):
     """The operations of the leading scheduler, and of operators who drain agents. Internal."""
 
     def ready_tasks(self, limit: int = SCRIPT_BATCH_SIZE, *, among: Sequence[str] = ()) -> list[Task]:
-        """Return up to `max_in_flight` ready tasks in the order of the queue, without their content.
+        """Return up to `limit` ready tasks in the order of the queue, without their content.
 
         The queue is only a hint: `assign` checks whether the tasks still wait. A task with invalid data is returned
         with default values, so that an agent gets it and reports the error. Otherwise it would block the queue.
 
-        With `among`, it returns those of these tasks that are in the queue, wherever they are.
+        If `among` has task ids, only those tasks are returned, from any position in the queue.
         """
         keys = [self.keys.pending, self.keys.task_prefix, *map(self.keys.task, among[:limit])]
-        answers = self._scripts.call("ready", "", keys, [limit, *PLACEMENT_FIELDS])
+        rows = self._scripts.call("ready", "", keys, [limit, *PLACEMENT_FIELDS])
         # The script returns only the id if a task's key is not a hash.
         no_fields = [""] * len(PLACEMENT_FIELDS)
         tasks = []
-        for task_id, *values in answers:
+        for task_id, *values in rows:
             texts = [value or "" for value in values]
             tasks.append(decode_for_placement(task_id, texts or no_fields))
         return tasks
@@ -101,17 +99,18 @@ class AssignOperations(BaseWriter):
             task_id = assignment.task_id
             agent = assignment.agent
             keys = [*self.keys.task_and_history(task_id), self.keys.agent(agent), self.keys.in_flight_tasks(agent)]
-            why_id = encode_placement_reason_id(assignment.why)
-            return keys, [task_id, agent, assignment.boot_id, assignment.max_in_flight, assignment.why, why_id]
+            reason_id = encode_placement_reason_id(assignment.why)
+            args = [task_id, agent, assignment.boot_id, assignment.max_in_flight, assignment.why, reason_id]
+            return keys, args
 
-        answers = self._call_in_batches(
+        replies = self._call_in_batches(
             "assign",
             actor,
             [self.keys.epoch, self.keys.pending, self.keys.drained, self.keys.quarantined, self.keys.known_agents],
             [encode_epoch(epoch)],
             map(encode, assignments),
         )
-        return [(ANSWERS[answer], int(attempt)) for answer, attempt in answers]
+        return [(ANSWERS[answer], int(attempt)) for answer, attempt in replies]
 
     def defer(self, deferrals: Sequence[Deferral], actor: str, epoch: int) -> Answer:
         """Store why these ready tasks wait. Only the leader calls this. Returns OK or FENCED.
@@ -122,38 +121,42 @@ class AssignOperations(BaseWriter):
         args: list[str | int] = [encode_epoch(epoch)]
         for deferral in deferrals:
             keys.append(self.keys.task(deferral.task_id))
-            why_ids = encode_phrases(values_of(deferral.why))
-            args += [deferral.task_id, int(deferral.delay * 1000), deferral.why, why_ids]
+            delay_ms = int(deferral.delay * 1000)
+            # With these ids, the reason can be translated.
+            message_ids = encode_phrases(values_of(deferral.why))
+            args += [deferral.task_id, delay_ms, deferral.why, message_ids]
         return Answer(self._scripts.call("defer", actor, keys, args))
 
     def park(self, deferrals: Sequence[Deferral], actor: str, epoch: int) -> tuple[Answer, list[str]]:
-        """Move ready tasks from the queue to the lines of their digests, until `wake`. Only the leader calls this.
+        """Move ready tasks to the wait queues for their requirements, until `wake`. Only the leader calls this.
 
-        Returns OK or FENCED, and those lines. A digest has several lines if large runs of stage 5 take turns. Internal.
+        Returns OK or FENCED, and the names of those wait queues. The same requirements have several wait queues if
+        stage 5 rotates among large runs. Internal.
         """
         encode_reason = cache(encode_wait_reason)
 
         def encode(deferral: Deferral) -> ScriptInput:
-            return [self.keys.task(deferral.task_id)], [
-                deferral.task_id,
-                deferral.requirements_digest,
-                encode_reason(deferral.why),
-            ]
+            keys = [self.keys.task(deferral.task_id)]
+            args = [deferral.task_id, deferral.requirements_digest, encode_reason(deferral.why)]
+            return keys, args
 
-        shared = [self.keys.epoch, self.keys.pending]
-        replies = self._call_in_batches("park", actor, shared, [encode_epoch(epoch)], map(encode, deferrals))
+        shared_keys = [self.keys.epoch, self.keys.pending]
+        replies = self._call_in_batches("park", actor, shared_keys, [encode_epoch(epoch)], map(encode, deferrals))
         if [Answer.FENCED] in replies:
             return Answer.FENCED, []
-        all_lines = set()
-        for _answer, *lines in replies:
-            all_lines.update(lines)
-        return Answer.OK, sorted(all_lines)
+        wait_queues = set()
+        for _answer, *names in replies:
+            wait_queues.update(names)
+        return Answer.OK, sorted(wait_queues)
 
     def wake(self, wakes: Sequence[WakeRequest], actor: str, epoch: int) -> list[WakeResult]:
-        """Put the first parked tasks of these lines into the queue, if they are not there yet. Only for the leader."""
-        items = ((list[str](), [line, wanted, encode_wait_reason(why)]) for line, wanted, why in wakes)
-        answers = self._call_in_batches("wake", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
-        return [WakeResult(Answer(answer), joined, behind) for answer, joined, behind in answers]
+        """Put the first tasks of these wait queues into the queue of ready tasks, if they are not there yet.
+
+        Only the leader calls this.
+        """
+        items = ((list[str](), [wait_queue, wanted, encode_wait_reason(why)]) for wait_queue, wanted, why in wakes)
+        replies = self._call_in_batches("wake", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
+        return [WakeResult(Answer(answer), enqueued, still_parked) for answer, enqueued, still_parked in replies]
 
     def abandon(self, tasks: Sequence[tuple[str, str]], actor: str, epoch: int) -> list[Answer]:
         """Fail tasks that only a lost agent could run: PENDING -> FAILED. Only the leader calls this.
@@ -161,17 +164,15 @@ class AssignOperations(BaseWriter):
         `tasks` are pairs of a task id and the id of that agent.
         """
         items = ((self.keys.task_and_history(task_id), [task_id, agent]) for task_id, agent in tasks)
-        shared = [self.keys.epoch, self.keys.pending, self.keys.delayed]
-        return decode_answers(self._call_in_batches("abandon", actor, shared, [encode_epoch(epoch)], items))
+        shared_keys = [self.keys.epoch, self.keys.pending, self.keys.delayed]
+        return decode_answers(self._call_in_batches("abandon", actor, shared_keys, [encode_epoch(epoch)], items))
 
     def mark_dispatched(self, attempts: Sequence[Attempt], actor: str, epoch: int) -> list[Answer]:
-        """Record that the orders for these attempts were sent: SCHEDULED -> DISPATCHED. Only the leader calls this."""
-        items = (
-            (self.keys.task_and_history(attempt.task_id), [attempt.task_id, attempt.attempt]) for attempt in attempts
-        )
-        return decode_answers(
-            self._call_in_batches("dispatched", actor, [self.keys.epoch], [encode_epoch(epoch)], items)
-        )
+        """Record that these attempts were sent to their agents: SCHEDULED -> DISPATCHED. Only the leader calls this."""
+        keys = self.keys
+        items = ((keys.task_and_history(attempt.task_id), [attempt.task_id, attempt.attempt]) for attempt in attempts)
+        replies = self._call_in_batches("dispatched", actor, [keys.epoch], [encode_epoch(epoch)], items)
+        return decode_answers(replies)
 
     def still_scheduled(self, attempts: Sequence[Attempt]) -> list[Attempt]:
         """Return the attempts whose tasks are still SCHEDULED. This check costs much less than `mark_dispatched`."""
@@ -183,7 +184,7 @@ class AssignOperations(BaseWriter):
         return [attempt for attempt, score in zip(attempts, scores, strict=True) if score is not None]
 
     def evict(self, agent: str, boot_id: str, actor: str, epoch: int) -> Answer:
-        """End a boot's lease for good, so that the boot can't run tasks any more.
+        """Revoke the agent's lease for good, so that its process with this boot id can't run tasks any more.
 
         Only the leader calls this. Returns OK, SAME or FENCED.
         """
@@ -203,5 +204,6 @@ class AssignOperations(BaseWriter):
         return self._block_agent(agent, actor, "quarantine", int(seconds * 1000))
 
     def _block_agent(self, agent: str, actor: str, action: str, *args: int) -> Answer:
+        """Change whether the agent gets new tasks. `action` is "drain", "quarantine" or "resume"."""
         keys = [self.keys.drained, self.keys.quarantined]
         return Answer(self._scripts.call("block_agent", actor, keys, [agent, action, *args]))

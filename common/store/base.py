@@ -1,6 +1,6 @@
 """The base classes of the store's operations: they read the hashes of tasks, and call scripts on batches of tasks.
 
-A parked task waits outside the queue, in a line with all tasks that wait for the same agents, limit or rate.
+A parked task waits outside the queue, in a wait queue with all tasks that need the same agents, limit or rate.
 """
 
 import logging
@@ -33,9 +33,9 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 ScriptObserver = Callable[[str, Sequence[Any]], object]
-"""A function that is called after each script, with the script's name and its answers.
+"""A function that is called after each script, with the script's name and its replies.
 
-There is one answer per item, as described in the script's header.
+There is one reply per item, as described in the script's header.
 """
 ScriptInput = tuple[list[str], list[Any]]
 """Keys and arguments for a script: those of one item, or those that all items of a call share. Internal."""
@@ -97,13 +97,13 @@ class BaseReader:
 
     def get_many_or_errors(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
         """Like `get_many`, but return a CorruptTask in place of each task with invalid data."""
-        found: list[Task | CorruptTask | None] = []
+        tasks: list[Task | CorruptTask | None] = []
         for fields in self._read_hashes(task_ids):
             try:
-                found.append(decode_hash(fields))
+                tasks.append(decode_hash(fields))
             except CorruptTask as error:
-                found.append(error)
-        return found
+                tasks.append(error)
+        return tasks
 
     def history(self, task_id: str) -> list[dict[str, Any]]:
         """Return all changes of the task, oldest first; empty if it does not exist."""
@@ -136,32 +136,32 @@ class BaseReader:
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for task_id in task_ids:
                 pipe.hget(self.keys.task(task_id), "cancelRequested")
-            found = pipe.execute(raise_on_error=False)
-        return [task_id for task_id, requested in zip(task_ids, found, strict=True) if requested == "1"]
+            flags = pipe.execute(raise_on_error=False)
+        return [task_id for task_id, requested in zip(task_ids, flags, strict=True) if requested == "1"]
 
     def leases(self, agent_ids: Iterable[str]) -> dict[str, dict[str, str]]:
         """Return the fields of each agent's lease, by agent id. They are empty if the lease has expired."""
-        names = sorted(set(agent_ids))
+        agents = sorted(set(agent_ids))
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for name in names:
-                pipe.hgetall(self.keys.agent(name))
+            for agent in agents:
+                pipe.hgetall(self.keys.agent(agent))
             leases = pipe.execute()
         by_agent = {}
-        for name, lease in zip(names, leases, strict=True):
-            # With its id, the reason why an agent is unready can be translated.
+        for agent, lease in zip(agents, leases, strict=True):
+            # `unreadyId` has the message id with which the text in the field `unready` can be translated.
             phrases = decode_phrases(lease.pop("unreadyId", ""))
-            by_agent[name] = with_phrases(lease, phrases)
+            by_agent[agent] = with_phrases(lease, phrases)
         return by_agent
 
     def await_replicas(self) -> None:
         """Wait until the replicas have all changes so far. Raises Unanswered.
 
-        Call this before a read whose answer confirms a change to the caller.
+        Call this before a read whose result confirms a change to the caller.
         """
         await_replicas(self._redis, self.keys.all_tasks)
 
     def _read_summaries(self, task_ids: Sequence[str]) -> list[Hash]:
-        """Read the hashes of tasks for a list: long values are cut to MAX_SUMMARY_BYTES bytes."""
+        """Read the hashes of tasks for a list: long values are cut to MAX_SUMMARY_BYTES."""
         keys = [self.keys.task(task_id) for task_id in task_ids]
         hashes: list[Hash] = []
         for flat in self._scripts.call("summaries", "", keys, [MAX_SUMMARY_BYTES]):
@@ -174,7 +174,7 @@ class BaseReader:
         return hashes
 
     def _read_hashes(self, task_ids: Sequence[str]) -> list[Hash]:
-        """Read the whole hashes of tasks, and add their shared values and the reasons why they wait."""
+        """Read the hashes of tasks. Add the values that they share with their workflows, and why they wait."""
         hashes = read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes, store_hooks.FOR_READERS)
@@ -182,14 +182,14 @@ class BaseReader:
         return hashes
 
     def _add_wait_reasons(self, hashes: Sequence[Hash]) -> None:
-        """Give each parked task the reason of its line, unless it has a reason of its own in the field `waiting`."""
+        """Give each parked task the reason that is stored for its wait queue, unless it has its own in `waiting`."""
         parked = [task for task in hashes if isinstance(task, dict) and "parkedIn" in task and "waiting" not in task]
         if not parked:
             return
-        lines = sorted({task["parkedIn"] for task in parked})
+        wait_queues = sorted({task["parkedIn"] for task in parked})
         with redis_errors():
-            stored = self._redis.hmget(self.keys.wait_queue_reasons, lines)
-        reasons = dict(zip(lines, map(decode_wait_reason, stored), strict=True))
+            stored = self._redis.hmget(self.keys.wait_queue_reasons, wait_queues)
+        reasons = dict(zip(wait_queues, map(decode_wait_reason, stored), strict=True))
         for task in parked:
             task.update(reasons[task["parkedIn"]])
         store_hooks.add_reasons(self._redis, self.keys, parked)
@@ -206,17 +206,14 @@ class BaseWriter(BaseReader):
         jitter: Callable[[], float] = random.random,
         observer: ScriptObserver | None = None,
     ) -> None:
-        """`observer` gets the answers of scripts (see ScriptObserver).
-
-        It runs in the calling thread, and must be quick.
-        """
+        """`observer` gets the replies of scripts. It runs in the calling thread, and must be quick."""
         super().__init__(redis, keys)
         self._observer = observer
         self._limits = limits or Limits()
         self._jitter = jitter
 
     def observe(self, name: str, items: Sequence[Any]) -> None:
-        """Pass `items` to the witness, for events that the answers of scripts don't show."""
+        """Pass `items` to the observer, for events that the replies of scripts don't show."""
         if self._observer:
             self._observer(name, items)
 
@@ -233,7 +230,7 @@ class BaseWriter(BaseReader):
 
     @property
     def run_budget(self) -> int:
-        """How many tasks an outermost run may have. Internal."""
+        """The most tasks that one run of a workflow may have, including its child runs. Internal."""
         return self._limits.run_budget
 
     def _queue_keys(self) -> list[str]:
@@ -248,37 +245,40 @@ class BaseWriter(BaseReader):
         shared_args: list[Any],
         items: Iterable[ScriptInput],
     ) -> list[Any]:
-        """Call the script `name` once for each SCRIPT_BATCH_SIZE items, and return the answers for all items.
+        """Call the script `name` once for each SCRIPT_BATCH_SIZE items, and return the replies for all items.
 
         Each call gets the shared keys and arguments, followed by those of its items.
         """
         shared = (shared_keys, shared_args)
         calls = _Prefetcher(join_inputs([shared, *batch]) for batch in batches(items, SCRIPT_BATCH_SIZE))
-        answers: list[Any] = []
+        all_replies: list[Any] = []
         for keys, args in calls:
-            replies = self._scripts.call(name, actor, keys, args, meanwhile=calls.prepare)
+            # The next batch is encoded while Redis runs the script for this one.
+            replies = self._scripts.call(name, actor, keys, args, meanwhile=calls.prefetch)
             if self._observer:
                 self._observer(name, replies)
-            answers += replies
-        return answers
+            all_replies += replies
+        return all_replies
 
 
 class _Prefetcher(Generic[T]):
-    """Iterates over items, and can prepare the next item early, while Redis works on the previous one."""
+    """Iterates over items, and can fetch the next item early, while Redis works on the previous one."""
 
     def __init__(self, items: Iterator[T]) -> None:
         self._items = items
-        self._next: list[T] = []
+        self._buffer: list[T] = []
+        """The prefetched item, if there is one."""
 
     def __iter__(self) -> Iterator[T]:
-        self.prepare()
-        while self._next:
-            yield self._next.pop()
-            self.prepare()
+        self.prefetch()
+        while self._buffer:
+            yield self._buffer.pop()
+            self.prefetch()
 
-    def prepare(self) -> None:
-        if not self._next:
-            self._next += islice(self._items, 1)
+    def prefetch(self) -> None:
+        """Fetch the next item from the iterator, unless one is buffered already."""
+        if not self._buffer:
+            self._buffer += islice(self._items, 1)
 
 
 def join_inputs(inputs: Iterable[ScriptInput]) -> ScriptInput:

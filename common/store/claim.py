@@ -1,7 +1,4 @@
-"""Shortcuts that take two steps in one script: stage 1's `claim`, and a report with the next start. Internal.
-
-The bell is a Redis list that gets an element when a task is ready (wakeup.py).
-"""
+"""Shortcuts that take two steps in one script: stage 1's `claim`, and a report with the next start. Internal."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -22,13 +19,13 @@ class ClaimOperations(StartOperations):
     """Operations that combine two steps. Their scripts make the same checks as the scripts of the single steps."""
 
     def claim(self, agent: str, boot_id: str, limit: int, *, wait: float = 0.0) -> list[Task] | None:
-        """Take up to `limit` ready tasks for this boot and set them to RUNNING, as the agent of stage 1 does.
+        """Take up to `limit` ready tasks for this agent and set them to RUNNING, as the agent of stage 1 does.
 
-        Returns None if the boot has no valid lease. With `wait`, Redis first waits for the bell, for up to about `wait`
-        seconds and at most two. Use a blocking client.
+        Returns None if `boot_id` does not hold the agent's lease. With `wait`, Redis first waits for a wake-up signal,
+        for up to about `wait` seconds and at most two. Use a blocking client.
 
         A task whose data is invalid is FAILED at once, with the reason, because no agent could run it. If this raises
-        Unanswered, the tasks may have been granted; `with_agent` finds them.
+        Unanswered, the tasks may have been granted; `in_flight_tasks` finds them.
         """
         wait_command: Sequence[str | float] = ()
         if wait:
@@ -42,43 +39,42 @@ class ClaimOperations(StartOperations):
     ) -> tuple[list[tuple[Answer, Status | None]], list[Task] | None]:
         """Do `report` and then `claim` in one script (stage 1). Returns the answers of both. Use a blocking client."""
         keys, args = join_inputs([*self._encode_report(results), self._encode_claim(agent, boot_id, limit)])
-        reported, claimed = self._scripts.call("exchange", agent, keys, args)
+        report_replies, claim_reply = self._scripts.call("exchange", agent, keys, args)
         if self._observer:
-            self._observer("report", reported)
-        return decode_reports(reported), self._decode_claimed_tasks(claimed, agent, boot_id)
+            self._observer("report", report_replies)
+        return decode_reports(report_replies), self._decode_claimed_tasks(claim_reply, agent, boot_id)
 
     def report_and_start(
         self, results: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot_id: str
     ) -> Pipelined[tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]]:
         """Internal. Do `report` and then `start` in one script. Returns the answers of both.
 
-        Pass at most SCRIPT_BATCH_SIZE results and at most SCRIPT_BATCH_SIZE attempts. Either list may be empty. The tasks come without
-        `needed`, which joined agents don't use.
+        `results` and `attempts` may each have 0 to SCRIPT_BATCH_SIZE items. The tasks come without `needed`, which
+        joined agents don't use.
         """
-        report = self._encode_report(results)
-        start = [
-            self._encode_start_header(agent, boot_id, MAX_VALUE_BYTES_PER_REPLY),
-            *map(self._encode_start, attempts),
-        ]
-        reported: list[Any] = []
-        started: list[Any] = []
+        report_inputs = self._encode_report(results)
+        start_header = self._encode_start_header(agent, boot_id, MAX_VALUE_BYTES_PER_REPLY)
+        start_inputs = [start_header, *map(self._encode_start, attempts)]
+        report_replies: list[Any] = []
+        start_replies: list[Any] = []
         if results and attempts:
             # From this last argument, the script finds where the inputs of `report` end and those of `start` begin.
             attempt_count: ScriptInput = ([], [len(attempts)])
-            reported, started = yield self._build_call("report_and_start", agent, [*report, *start, attempt_count])
+            inputs = [*report_inputs, *start_inputs, attempt_count]
+            report_replies, start_replies = yield self._build_call("report_and_start", agent, inputs)
         elif results:
-            reported = yield self._build_call("report", agent, report)
+            report_replies = yield self._build_call("report", agent, report_inputs)
         elif attempts:
-            started = yield self._build_call("start", agent, start)
-        if reported:
-            self.observe("report", reported)
-        if not started:
-            return decode_reports(reported), []
-        self.observe("start", started)
-        grants = decode_grants(started)
+            start_replies = yield self._build_call("start", agent, start_inputs)
+        if report_replies:
+            self.observe("report", report_replies)
+        if not start_replies:
+            return decode_reports(report_replies), []
+        self.observe("start", start_replies)
+        grants = decode_grants(start_replies)
         self._add_shared_values([grant.fields for grant in grants])
         grants = self._complete_grants(attempts, grants, agent, boot_id)
-        return decode_reports(reported), self._decode_granted_tasks(attempts, grants, agent, boot_id)
+        return decode_reports(report_replies), self._decode_granted_tasks(attempts, grants, agent, boot_id)
 
     def _build_call(self, script: str, actor: str, inputs: Sequence[ScriptInput]) -> ScriptCall:
         keys, args = join_inputs(inputs)
@@ -88,18 +84,19 @@ class ClaimOperations(StartOperations):
         return [self._encode_report_header(), *map(self._encode_result, results)]
 
     def _encode_claim(self, agent: str, boot_id: str, limit: int) -> ScriptInput:
-        keys = self.keys
-        script_keys = [
-            keys.pending,
-            keys.agent(agent),
-            keys.in_flight_tasks(agent),
-            keys.task_prefix,
-            keys.known_agents,
+        """Return the Redis keys and the arguments for the Lua script `claim`."""
+        keys = [
+            self.keys.pending,
+            self.keys.agent(agent),
+            self.keys.in_flight_tasks(agent),
+            self.keys.task_prefix,
+            self.keys.known_agents,
         ]
-        return script_keys, [agent, boot_id, min(limit, SCRIPT_BATCH_SIZE)]
+        args = [agent, boot_id, min(limit, SCRIPT_BATCH_SIZE)]
+        return keys, args
 
     def _decode_claimed_tasks(self, reply: list[Any], agent: str, boot_id: str) -> list[Task] | None:
-        """Convert the answer of `claim`; None if the boot has no lease. Invalid tasks are failed and left out."""
+        """Return the tasks in a reply of `claim`; None if the lease is lost. Invalid tasks are failed and left out."""
         answer, *flat_hashes = reply
         if answer == Answer.FENCED:
             return None

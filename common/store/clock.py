@@ -42,7 +42,8 @@ class ClockOperations(BaseWriter):
 
         It is 0 while the clock may be wrong, so that no data counts as old.
         """
-        return int(self._scripts.call("retention_time", "", [], [])) / 1000
+        now_ms = int(self._scripts.call("retention_time", "", [], []))
+        return now_ms / 1000
 
     def do_clock_chores(self, measured: ClockJump | None = None) -> bool:
         """Do the next piece of work that depends on the clock. Returns whether more work is left.

@@ -51,13 +51,13 @@ def encode_submission(submission: Submission) -> list[str]:
     if relies_on_progress(submission):
         flat += ["usesProgress", "1"]
     store_hooks.add_marks(submission, flat)
-    given = submission.__dict__
+    values = submission.__dict__
     # The keys of limits and rates count only within a project, so they are stored with the project as a prefix.
     for name in store_hooks.KEYED:
-        if given[name]:
-            stored = {store_hooks.stored_key(submission.project, key): value for key, value in given[name].items()}
-            given = given | {name: stored}
-    optional_values = _get_optional_values(given)
+        if values[name]:
+            prefixed = {store_hooks.stored_key(submission.project, key): value for key, value in values[name].items()}
+            values = values | {name: prefixed}
+    optional_values = _get_optional_values(values)
     # One comparison saves the loop over all optional fields if none of them is set.
     if optional_values != _OPTIONAL_DEFAULTS:
         flat += _encode_optional(optional_values)
@@ -65,18 +65,18 @@ def encode_submission(submission: Submission) -> list[str]:
 
 
 def decode_error(fields: Mapping[str, str]) -> str:
-    """Return the error of a task, as a phrase if a task-manager has stored its id. Internal."""
+    """Return the error of a task. If its message ids are stored, it is a Phrase, which can be translated. Internal."""
     error = fields.get("error", "")
-    ids = fields.get("errorIds")
-    if not ids:
+    message_ids = fields.get("errorIds")
+    if not message_ids:
         return error
-    return str(with_phrases(error, decode_phrases(ids)))
+    return str(with_phrases(error, decode_phrases(message_ids)))
 
 
 def _encode_optional(values: Sequence[Any]) -> list[str]:
-    """Return the names and texts of those _OPTIONAL values that differ from their defaults."""
+    """Return the names and texts of those values of _OPTIONAL_FIELDS that differ from their defaults."""
     flat = []
-    for (name, field), value in zip(_OPTIONAL.items(), values, strict=True):
+    for (name, field), value in zip(_OPTIONAL_FIELDS.items(), values, strict=True):
         if value != field.default:
             flat += [name, field.encode(value)]
     return flat
@@ -87,11 +87,10 @@ def decode_task(fields: dict[str, str]) -> Task:
     try:
         truncated: tuple[str, ...] = ()
         # A hash that was read for a list has its long values cut, with a mark for each.
-        if not fields.keys().isdisjoint(_EXCERPTED):
-            truncated = tuple(name for mark, name in _EXCERPTED.items() if mark in fields)
-            fields = fields | {
-                name: _repair_excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated
-            }
+        if not fields.keys().isdisjoint(_TRUNCATION_MARKS):
+            truncated = tuple(name for mark, name in _TRUNCATION_MARKS.items() if mark in fields)
+            repaired = {name: _repair_excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated}
+            fields = fields | repaired
         get = fields.get
         if get(store_hooks.SHARED):
             # The values that the task shares with its workflow were not read.
@@ -139,7 +138,7 @@ def decode_task(fields: dict[str, str]) -> Task:
         raise CorruptTask(f"task {fields.get('taskId', '?')!r} can't be read back: {problems}") from error
 
 
-_EXCERPTED = {f"truncated:{name}": name for name in ("content", "http", "args", "kwargs", "env", "returned")}
+_TRUNCATION_MARKS = {f"truncated:{name}": name for name in ("content", "http", "args", "kwargs", "env", "returned")}
 """The fields that lists of tasks shorten, by the name of the field that marks them as shortened (summaries.lua)."""
 
 
@@ -160,7 +159,7 @@ def _repair_excerpt(text: str, *, is_json: bool) -> str:
 
 
 def _waiting_reason(fields: dict[str, str]) -> str:
-    """Return why a task waits: for a task that it needs, an approval or a limit, or for the leader's reason."""
+    """Return why a task waits: for a dependency, an approval or a limit, or else the reason that the leader stored."""
     if "waitsFor" in fields:
         return needs_text(fields["waitsFor"], fields.get("workflow", ""), behind=fields.get("behind", ""))
     if reason := store_hooks.waiting_reason(fields):
@@ -174,23 +173,23 @@ def _waiting_reason(fields: dict[str, str]) -> str:
         return ""
 
 
-_ALWAYS = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
+_ALWAYS_STORED = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
 """The fields of a TaskSpec that are stored even if they have their default values."""
-_BRIEF_STATE = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent")
-_BRIEF_SPEC = (*_ALWAYS, "labels", "strategy", "memory", "processes", *store_hooks.BRIEF_SPEC)
-PLACEMENT_FIELDS = (*_BRIEF_STATE, *store_hooks.BRIEF_STATE, *_BRIEF_SPEC)
+_PLACEMENT_STATE = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent")
+_PLACEMENT_SPEC = (*_ALWAYS_STORED, "labels", "strategy", "memory", "processes", *store_hooks.BRIEF_SPEC)
+PLACEMENT_FIELDS = (*_PLACEMENT_STATE, *store_hooks.BRIEF_STATE, *_PLACEMENT_SPEC)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
-_FEATURES_START = len(_BRIEF_STATE)
-_SPEC_START = len(PLACEMENT_FIELDS) - len(_BRIEF_SPEC)
+_FEATURES_START = len(_PLACEMENT_STATE)
+_SPEC_START = len(PLACEMENT_FIELDS) - len(_PLACEMENT_SPEC)
 
 
 def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
-    """Create a task without content from its PLACEMENT_FIELDS fields. If they are invalid, default values are used.
+    """Create a task without content from its PLACEMENT_FIELDS. If they are invalid, default values are used.
 
     Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:_FEATURES_START]
-    state = store_hooks.decode_brief_state(tuple(values[_FEATURES_START:_SPEC_START]))
+    feature_state = store_hooks.decode_brief_state(tuple(values[_FEATURES_START:_SPEC_START]))
     requirements = values[_SPEC_START:]
     try:
         if not (created_at and updated_at):
@@ -206,10 +205,10 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
             created_at=created_at,
             updated_at=updated_at,
             traceparent=traceparent,
-            **state,
+            **feature_state,
         )
     except (KeyError, ValueError, TypeError, RecursionError):
-        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=state["project"])
+        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=feature_state["project"])
     if traceparent:
         remember_trace(task_id, trace_id_of(traceparent))
     return task
@@ -217,12 +216,22 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
 
 @lru_cache(1024)
 def _spec_without_content(requirements: tuple[str, ...]) -> TaskSpec:
-    fields = {name: value for name, value in zip(_BRIEF_SPEC, requirements, strict=True) if value}
+    """Return a TaskSpec with empty content, from the values of _PLACEMENT_SPEC."""
+    fields = {name: value for name, value in zip(_PLACEMENT_SPEC, requirements, strict=True) if value}
     # `paramFiles` is a command's `kwargs` without their values, which can be large.
     return _decode_spec({"content": "", "kwargs": fields.get("paramFiles", ""), **fields})
 
 
-_REQUIRED = ("taskId", *_ALWAYS[:2], "content", "status", "attempt", "createdAt", "updatedAt", *_ALWAYS[2:])
+_REQUIRED_FIELDS = (
+    "taskId",
+    *_ALWAYS_STORED[:2],
+    "content",
+    "status",
+    "attempt",
+    "createdAt",
+    "updatedAt",
+    *_ALWAYS_STORED[2:],
+)
 
 
 def _parse_large_json(text: str) -> object:
@@ -235,7 +244,7 @@ def _parse_large_json(text: str) -> object:
 
 def _describe_invalid_fields(fields: dict[str, str], error: Exception) -> str:
     """Return a text that names the missing and invalid fields, for the person who repairs them."""
-    problems = [f"{name} is missing" for name in _REQUIRED if name not in fields]
+    problems = [f"{name} is missing" for name in _REQUIRED_FIELDS if name not in fields]
     decoders = dict(_DECODERS)
     if "argv" in fields:
         decoders["content"] = json.loads
@@ -253,6 +262,7 @@ def _can_decode(decode: Callable[[str], object], text: str) -> bool:
 
 
 def _decode_spec(fields: dict[str, str]) -> TaskSpec:
+    """Read the submitted fields of a task from its hash."""
     values = _decode_common_fields(_get_common_fields(fields)).copy()
     values["name"] = fields["name"]
     if "argv" in fields:
@@ -260,17 +270,17 @@ def _decode_spec(fields: dict[str, str]) -> TaskSpec:
     else:
         values["content"] = fields["content"]
     # Each task has its own lists and dicts.
-    for name, kind in _CONTAINERS:
-        values[name] = kind()
-    for name in fields.keys() & _OPTIONAL.keys():
+    for name, container_type in _CONTAINER_FIELDS:
+        values[name] = container_type()
+    for name in fields.keys() & _OPTIONAL_FIELDS.keys():
         if text := fields[name]:
-            attribute = _OPTIONAL[name].attribute
+            attribute = _OPTIONAL_FIELDS[name].attribute
             values[attribute] = _DECODERS[name](text)
     # Remove the project's prefix, which `encode_submission` has added to the keys of limits and rates.
     for name in store_hooks.KEYED:
         if values[name]:
             values[name] = {store_hooks.written_limit(key): value for key, value in dict(values[name]).items()}
-    # Don't validate the values again: `submit` has done that, and it would take longer than the rest of `take`.
+    # Don't validate the values again: `submit` has done that, and it would take longer than the rest of taking a task.
     return TaskSpec.trusted(values)
 
 
@@ -280,29 +290,30 @@ _get_common_fields = itemgetter("type", "timeout", "retries", "retryDelay", "out
 @lru_cache(256)
 def _decode_common_fields(stored: tuple[str, ...]) -> dict[str, Any]:
     """Return the values of a TaskSpec that most tasks have in common. The dict is cached, so don't change it."""
-    type_, timeout, retries, delay, limit, on_lost = stored
+    type_, timeout, retries, retry_delay, output_limit, on_agent_lost = stored
     return DEFAULTS | {
         "type": type_,
         "timeout": float(timeout),
         "retries": int(retries),
-        "retry_delay": float(delay),
-        "output_limit": int(limit),
-        "on_agent_lost": on_lost,
+        "retry_delay": float(retry_delay),
+        "output_limit": int(output_limit),
+        "on_agent_lost": on_agent_lost,
     }
 
 
 def _decode_result(fields: dict[str, str], status: Status) -> Result:
+    """Read the result of a task's last attempt from its hash."""
     reason = fields.get("reason")
     exit_code = fields.get("exitCode")
     output = fields.get("result", "")
-    size = int(fields.get("outputBytes") or 0)
-    limit = int(fields.get("outputLimit") or OUTPUT_LIMIT)
+    output_bytes = int(fields.get("outputBytes") or 0)
+    output_limit = int(fields.get("outputLimit") or OUTPUT_LIMIT)
     exception = None
     # After a cancel or a lost agent, the stored exception belongs to an earlier attempt, and is ignored.
     if reason == Reason.EXIT_CODE and fields.get("exception"):
         exception = exception_of(json.loads(fields["exception"]))
     # The excerpt of a lost attempt is made by a script, which can't convert encodings.
-    is_undecoded = size and fields.get("outputEncoding") and reason == Reason.AGENT_LOST
+    is_undecoded = output_bytes and fields.get("outputEncoding") and reason == Reason.AGENT_LOST
     if not status.final:
         # A task that waits for its next attempt shows the result of the last one.
         status = Status.FAILED
@@ -312,8 +323,8 @@ def _decode_result(fields: dict[str, str], status: Status) -> Result:
         exit_code=int(exit_code) if exit_code else None,
         error=decode_error(fields),
         output=output,
-        output_bytes=size,
-        whole=not is_undecoded and is_complete(output, size, limit),
+        output_bytes=output_bytes,
+        whole=not is_undecoded and is_complete(output, output_bytes, output_limit),
         background_ended=int(fields.get("backgroundEnded") or 0),
         returned_json=fields.get("returned", ""),
         gaps_json=fields.get("gaps", ""),
@@ -353,12 +364,12 @@ _DECODERS: dict[str, Callable[[str], object]] = {
     "reason": Reason,
 }
 """The function that reads each field of the hash."""
-_CONTAINERS = [(name, type(default)) for name, default in DEFAULTS.items() if default in ([], {})]
-_OPTIONAL = {
+_CONTAINER_FIELDS = [(name, type(default)) for name, default in DEFAULTS.items() if default in ([], {})]
+_OPTIONAL_FIELDS = {
     to_camel(name): _OptionalField(name, DEFAULTS[name], _ENCODERS.get(kind, compact_json))
     for name, kind in _TYPES.items()
-    if to_camel(name) not in _ALWAYS
+    if to_camel(name) not in _ALWAYS_STORED
 }
 """The optional fields, by their names in the hash."""
-_get_optional_values = itemgetter(*(field.attribute for field in _OPTIONAL.values()))
-_OPTIONAL_DEFAULTS = tuple(field.default for field in _OPTIONAL.values())
+_get_optional_values = itemgetter(*(field.attribute for field in _OPTIONAL_FIELDS.values()))
+_OPTIONAL_DEFAULTS = tuple(field.default for field in _OPTIONAL_FIELDS.values())

@@ -15,7 +15,6 @@ from common.features import store_hooks
 from common.text.phrases import phrase
 
 DEPENDENCY_RESULTS_FIELD = "ended:needs"
-"""The name of the field with the results of needed tasks."""
 
 
 def mark_if_truncated(end: bytes, size: int) -> bytes:

@@ -29,11 +29,11 @@
     reports:applied            hash     agent -> "<boot> <number>" of its newest status update that was stored
     reports:refused            hash     answer -> how many status updates were refused with it
     queue:delayed              zset     ids of the tasks that wait for a time or a retry, by that time (ms)
-    parked:<line>              zset     ids of the tasks that wait for the same agents, limit or rate, by turn (ms)
-    parking:agents             zset     the lines of tasks that wait for an agent
-    parking:reasons            hash     such a line -> why no agent fits, as JSON; empty if it only waits for slots
-    parking:limits             zset     the lines of tasks that wait for a limit, by their next check (ms)
-    parking:rates              zset     the lines of tasks that wait for a rate, by their next check (ms)
+    parked:<line>              zset     a wait queue: ids of tasks for the same agents, limit or rate, in order (ms)
+    parking:agents             zset     the wait queues of tasks that wait for an agent
+    parking:reasons            hash     such a queue -> why no agent fits, as JSON; empty if it only waits for slots
+    parking:limits             zset     the wait queues of tasks that wait for a limit, by their next check (ms)
+    parking:rates              zset     the wait queues of tasks that wait for a rate, by their next check (ms)
     rates:last                 zset     the keys of rates, by their last start (ms); kept for a day
     rates:used:<key>           string   the rate of the last start with this key; kept for a day
     rates:assigned:<key>       zset     ids of assigned tasks with this key, by until when their start is expected (ms)
@@ -69,7 +69,7 @@
     workflow:<id>              hash     a workflow: what was submitted (spec, JSON) and the names of its tasks
     workflows:all              zset     ids of all workflows, by when they were created (ms)
     limit:<key>                set      ids of the tasks with agents that have this key in their limits
-    limit:<key>:waiting        zset     ids of the tasks that wait for a slot of this limit, by their turn (ms)
+    limit:<key>:waiting        zset     ids of the tasks that wait for a slot of this limit, in queue order (ms)
     notifications:ended        list     JSON notes on ends of tasks, from which notifications may follow, oldest first
     audit                      stream   who changed what, and who was refused; trimmed by time and size
     restore:hold               hash     exists after a restore, until `dts server resume`: nothing starts meanwhile
@@ -197,6 +197,7 @@ class Keys:
         return f"{self.schedule_prefix}{schedule_id}:history"
 
     def log(self, task_id: str, attempt: int) -> str:
+        """Return the key of an attempt's output."""
         return f"{self.task_prefix}{task_id}:log:{attempt}"
 
     def request(self, request_id: str) -> str:
@@ -209,7 +210,7 @@ class Keys:
         return f"{self.namespace}tasks:{status}"
 
     def of_project(self, project: str, index: str) -> str:
-        """Return the key of a project's part of `all_tasks`, `workflows`, `figures` or the index of a status. Internal."""
+        """Return the key of a project's part of `all_tasks`, `workflows`, `figures` or a status index. Internal."""
         return f"{self.namespace}project:{project}:{index.removeprefix(self.namespace)}"
 
     def joined(self, name: str) -> str:
@@ -217,9 +218,11 @@ class Keys:
         return f"{self.namespace}joined:{name}"
 
     def agent(self, agent_id: str) -> str:
+        """Return the key of the agent's lease."""
         return f"{self.namespace}agent:{agent_id}"
 
     def in_flight_tasks(self, agent_id: str) -> str:
+        """Return the key of the sorted set with the ids of the tasks that are assigned to this agent."""
         return f"{self.agent(agent_id)}:tasks"
 
     def agent_queue(self, agent_id: str) -> str:
@@ -229,6 +232,7 @@ class Keys:
         return f"{self.control_prefix}{agent_id}"
 
     def hints(self, watcher: str) -> str:
+        """Return the key of the list that notifies a waiting process of changed tasks."""
         return f"{self.namespace}hints:{watcher}"
 
     def registry(self, group: str) -> list[str]:
@@ -243,9 +247,11 @@ class Keys:
         return f"{queue}:reader"
 
     def moving(self, queue: str, consumer: str) -> str:
+        """Return the key of the list with messages that a consumer has taken, and that have no id yet."""
         return f"{queue}:moving:{consumer}"
 
     def in_flight_messages(self, queue: str, consumer: str) -> str:
+        """Return the key of the hash with messages that a consumer has taken, but not acknowledged."""
         return f"{queue}:held:{consumer}"
 
     def dead_letters(self, queue: str) -> str:

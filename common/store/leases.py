@@ -50,7 +50,7 @@ class Leases:
         self._run_script("unready", agent, [boot_id, reason, encode_phrases([reason])])
 
     def server(self) -> str:
-        """Return the id of the Redis process. It changes with each restart and failover; '' if unknown."""
+        """Return the id of the Redis server process. It changes with each restart and failover; '' if unknown."""
         try:
             with redis_errors():
                 return str(self._redis.info("server").get("run_id", ""))

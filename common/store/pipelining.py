@@ -1,6 +1,6 @@
 """Runs the scripts of many callers in one round trip, so that they share a sync and a wait for replicas. Internal.
 
-An operation is written for one caller, as a generator: `answer = yield ScriptCall(…)`. Each script is atomic, as usual,
+An operation is written for one caller, as a generator: `reply = yield ScriptCall(…)`. Each script is atomic, as usual,
 but the scripts of one round trip are not atomic together.
 """
 
@@ -13,7 +13,7 @@ from common.store.scripts import ScriptCall, Scripts
 
 T = TypeVar("T")
 Pipelined = Generator[ScriptCall, Any, T]
-"""An operation that yields the scripts to call. It gets their answers, and ends at the first error."""
+"""An operation that yields the scripts to call. It gets their replies, and ends at the first error."""
 
 
 def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
@@ -24,22 +24,22 @@ def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
     """
     results: dict[int, T | Exception] = {}
     # The next value to send to each unfinished operation. The first is None, which starts a generator.
-    answers: dict[int, Any] = dict.fromkeys(range(len(operations)))
-    while answers:
+    replies: dict[int, Any] = dict.fromkeys(range(len(operations)))
+    while replies:
         calls: dict[int, ScriptCall] = {}
-        for number, answer in answers.items():
-            if isinstance(answer, Exception):
-                results[number] = answer
+        for number, reply in replies.items():
+            if isinstance(reply, Exception):
+                results[number] = reply
                 continue
             try:
-                calls[number] = operations[number].send(answer)
-            except StopIteration as end:
-                results[number] = end.value
+                calls[number] = operations[number].send(reply)
+            except StopIteration as stop:
+                results[number] = stop.value
             except Unanswered:
                 raise
             except Exception as error:  # noqa: BLE001  # the caller gets it
                 results[number] = error
-        answers = _call_all(calls)
+        replies = _call_all(calls)
     return [results[number] for number in range(len(operations))]
 
 
@@ -48,20 +48,20 @@ def run_alone(operation: Pipelined[T]) -> T:
     try:
         call = next(operation)
         while True:
-            answer = call.scripts.call(call.name, call.actor, call.keys, call.args)
-            call = operation.send(answer)
-    except StopIteration as end:
-        result: T = end.value
+            reply = call.scripts.call(call.name, call.actor, call.keys, call.args)
+            call = operation.send(reply)
+    except StopIteration as stop:
+        result: T = stop.value
         return result
 
 
 def _call_all(calls: dict[int, ScriptCall]) -> dict[int, Any]:
-    """Run the calls in one round trip for each folder of scripts. Calls and answers are keyed by operation number."""
+    """Run the calls in one round trip for each folder of scripts. Calls and replies are keyed by operation number."""
     by_folder: defaultdict[Scripts, dict[int, ScriptCall]] = defaultdict(dict)
     for number, call in calls.items():
         by_folder[call.scripts][number] = call
-    answers: dict[int, Any] = {}
+    replies: dict[int, Any] = {}
     for scripts, batch in by_folder.items():
-        replies = scripts.call_all(list(batch.values()))
-        answers.update(zip(batch, replies, strict=True))
-    return answers
+        batch_replies = scripts.call_all(list(batch.values()))
+        replies.update(zip(batch, batch_replies, strict=True))
+    return replies

@@ -10,18 +10,18 @@ from common.text.formatting import json_object
 from dts_client.checkpoints import DROPPED, FLAWS, VARIABLE, TaskProgress
 
 PROGRESS_FIELDS = ("progress", "progressInfo")
-_RELIES = re.compile(r"""\$TASK_PROGRESS\b|\$\{TASK_PROGRESS\}|environ\[\\?["']TASK_PROGRESS\b""")
+_READS_VARIABLE = re.compile(r"""\$TASK_PROGRESS\b|\$\{TASK_PROGRESS\}|environ\[\\?["']TASK_PROGRESS\b""")
 
 
 def relies_on_progress(spec: TaskSpec) -> bool:
-    """Return whether the command would go wrong on an agent that does not set $TASK_PROGRESS."""
+    """Return whether the command reads $TASK_PROGRESS, and so would go wrong on an agent that does not set it."""
     content = str(spec.content)
     # The quick search for the name comes first, so that most commands don't need the regular expression.
-    return VARIABLE in content and VARIABLE not in spec.env and bool(_RELIES.search(content))
+    return VARIABLE in content and VARIABLE not in spec.env and bool(_READS_VARIABLE.search(content))
 
 
 def encode_progress_argument(update: ProgressUpdate | None) -> str:
-    """Convert an update to the JSON argument of a script; '' for None."""
+    """Convert a progress update to the JSON argument of a script; '' for None."""
     if update is None:
         return ""
     fields = {"number": update.number, "text": update.text, "left": update.seconds_left or 0}

@@ -1,7 +1,7 @@
 """Stores and reads the ids of the reasons in the histories of tasks and schedules (common.text.phrases). Internal.
 
 An entry has `[id, *values]` beside the English text, so that the reason can be translated. Entries of version 0.2.0
-have no ids. Parked tasks wait outside the queue, in a line with all that need the same agents, and share a reason.
+have no ids. The parked tasks of one wait queue share a reason.
 """
 
 import json
@@ -14,7 +14,10 @@ from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_ph
 
 
 def encode_placement_reason_id(why: str) -> bytes:
-    """Return the id and the values of the reason in an Assignment's `why`, as JSON; empty if the reason has no id."""
+    """Return the message id and the values with which the reason for an assignment can be translated, as JSON.
+
+    The result is empty if the reason has no id.
+    """
     messages = values_of(why)
     if not messages or not id_of(messages[0]):
         return b""
@@ -23,7 +26,7 @@ def encode_placement_reason_id(why: str) -> bytes:
 
 
 def encode_wait_reason(why: str) -> str:
-    """Convert the reason why a line of parked tasks waits to JSON. Its field names are those of a task's hash."""
+    """Convert the reason why the tasks of a wait queue wait to JSON. Its field names are those of a task's hash."""
     if not why:
         return ""
     return json.dumps({"waiting": why, "waitingIds": encode_phrases(values_of(why))})
@@ -39,15 +42,15 @@ def decode_wait_reason(stored: str | bytes | None) -> dict[str, str]:
 
 
 def decode_entry(text: str | bytes) -> dict[str, Any]:
-    """Read an entry of a history."""
+    """Read an entry of a history. Reasons that have a message id become Phrases, which can be translated."""
     entry: dict[str, Any] = json.loads(text)
     if "reasonId" in entry:
         entry["reason"] = decode_phrase([entry["reason"], *entry.pop("reasonId")])
     if "whyId" in entry:
-        why = entry["why"]
-        why["because"] = decode_phrase([why["because"], *entry.pop("whyId")])
+        placement = entry["why"]
+        placement["because"] = decode_phrase([placement["because"], *entry.pop("whyId")])
         # The ids of the loads are not stored, because that would cost space in every task's history.
-        why["candidates"] = {agent: load_phrase(load) for agent, load in why["candidates"].items()}
+        placement["candidates"] = {agent: load_phrase(load) for agent, load in placement["candidates"].items()}
     return entry
 
 
@@ -66,13 +69,16 @@ def decode_quota_reason(encoded: str) -> str:
 
 
 def raise_if_refused(answer: str | list[str]) -> str:
-    """Return the answer of a script. Raises QueueFull for a quota, and InvalidTask for a retry in a stopped step."""
+    """Return a script's answer unchanged, unless it is a refusal.
+
+    Raises QueueFull if a quota is reached, and InvalidTask for a retry in a workflow step that has stopped.
+    """
     # A refusal is a list of its kind and a detail. All other answers are plain text.
     if not isinstance(answer, list):
         return answer
-    refusal = answer[0]
+    kind = answer[0]
     detail = answer[1]
-    if refusal == "STOPPED":
+    if kind == "STOPPED":
         english = "it would be skipped, because {0} has stopped its step. Retry the whole run, or: `dts retry {0}`"
         raise InvalidTask(phrase("flow.stopped", english, detail))
     raise QueueFull(decode_quota_reason(detail))

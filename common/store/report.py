@@ -31,8 +31,8 @@ class ReportOperations(BaseWriter):
     ) -> list[tuple[Answer, Status | None]]:
         """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
 
-        Returns the answer and the new status for each attempt. `ungated` says that agents start without the start gate,
-        so that a result also means that the attempt has started.
+        Returns the answer and the new status for each attempt. `ungated` says that agents don't ask the store before
+        they start an attempt, so that a result also means that the attempt has started.
         """
         keys, args = self._encode_report_header()
         items = (self._encode_result(finished, ungated=ungated) for finished in results)
@@ -59,21 +59,24 @@ class ReportOperations(BaseWriter):
         yield ScriptCall(self._scripts, "write_tail", actor, keys, args)
 
     def _encode_head(self, chunk: LogChunk) -> ScriptInput:
+        """Return the keys and arguments with which the script `log` appends this chunk to its log."""
         task = chunk.task
         keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
         progress = encode_progress_argument(chunk.progress)
         return keys, [task.attempt, task.agent, task.boot, chunk.offset, as_bytes(chunk.text), progress]
 
     def _encode_tail(self, chunk: LogChunk, part: TailPart) -> ScriptInput:
+        """Return the keys and arguments with which the script `write_tail` stores this part of a live tail."""
         task = chunk.task
         keys = [self.keys.task(task.task_id), self.keys.log(task.task_id, task.attempt)]
         attempt = [task.task_id, task.attempt, task.agent, task.boot]
         return keys, [*attempt, chunk.offset, part.position, as_bytes(part.text)]
 
     def record_applied_updates(self, numbers: Mapping[str, tuple[str, int]], refused: Mapping[Answer, int]) -> None:
-        """Store the boot and number of the newest status update that a task-manager applied, for each agent.
+        """Record which status updates a task-manager has applied, and how many the store has refused.
 
-        `refused` counts refused updates by answer.
+        `numbers` has the boot id and the sequence number of each agent's newest applied update. `refused` has the
+        count for each answer.
         """
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             if numbers:
@@ -86,18 +89,20 @@ class ReportOperations(BaseWriter):
     def _encode_report_header(self) -> ScriptInput:
         """Return the keys and arguments that all results in a call of the script `report` share."""
         keys = [self.keys.pending, self.keys.delayed, self.keys.pending_wakeup, self.keys.dead, self.keys.cancelling]
-        return keys, [self._limits.lost, int(self._limits.longest_backoff * 1000)]
+        max_lost_agents = self._limits.lost
+        max_backoff_ms = int(self._limits.longest_backoff * 1000)
+        return keys, [max_lost_agents, max_backoff_ms]
 
     def _encode_result(self, finished: FinishedAttempt, *, ungated: bool = False) -> ScriptInput:
         """Return the keys and arguments of one result for the script `report`. A value that is not set becomes ''."""
         task = finished.task
         result = finished.result
         exit_code = "" if result.exit_code is None else result.exit_code
-        budget = _encode_budget(result)
+        retry_budget = _encode_retry_budget(result)
         # The jitter varies the wait before the next attempt, so a final result needs none.
-        jitter = self._jitter() if budget else ""
-        proof = to_json(result.proof.record()).decode() if result.proof else ""
-        # Without the start gate, the store may not know yet when the attempt started.
+        jitter = self._jitter() if retry_budget else ""
+        termination_proof = to_json(result.proof.record()).decode() if result.proof else ""
+        # If the agent has not asked for permission to start, the store may not know yet when the attempt started.
         ms_since_start = milliseconds(finished.seconds) if ungated else ""
         has_artifacts = "1" if result.has_artifacts else ""
         exception = to_json(result.exception).decode() if result.exception else ""
@@ -116,15 +121,15 @@ class ReportOperations(BaseWriter):
         args = [
             task.task_id, task.attempt, task.agent, task.boot,
             result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
-            budget, jitter, finished.log.offset, as_bytes(finished.log.text),
-            proof, ms_since_start, result.background_ended or "", result.returned_json, has_artifacts, warnings,
-            duration_ms, exception, result.gaps_json, encode_progress_argument(finished.progress),
+            retry_budget, jitter, finished.log.offset, as_bytes(finished.log.text),
+            termination_proof, ms_since_start, result.background_ended or "", result.returned_json, has_artifacts,
+            warnings, duration_ms, exception, result.gaps_json, encode_progress_argument(finished.progress),
         ]  # fmt: skip
         return keys, args
 
 
 def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Status | None]]:
-    """Convert the answers of the script `report`."""
+    """Convert each reply of the script `report` to an answer and the task's new status, if it has one."""
     reports = []
     for reply in answers:
         answer = ANSWERS[reply[0]]
@@ -133,8 +138,8 @@ def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Statu
     return reports
 
 
-def _encode_budget(result: Result) -> str:
-    """Return the budget that this result uses up: "retries", "lost" or "none"; '' if the result is final.
+def _encode_retry_budget(result: Result) -> str:
+    """Return which retry budget this result uses: "retries", "lost" or "none"; '' if the result is final.
 
     A task has one budget for its own failures, and one for failures of its agents. With "none", the task runs again
     without using either.

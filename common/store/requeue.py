@@ -20,22 +20,21 @@ class RequeueOperations(BaseWriter):
         its boot's lease has expired. With STUCK, HANDED_BACK and MOVED, the lease does not matter. After HANDED_BACK
         and MOVED, a task that was never started keeps its position in the queue.
 
-        A leading scheduler passes its epoch. An agent has no epoch, and may return only its own tasks. Whatever the
+        A leading scheduler passes its epoch. An agent has no epoch, and may release only its own tasks. Whatever the
         reason, a RUNNING attempt with `onAgentLost: wait` is only taken back when it has certainly ended
         (scripts/stage5/wait.lua).
         """
         keys = self.keys
 
         def encode(task: Task) -> ScriptInput:
-            return (
-                [*self.keys.task_and_history(task.task_id), keys.agent(task.agent), keys.in_flight_tasks(task.agent)],
-                [task.task_id, task.attempt, task.status, task.boot, reason],
-            )
+            task_keys = [*keys.task_and_history(task.task_id), keys.agent(task.agent), keys.in_flight_tasks(task.agent)]
+            task_args = [task.task_id, task.attempt, task.status, task.boot, reason]
+            return task_keys, task_args
 
-        shared = [keys.epoch, keys.pending, keys.pending_wakeup, keys.dead, keys.cancelling]
-        replies = self._call_in_batches(
-            "requeue", actor, shared, [encode_epoch(epoch), self._limits.lost], map(encode, tasks)
-        )
+        shared_keys = [keys.epoch, keys.pending, keys.pending_wakeup, keys.dead, keys.cancelling]
+        max_lost_agents = self._limits.lost
+        shared_args = [encode_epoch(epoch), max_lost_agents]
+        replies = self._call_in_batches("requeue", actor, shared_keys, shared_args, map(encode, tasks))
         answers = []
         for answer, status in replies:
             new_status = Status(status) if status else None
@@ -45,15 +44,15 @@ class RequeueOperations(BaseWriter):
     def release_unstarted(
         self, attempts: Sequence[Task | Attempt], actor: str
     ) -> list[tuple[Task, Answer, Status | None]]:
-        """Make tasks PENDING again that their agent has returned without starting them.
+        """Make tasks PENDING again that their agent has released without starting them.
 
         Returns each task with its answer and its new status. Tasks that have changed meanwhile are left out.
         """
         if not attempts:
             return []
-        returned = {Attempt(attempt.task_id, attempt.attempt, attempt.agent, attempt.boot) for attempt in attempts}
+        released = {Attempt(attempt.task_id, attempt.attempt, attempt.agent, attempt.boot) for attempt in attempts}
         tasks = decode_valid_tasks(self._read_hashes([attempt.task_id for attempt in attempts]))
         not_started = IN_PROGRESS - {Status.RUNNING}
-        unchanged = [task for task in tasks if Attempt.of(task) in returned and task.status in not_started]
+        unchanged = [task for task in tasks if Attempt.of(task) in released and task.status in not_started]
         answers = self.requeue(unchanged, "HANDED_BACK", actor)
         return [(task, answer, status) for task, (answer, status) in zip(unchanged, answers, strict=True)]

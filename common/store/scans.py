@@ -29,7 +29,7 @@ class ScanOperations(ClockOperations):
     def promote(self, actor: str, limit: int = SCRIPT_BATCH_SIZE) -> int:
         """Move delayed tasks and retries that are due to the queue of ready tasks.
 
-        A task whose needed tasks have ended is also made ready here, or is skipped. Returns how many tasks were due, or
+        A task whose dependencies have ended is also made ready here, or is skipped. Returns how many tasks were due, or
         `limit` if there is more to do.
         """
         keys = [*self._queue_keys(), self.keys.expiring, self.keys.ended]
@@ -38,7 +38,7 @@ class ScanOperations(ClockOperations):
     def expire(self, actor: str, limit: int = SCRIPT_BATCH_SIZE) -> tuple[int, int]:
         """Fail up to `limit` tasks that missed their start deadline: PENDING -> FAILED.
 
-        Returns how many failed, and how many were checked. Tasks that are with an agent are checked again later.
+        Returns how many failed, and how many were checked. Tasks that are in flight are checked again later.
         """
         keys = [self.keys.expiring, self.keys.pending, self.keys.delayed, self.keys.task_prefix]
         failed, checked = self._scripts.call("expire", actor, keys, [limit])
@@ -54,8 +54,9 @@ class ScanOperations(ClockOperations):
         return int(put_back), int(checked)
 
     def prune_agent_tasks(self, agent: str, task_ids: Sequence[str], actor: str) -> int:
-        """Remove each given task from the agent's list unless it is assigned to that agent. Returns how many were
-        removed.
+        """Remove each given task from the agent's in-flight tasks, unless it is assigned to that agent.
+
+        Returns how many were removed.
         """
         if not task_ids:
             return 0
@@ -79,11 +80,14 @@ class ScanOperations(ClockOperations):
             if self._limits.archived or self._redis.exists(self.keys.restore_hold, self.keys.archive_id):
                 return 0
         now = int(self.retention_time())
-        before = int((now - self._limits.retention) * 1000)
-        return sum(self._purge(actor, status, before, limit) for status in Status if status.final)
+        cutoff_ms = int((now - self._limits.retention) * 1000)
+        return sum(self._purge(actor, status, cutoff_ms, limit) for status in Status if status.final)
 
     def _purge(self, actor: str, status: Status, before: int, limit: int) -> int:
-        """Delete up to `limit` tasks that got this status before the time `before` (ms). Returns how many."""
+        """Delete up to `limit` tasks that got this status before the time `before` (ms). Returns how many.
+
+        One script call deletes about MAX_KEYS_PER_CALL keys at most, so that it does not block Redis for long.
+        """
         with redis_errors():
             ids = self._redis.zrange(self.keys.index(status), "-inf", f"({before}", byscore=True, offset=0, num=limit)
         deleted = 0
@@ -100,6 +104,7 @@ class ScanOperations(ClockOperations):
         return deleted
 
     def _unlink(self, actor: str, keys: Sequence[str], args: Sequence[str | int]) -> int:
+        """Delete these keys of tasks with the script `purge`. Returns how many tasks were deleted."""
         if not keys:
             return 0
         return int(self._scripts.call("purge", actor, [self.keys.all_tasks, self.keys.expiring, *keys], args))
@@ -112,14 +117,14 @@ class ScanOperations(ClockOperations):
         for task_id, stored in zip(task_ids, self._read_hashes(task_ids), strict=True):
             fields = stored if isinstance(stored, dict) else {}
             attempts = _parse_attempts(fields.get("attempt", ""))
-            first = 1
+            first_attempt = 1
             # Each part begins with the task's hash, because the script checks there whether it may delete the keys.
             # It deletes the hash itself only with the last part.
-            while attempts - first >= MAX_KEYS_PER_CALL:
-                logs = self._log_keys(task_id, first, first + MAX_KEYS_PER_CALL)
+            while attempts - first_attempt >= MAX_KEYS_PER_CALL:
+                logs = self._log_keys(task_id, first_attempt, first_attempt + MAX_KEYS_PER_CALL)
                 yield _KeysToDelete(task_id, [self.keys.task(task_id), *logs], is_last=False)
-                first += MAX_KEYS_PER_CALL
-            keys = [*self.keys.task_and_history(task_id), *self._log_keys(task_id, first, attempts + 1)]
+                first_attempt += MAX_KEYS_PER_CALL
+            keys = [*self.keys.task_and_history(task_id), *self._log_keys(task_id, first_attempt, attempts + 1)]
             if request_id := fields.get("requestId"):
                 keys.append(self.keys.request(request_id))
             yield _KeysToDelete(task_id, keys, is_last=True)

@@ -27,16 +27,16 @@ from common.transports.redis.client import redis_errors
 log = logging.getLogger(__name__)
 
 MAX_BYTES_PER_DEPENDENCY = 65_536
-"""How many bytes of output `Task.needed` has from one needed task."""
+"""How many bytes of output `Task.needed` has from one dependency, a task in `needs`."""
 MAX_DEPENDENCY_BYTES_PER_TASK = 1_048_576
-"""How many bytes of output `Task.needed` has from all needed tasks together.
+"""How many bytes of output `Task.needed` has from all dependencies together.
 
 Agents of version 0.2.0 write this output to $TASK_NEEDS. Newer agents read the whole output.
 """
 MAX_DEPENDENCY_BYTES_PER_CALL = 64 * 1_048_576
-"""How many bytes of output from needed tasks are added, in total, to the tasks that one call starts."""
+"""How many bytes of output from dependencies are added, in total, to the tasks that one call starts."""
 MAX_VALUE_BYTES_PER_REPLY = 2 * 1_048_576
-"""How many bytes of workflow steps with values one answer of the start gate may hold.
+"""How many bytes of workflow steps with values one reply of the start gate may hold.
 
 For further attempts the gate answers FULL, and the agent asks for them again.
 """
@@ -71,7 +71,7 @@ class StartOperations(ReportOperations):
     """Internal. A function that adds the names of their runs to granted tasks. Task-managers of stage 5 set it."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[tuple[Answer, Task | None]]:
-        """Ask the start gate whether these attempts may start: SCHEDULED or DISPATCHED -> RUNNING.
+        """Ask for permission to start these attempts: SCHEDULED or DISPATCHED -> RUNNING.
 
         The answers OK and SAME come with the task to run. A task whose data is invalid is FAILED at once, as with
         `claim`, and its answer is TERMINAL.
@@ -95,47 +95,45 @@ class StartOperations(ReportOperations):
         return answers
 
     def request_grants(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[Grant]:
-        """Like `start`, but return the fields of each task's hash, so that they can be sent to an agent.
+        """Ask for permission to start these attempts, and return each answer with the fields of the task's hash.
 
-        codec.decode_task converts the fields to a Task.
+        Unlike `start`, it does not decode the fields, so that they can be sent to an agent (see codec.decode_task).
         """
         grants: list[Grant] = []
         for batch in batches(attempts, SCRIPT_BATCH_SIZE):
-            # The limit is for the whole call. Once it is reached, 0 makes the gate answer FULL for later batches too.
+            # FULL means that the reply reached `max_bytes`. That limit is for the whole call, so later batches get 0.
             last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-SCRIPT_BATCH_SIZE:])
             max_bytes = 0 if last_batch_was_full else MAX_VALUE_BYTES_PER_REPLY
-            grants += self._ask_gate(batch, agent, boot_id, max_bytes)
+            grants += self._call_start_script(batch, agent, boot_id, max_bytes)
         self.add_dependency_results(grant.fields for grant in grants)
         return self._complete_grants(attempts, grants, agent, boot_id)
 
     def _complete_grants(
         self, attempts: Sequence[Attempt], grants: list[Grant], agent: str, boot_id: str
     ) -> list[Grant]:
-        """Add the variables of runs and the values of secrets to the grants."""
+        """Remember the trace ids of the granted tasks, and add their runs' variables and their secrets to them."""
         for attempt, grant in zip(attempts, grants, strict=True):
             if traceparent := grant.fields.get("traceparent"):
                 remember_trace(attempt.task_id, trace_id_of(traceparent))
         if self.add_run_variables:
             self.add_run_variables([grant.fields for grant in grants if grant.fields])
         if self.secret_gate and any(map(_needs_secret_gate, grants)):
-            # The gate has granted the attempts to this agent and boot, whichever ones the given attempts name.
-            own_attempts = [Attempt(attempt.task_id, attempt.attempt, agent, boot_id) for attempt in attempts]
-            return self.secret_gate(own_attempts, grants)
+            # The attempts were granted to this agent and boot id, whichever ones the caller has put into them.
+            granted_attempts = [Attempt(attempt.task_id, attempt.attempt, agent, boot_id) for attempt in attempts]
+            return self.secret_gate(granted_attempts, grants)
         return grants
 
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[Answer]:
-        """Ask the start gate again for attempts that already run.
+        """Ask whether attempts that already run may continue. Returns only the answers, without tasks or secrets."""
+        return [grant.answer for grant in self._call_start_script(attempts, agent, boot_id)]
 
-        Returns only the answers, without tasks or secrets.
-        """
-        return [grant.answer for grant in self._ask_gate(attempts, agent, boot_id)]
-
-    def _ask_gate(
+    def _call_start_script(
         self, attempts: Sequence[Attempt], agent: str, boot_id: str, max_bytes: int | str = ""
     ) -> list[Grant]:
-        """Run the script `start`. `max_bytes` limits the answer as MAX_VALUE_BYTES_PER_REPLY describes.
+        """Run the script `start`, which grants or refuses each attempt.
 
-        With '', the script applies no limit, and the grants have no fields.
+        `max_bytes` limits the workflow values in the reply; further attempts get FULL. With '', the script applies no
+        limit, and the grants have no fields.
         """
         keys, args = self._encode_start_header(agent, boot_id, max_bytes)
         replies = self._call_in_batches("start", agent, keys, args, map(self._encode_start, attempts))
@@ -146,6 +144,7 @@ class StartOperations(ReportOperations):
         return [self.keys.agent(agent), self.keys.in_flight_tasks(agent)], [agent, boot_id, max_bytes]
 
     def _encode_start(self, attempt: Attempt) -> ScriptInput:
+        """Return the keys and arguments of one attempt for the script `start`."""
         return self.keys.task_and_history(attempt.task_id), [attempt.task_id, attempt.attempt]
 
     def _decode_or_fail_tasks(
@@ -174,24 +173,25 @@ class StartOperations(ReportOperations):
         return tasks
 
     def add_dependency_results(self, hashes: Iterable[dict[str, str]]) -> None:
-        """Add the results of needed tasks, and shared values, to the hashes of tasks that are about to start.
+        """Give tasks that are about to start the results of their dependencies, and their workflows' shared values.
 
-        This changes only the given dicts, which get the field ENDED, and not the store.
+        This changes only the given dicts, and not the store.
         """
         hashes = list(hashes)
         self._add_shared_values(hashes)
         with_needs = [fields for fields in hashes if fields.get("needs")]
-        # The items or shards of one step need the same results.
-        encoded: dict[tuple[str | None, ...], str] = {}
+        # Tasks of one workflow step have the same dependencies, whose results are read only once.
+        cache: dict[tuple[str | None, ...], str] = {}
         for fields in with_needs:
             key = (fields["needs"], fields.get("workflow"), fields.get("input"))
-            if key not in encoded:
+            if key not in cache:
                 max_bytes = min(MAX_DEPENDENCY_BYTES_PER_TASK, MAX_DEPENDENCY_BYTES_PER_CALL // len(with_needs))
-                results = _read_needed_results(self._redis, self.keys, fields, max_bytes)
-                encoded[key] = encode_dependency_results(results)
-            fields[DEPENDENCY_RESULTS_FIELD] = encoded[key]
+                results = _read_dependency_results(self._redis, self.keys, fields, max_bytes)
+                cache[key] = encode_dependency_results(results)
+            fields[DEPENDENCY_RESULTS_FIELD] = cache[key]
 
     def _add_shared_values(self, hashes: Sequence[dict[str, str]]) -> None:
+        """Add the values that are stored once for a whole workflow to the hashes of its tasks."""
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes)
         for fields in hashes:
@@ -201,7 +201,7 @@ class StartOperations(ReportOperations):
                 fields["kwargs"] = "gone from the store; retry the workflow"
 
     def mark_running(self, attempts: Sequence[tuple[Task | Attempt, float]], actor: str) -> list[Answer]:
-        """Store the starts of attempts that did not use the start gate: SCHEDULED or DISPATCHED -> RUNNING.
+        """Store the starts of attempts that ran without asking for permission: SCHEDULED or DISPATCHED -> RUNNING.
 
         Each attempt comes with the number of seconds since its start.
         """
@@ -219,8 +219,8 @@ def _needs_secret_gate(grant: Grant) -> bool:
 
 
 def decode_grants(answers: Iterable[Sequence[Any]]) -> list[Grant]:
-    """Convert the answers of the script `start`. Internal."""
-    return [Grant(ANSWERS[answer], pairs_to_dict(flat)) for answer, flat in answers]
+    """Convert the replies of the script `start`, each an answer and a task's hash as a flat list. Internal."""
+    return [Grant(ANSWERS[answer], pairs_to_dict(flat_hash)) for answer, flat_hash in answers]
 
 
 def pairs_to_dict(flat: list[str]) -> dict[str, str]:
@@ -230,7 +230,7 @@ def pairs_to_dict(flat: list[str]) -> dict[str, str]:
     return dict(zip(texts, texts, strict=True))
 
 
-def _read_needed_results(
+def _read_dependency_results(
     redis: Redis, keys: Keys, fields: Mapping[str, str], max_bytes: int
 ) -> Iterable[DependencyResult]:
     """Yield the result of each task that the task with these fields needs. Deleted tasks are left out.

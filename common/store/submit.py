@@ -45,6 +45,8 @@ class SubmitOperations(BaseWriter):
         keys = self.keys
 
         def encode(submission: Submission, task_id: str) -> ScriptInput:
+            """Return the keys and arguments of one task for the script `submit`."""
+            # A request id is unique only within its project.
             request_id = store_hooks.stored_key(submission.project, submission.request_id or "")
             if callers:
                 with called_by(callers[task_id]):
@@ -54,12 +56,12 @@ class SubmitOperations(BaseWriter):
             task_key = keys.task(task_id)
             # The script takes three keys for each task. Without a request_id, it ignores the third.
             request_key = keys.request(request_id) if request_id else task_key
-            return (
-                [task_key, keys.history(task_id), request_key],
-                [task_id, submission.digest(), request_id, len(fields), *fields],
-            )
+            task_keys = [task_key, keys.history(task_id), request_key]
+            task_args = [task_id, submission.digest(), request_id, len(fields), *fields]
+            return task_keys, task_args
 
         def encode_all() -> Iterator[ScriptInput]:
+            """Encode each submission. Missing task ids are generated for a whole batch at once."""
             for batch in batches(submissions, SCRIPT_BATCH_SIZE):
                 without_id = [submission for submission in batch if submission.task_id is None]
                 new_ids = iter(ids.batch(len(without_id)))
@@ -67,11 +69,12 @@ class SubmitOperations(BaseWriter):
                     task_id = submission.task_id or next(new_ids)
                     yield encode(submission, task_id)
 
-        shared = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
-        bounds = [self._limits.pending, int(quotas), self.run_budget]
+        shared_keys = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
+        shared_args = [self._limits.pending, int(quotas), self.run_budget]
+        replies = self._call_in_batches("submit", actor, shared_keys, shared_args, encode_all())
         submitted = []
-        for answer, task_id, *refusal in self._call_in_batches("submit", actor, shared, bounds, encode_all()):
-            reason = decode_quota_reason(*refusal) if refusal else ""
+        for answer, task_id, *quota_refusal in replies:
+            reason = decode_quota_reason(*quota_refusal) if quota_refusal else ""
             submitted.append(Submitted(task_id, Answer(answer), reason))
         return submitted
 
@@ -99,15 +102,15 @@ class SubmitOperations(BaseWriter):
         """
         items = ((self.keys.task_and_history(task_id), [task_id]) for task_id in task_ids)
         # Only a task's hash names its agent, so the script gets the prefixes of the agents' keys and channels.
-        shared = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
-        return decode_answers(self._call_in_batches("cancel", actor, shared, [self.keys.control_prefix], items))
+        shared_keys = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
+        return decode_answers(self._call_in_batches("cancel", actor, shared_keys, [self.keys.control_prefix], items))
 
     def retry(self, task_ids: Sequence[str], actor: str) -> list[Answer]:
         """Run tasks again with all their retries: FAILED or CANCELLED -> PENDING (F-API-04).
 
         The old result stays in the history. Of several tasks, those that don't fit into the queue get the answer FULL.
         """
-        shared = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]
+        shared_keys = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]
         # Only the retry of a single task carries the caller's trust, and ignores the bound of the queue.
         if len(task_ids) == 1:
             is_trusted = caller.get().trusted
@@ -118,7 +121,7 @@ class SubmitOperations(BaseWriter):
 
         def call_script(ids: Sequence[str]) -> list[str]:
             items = ((self.keys.task_and_history(task_id), [task_id]) for task_id in ids)
-            return self._call_in_batches("retry", actor, shared, [int(is_trusted), max_waiting], items)
+            return self._call_in_batches("retry", actor, shared_keys, [int(is_trusted), max_waiting], items)
 
         return self._run_retry(task_ids, call_script)
 
@@ -137,7 +140,7 @@ class SubmitOperations(BaseWriter):
         return decode_answers(answers)
 
     def _encode_fields(self, submission: Submission) -> list[str]:
-        """Return the fields of a new task outside of workflows."""
+        """Return the hash fields of a new task outside of workflows, with the marks for default notifications."""
         limits = self._limits
         fields = encode_submission(submission)
         fields += store_hooks.default_marks(submission, notified=limits.notified, of_success=limits.notified_of_success)

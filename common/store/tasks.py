@@ -19,5 +19,5 @@ class TaskStore(
     """All operations on tasks (common.domain.status.Verb). Batches take one round trip per 200 tasks.
 
     Thread-safe. A call raises Unavailable if nothing was done, and Unanswered if it may have taken effect. Every call
-    except `claim` can be repeated safely. `by` is the caller's name in the history.
+    except `claim` can be repeated safely. `actor` is the caller's name in the history.
     """

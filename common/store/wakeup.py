@@ -1,4 +1,4 @@
-"""The bells: Redis lists that signal that there is work, so that schedulers and agents need not poll."""
+"""Wake-up signals: Redis lists that get an element when there is work, so that schedulers and agents need not poll."""
 
 from redis import Redis
 
@@ -8,7 +8,7 @@ from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 
 class WakeupSignal:
-    """Waits for a bell: the list with the key `bell`, or by default the bell of ready tasks.
+    """Waits for a signal in the Redis list `key`; by default for the signal that a task is ready.
 
     `redis` must be a blocking client, because a repeated request could lose a signal.
     """
@@ -20,9 +20,9 @@ class WakeupSignal:
         """A function that ends a wait early; None if this client can't do that."""
 
     def wait(self, timeout: float) -> bool:
-        """Wait for the bell for up to about `timeout` seconds, and at most two.
+        """Wait for the signal for up to about `timeout` seconds, and at most two.
 
-        Returns whether the bell rang. Raises Unavailable.
+        Returns whether it came. Raises Unavailable.
         """
         with redis_errors():
             return self._commands.pop(self._key, min(timeout, LONGEST_BLOCK)) is not None
