@@ -3,9 +3,8 @@
 All implementations of an interface pass the same tests (dts_tools/testing/contracts/). All calls are synchronous, and
 every wait has a time limit. The docstrings here are not repeated in the implementations.
 
-A boot is one run of a process, with an id that no other run has. An office is a role that only one process may have at
-a time, like the leading scheduler. The start gate is the store's check that an attempt may start, which an agent must
-pass before it runs the attempt.
+A boot is one run of a process, with an id that no other run has. The start gate is the store's check that an attempt
+may start, which an agent must pass before it runs the attempt.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -91,7 +90,7 @@ class Registry(Protocol):
     """Stores which members are live and who leads. Thread-safe; callbacks run in the registry's own threads.
 
     `register`, `watch` and `campaign` return soon even if the registry is unavailable, and take effect when it is back.
-    Only `members` and `leader` need an answer at once, and raise Unavailable without one.
+    Only `members` and `leader` need a reply at once, and raise Unavailable without one.
     """
 
     def register(self, group: str, member: str, info: Info) -> Registration:
@@ -111,7 +110,7 @@ class Registry(Protocol):
         ...
 
     def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closing:
-        """Run for the leadership of an office. Each time it is won, call `lead` with the term, in a new thread.
+        """Run in the leader election named `office`. Each time it is won, call `lead` with the term, in a new thread.
 
         `lead` must return soon after `term.lost` is set. If it returns earlier, leadership is released. Either way the
         candidate runs again, until the campaign is closed: this sets `lost`, waits for `lead`, and releases leadership.
@@ -119,7 +118,7 @@ class Registry(Protocol):
         ...
 
     def leader(self, office: str) -> tuple[str, int] | None:
-        """Read the current leader and its epoch, without a cache."""
+        """Read the current leader of the election named `office`, and its epoch, without a cache."""
         ...
 
     def close(self) -> None:
@@ -128,13 +127,13 @@ class Registry(Protocol):
 
 
 class Dispatches(Protocol):
-    """Sends the leader's orders to agents. Lost or repeated orders do no harm: the start gate decides what runs.
+    """Sends the leader's control messages (`Order`) to agents. Thread-safe.
 
-    Thread-safe.
+    Lost or repeated messages do no harm: the start gate decides what runs.
     """
 
     def publish(self, orders: "Sequence[Order]") -> None:
-        """Send orders; returns when they are stored. Raises Unavailable, or Unanswered if some may have been stored."""
+        """Send messages, and wait until they are stored. Raises Unavailable, or Unanswered if some may be stored."""
         ...
 
 
@@ -151,13 +150,13 @@ class Candidate:
     types: frozenset[str] = frozenset()
     """The types of task that it runs; empty if unknown."""
     held: int = 0
-    """Tasks that were assigned to it and have not ended, as far as is known."""
+    """Its tasks in flight: those that were assigned to it and have not ended, as far as is known."""
     window: int = 0
-    """Tasks that it may hold beyond its slots."""
+    """Its prefetch limit: how many tasks it may have in flight beyond its slots."""
     shut: str = ""
-    """Why it gets no new tasks, like "drained"; empty if it gets them."""
+    """Why it is cordoned, like "drained"; empty if it gets new tasks."""
     turn: int = 0
-    """The pool numbers its choices. This is the number of the last choice that selected this agent; 0 if none did."""
+    """The sequence number of the last placement that selected this agent; 0 if none did."""
     busy: float = 0.0
     """Its load according to its heartbeats: the CPU usage of its machine, in which its own tasks count twice."""
     lacks: frozenset[str] = frozenset()
@@ -173,22 +172,22 @@ class Candidate:
 
     @property
     def room(self) -> int:
-        """How many more tasks it may get now; can be negative."""
-        if self.shut:
+        """Its free capacity: slots plus prefetch limit (`window`), minus tasks in flight (`held`). Can be negative."""
+        if self.shut:  # cordoned
             return 0
         return self.slots + self.window - self.held
 
     @property
     def load(self) -> float:
-        """The number of held tasks per slot."""
+        """The number of tasks in flight (`held`) per slot."""
         return self.held / self.slots
 
 
 class Candidates(Protocol):
-    """The agents that can run a task and have room for it, sorted by id; at least one.
+    """The agents that can run a task and have capacity for it, sorted by id; at least one.
 
-    Tasks with the same requirements share one object, which is updated between choices. So a strategy that selects by
-    index, by id or with `least` need not go through all agents, and stays fast with many of them. Used by one thread.
+    Tasks with the same requirements share one object, which is updated between placements. So a strategy that selects
+    by index, by id or with `least` need not go through all agents, and stays fast with many. Used by one thread.
     """
 
     def __len__(self) -> int: ...
@@ -201,14 +200,14 @@ class Candidates(Protocol):
         ...
 
     def get(self, agent: str) -> Candidate | None:
-        """Return the agent with this id, if it can run the task and has room."""
+        """Return the agent with this id, if it can run the task and has free capacity."""
         ...
 
     def least(self, by: Callable[[Candidate], Any]) -> Candidate:
         """Return the agent with the lowest value of `by`. In a tie, any of those agents may be returned.
 
-        It is fast if you pass the same function each time. Between two choices, the value for an unchanged candidate
-        may rise but not fall.
+        It is fast if you pass the same function each time. Between two placements, the value for an unchanged
+        candidate may rise but not fall.
         """
         ...
 
@@ -263,7 +262,7 @@ class Inbox(Protocol):
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
         """Take up to `limit` tasks to run now. Waits up to about `timeout` seconds for the first one.
 
-        Raises Unavailable. Tasks that were granted without an answer are returned by the next call.
+        Raises Unavailable. Tasks that were granted without a reply are returned by the next call.
         """
         ...
 
@@ -284,15 +283,15 @@ class Report(Protocol):
         ...
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
-        """Return attempts that were not started, so that they can run elsewhere. Raises Unavailable."""
+        """Release attempts that were not started, so that they can run elsewhere. Raises Unavailable."""
         ...
 
 
 class Orders(Dispatches, Protocol):
-    """Sends orders over a bus, on which an agent's queue may have to be looked up first."""
+    """Sends control messages over a bus, on which an agent's queue may have to be looked up first."""
 
     def warm(self, agents: Sequence[str]) -> None:
-        """Look up these agents' queues in advance, so that their first orders go out faster. Raises Unavailable."""
+        """Look up these agents' queues in advance, so that the first messages go out faster. Raises Unavailable."""
         ...
 
 
@@ -328,11 +327,11 @@ class Bus(Protocol):
     """Connects the roles with queues (F-BUS-01). Use each returned object in one thread, unless it says otherwise."""
 
     def orders(self) -> Orders:
-        """Return the sender of orders, for the leading scheduler."""
+        """Return the sender of control messages, for the leading scheduler."""
         ...
 
     def inbox(self, agent: str) -> "Inlet[Order]":
-        """Return an agent's queue of orders. It delivers only orders sent after it was opened."""
+        """Return an agent's queue of control messages. It delivers only those sent after it was opened."""
         ...
 
     def status(self, manager: str = "") -> "Queue[StatusUpdate]":

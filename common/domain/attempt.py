@@ -24,6 +24,7 @@ from dts_client.status import exception_of, warning_documents, warnings_of
 
 _proof_values = attrgetter(*TerminationProof.__slots__)
 _CONTROL_BYTES = bytes(set(range(32)) - set(b"\t\n\r"))
+_ALWAYS_TEXT_BYTES = 1000
 
 
 class Attempt(NamedTuple):
@@ -41,7 +42,7 @@ class Attempt(NamedTuple):
     @classmethod
     def of(cls, task: Task) -> Self:
         """Return the current attempt of a task."""
-        # A third faster than `cls(...)`, and agents call it several times for each task.
+        # `tuple.__new__` is a third faster than `cls(...)`, and agents call this several times for each task.
         return tuple.__new__(cls, (task.task_id, task.attempt, task.agent, task.boot))
 
 
@@ -123,21 +124,21 @@ def encode_attempt(task: Task | Attempt) -> dict[str, Any]:
 
 
 def decode_attempt(of: Any) -> Attempt:
-    """Read what `encode_attempt` returned. Raises BadMessage."""
+    """Read an attempt from the JSON object `of`, and remember its trace id for log lines. Raises BadMessage."""
     if isinstance(of, dict):
         task_id = of.get("task_id")
         attempt = of.get("attempt")
         agent = of.get("agent")
-        boot = of.get("boot")
-        if isinstance(task_id, str) and type(attempt) is int and isinstance(agent, str) and isinstance(boot, str):
+        boot_id = of.get("boot")
+        if isinstance(task_id, str) and type(attempt) is int and isinstance(agent, str) and isinstance(boot_id, str):
             if trace := of.get("trace"):
                 remember_trace(task_id, str(trace))
-            return Attempt(task_id, attempt, agent, boot)
+            return Attempt(task_id, attempt, agent, boot_id)
     raise BadMessage("an attempt has a task_id, an attempt, an agent and a boot")
 
 
 def encode_finished(end: FinishedAttempt) -> dict[str, Any]:
-    """Convert a result to a JSON object."""
+    """Convert a finished attempt to a JSON object, with its result and the rest of its log."""
     record: dict[str, Any] = {
         "of": encode_attempt(end.task),
         "result": _encode_result(end.result),
@@ -152,7 +153,7 @@ def encode_finished(end: FinishedAttempt) -> dict[str, Any]:
 
 
 def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
-    """Convert the JSON object from `encode_finished` back to a result. Raises BadMessage."""
+    """Convert the JSON object from `encode_finished` back to a finished attempt. Raises BadMessage."""
     try:
         task = decode_attempt(record["of"])
         result = _decode_result(record["result"])
@@ -183,8 +184,8 @@ def _encode_log_in_base64(data: bytes) -> dict[str, str]:
 
 
 def _is_binary(data: bytes) -> bool:
-    """Return whether there are over 1,000 bytes, of which more than one in twenty is a control character."""
-    if len(data) <= 1000:
+    """Return whether more than one byte in twenty is a control character. Short data never counts as binary."""
+    if len(data) <= _ALWAYS_TEXT_BYTES:
         return False
     without_controls = data.translate(None, _CONTROL_BYTES)
     control_count = len(data) - len(without_controls)
@@ -210,7 +211,7 @@ def _checked_int(value: Any) -> int:
 
 def _encode_result(result: Result) -> dict[str, Any]:
     """Return a result as plain values, which pydantic writes ten times as fast as a dataclass."""
-    members: dict[str, Any] = {
+    fields: dict[str, Any] = {
         "status": str(result.status),
         "reason": None,
         "exit_code": result.exit_code,
@@ -220,64 +221,65 @@ def _encode_result(result: Result) -> dict[str, Any]:
         "proof": None,
     }
     if result.reason is not None:
-        members["reason"] = str(result.reason)
+        fields["reason"] = str(result.reason)
     if result.proof:
-        members["proof"] = dict(zip(TerminationProof.__slots__, _proof_values(result.proof), strict=True))
-    _add_rare_fields(members, result)
-    return members
+        fields["proof"] = dict(zip(TerminationProof.__slots__, _proof_values(result.proof), strict=True))
+    _add_rare_fields(fields, result)
+    return fields
 
 
-def _add_rare_fields(members: dict[str, Any], result: Result) -> None:
+def _add_rare_fields(fields: dict[str, Any], result: Result) -> None:
     """Add the fields that are sent only if they differ from their defaults."""
     if result.background_ended or result.returned_json or not result.whole:
-        members.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
+        fields.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
     if not result.retryable:
-        members["retryable"] = False
+        fields["retryable"] = False
     if result.gaps_json:
-        members["gaps_json"] = result.gaps_json
+        fields["gaps_json"] = result.gaps_json
     if result.has_artifacts:
-        members["has_artifacts"] = True
+        fields["has_artifacts"] = True
     if result.warnings:
-        members["warnings"] = warning_documents(result.warnings)
+        fields["warnings"] = warning_documents(result.warnings)
     if result.exception:
-        members["exception"] = asdict(result.exception)
+        fields["exception"] = asdict(result.exception)
     if result.retry_after:
-        members["retry_after"] = result.retry_after.document()
-        members["error"] = add_old_server_warning(result.error, result.retry_after)
+        fields["retry_after"] = result.retry_after.document()
+        fields["error"] = add_old_server_warning(result.error, result.retry_after)
 
 
-def _decode_result(members: Mapping[str, Any]) -> Result:
-    """Read what `_encode_result` returned. Raises ValueError, TypeError, KeyError and AttributeError."""
-    status = STATUSES.get(members["status"])
+def _decode_result(fields: Mapping[str, Any]) -> Result:
+    """Read a result from its JSON object. Raises ValueError, TypeError, KeyError and AttributeError."""
+    status = STATUSES.get(fields["status"])
     if status is None or status not in FINAL:
-        raise ValueError(f"{members['status']!s:.50} is not a final status")
-    retry_after = decode_retry_time(members.get("retry_after"))
+        raise ValueError(f"{fields['status']!s:.50} is not a final status")
+    retry_after = decode_retry_time(fields.get("retry_after"))
     reason = None
-    if members["reason"]:
-        reason = Reason(members["reason"])
-    exit_code = members["exit_code"]
+    if fields["reason"]:
+        reason = Reason(fields["reason"])
+    exit_code = fields["exit_code"]
     if exit_code is not None:
         exit_code = _checked_int(exit_code)
     return Result(
         status=status,
         reason=reason,
         exit_code=exit_code,
-        error=remove_old_server_warning(str(members["error"]), retry_after),
-        output=str(members["output"]),
-        output_bytes=_checked_int(members["output_bytes"]),
-        proof=_decode_proof(members.get("proof")),
-        background_ended=_checked_int(members.get("background_ended", 0)),
-        returned_json=str(members.get("returned_json", "")),
-        gaps_json=str(members.get("gaps_json", "")),
-        retryable=members.get("retryable") is not False,
-        has_artifacts=members.get("has_artifacts") is True,
-        warnings=warnings_of(members),
-        exception=exception_of(members.get("exception")),
+        error=remove_old_server_warning(str(fields["error"]), retry_after),
+        output=str(fields["output"]),
+        output_bytes=_checked_int(fields["output_bytes"]),
+        proof=_decode_proof(fields.get("proof")),
+        background_ended=_checked_int(fields.get("background_ended", 0)),
+        returned_json=str(fields.get("returned_json", "")),
+        gaps_json=str(fields.get("gaps_json", "")),
+        retryable=fields.get("retryable") is not False,
+        has_artifacts=fields.get("has_artifacts") is True,
+        warnings=warnings_of(fields),
+        exception=exception_of(fields.get("exception")),
         retry_after=retry_after,
     )
 
 
 def _decode_proof(fields: dict[str, Any] | None) -> TerminationProof | None:
+    """Read from a JSON object how the processes of an attempt were terminated."""
     if not fields:
         return None
     arguments = {**fields}

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from common.clock import Clock
 
 _ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
-_PAIRS = [a + b for a in _ALPHABET for b in _ALPHABET]
+_LETTER_PAIRS = [a + b for a in _ALPHABET for b in _ALPHABET]
 _RANDOM_BITS = 80
 _PAIR_MASK = 1023
 """Selects the lowest ten bits of a number, which are written as two letters."""
@@ -37,11 +37,11 @@ class IdGenerator:
         ids = []
         prefix = ""
         for value in range(first, first + count):
-            # A thousand consecutive ids differ only in their last two letters, so their prefix is reused.
+            # Up to 1,024 consecutive ids differ only in their last two letters, so their prefix is encoded only once.
             last_pair = value & _PAIR_MASK
             if last_pair == 0 or not prefix:
                 prefix = _to_base32(value)[:-2]
-            ids.append(prefix + _PAIRS[last_pair])
+            ids.append(prefix + _LETTER_PAIRS[last_pair])
         return ids
 
     def _reserve(self, count: int) -> int:
@@ -68,7 +68,7 @@ def first_id_at(seconds: float) -> str:
 
 def _to_base32(value: int) -> str:
     """Write an id as 13 pairs of letters, highest bits first. Each pair stands for ten bits."""
-    pairs = [_PAIRS[(value >> shift) & _PAIR_MASK] for shift in range(120, -1, -10)]
+    pairs = [_LETTER_PAIRS[(value >> shift) & _PAIR_MASK] for shift in range(120, -1, -10)]
     return "".join(pairs)
 
 

@@ -37,29 +37,38 @@ SCHEMA = 1
 """The version of the format. Every message has it in the field `schema`."""
 CANT_SEND = phrase("cant-send", "can't send its reports; check DTS_KAFKA and the agent's log")
 """The `unready` in the lease of an agent whose messages the bus does not take. Leaders compare this text. Internal."""
-SHORT = 1_000
-"""The largest size of an update in bytes, without its texts."""
+UPDATE_OVERHEAD_BYTES = 1_000
+"""The largest size of an update without its texts."""
 Attempts = Sequence[tuple[str, int]]
 """A list of (task id, attempt)."""
 T = TypeVar("T")
 
 MARKER = "~"
 """The prefix of the agent's id in an empty StatusUpdate, with which the leader marks the end of an agent's updates."""
-LARGEST = 900_000
-"""The largest encoded message in bytes. Kafka's default limit is 1 MB, including its own overhead."""
+MAX_MESSAGE_BYTES = 900_000
+"""The size after encoding. Kafka's default limit is 1 MB, including its own overhead."""
 MAX_BATCH_BYTES = 262_144
 """Items are collected into one message up to this size, in bytes."""
 MAX_BATCH_ITEMS = 500
 """The most items in one message."""
 CPU_TOLERANCE = 0.25
 """By how much the CPU usage of machines may differ until one counts as busier."""
-WIDEST = 6
-"""The largest size of a character in JSON, in bytes: a control character is written like \\u0001."""
+MAX_JSON_CHARACTER_BYTES = 6
+"""A control character is written like \\u0001."""
+_MAX_ATTEMPTS_PER_MESSAGE = 10_000
+_MAX_ESTIMATED_BYTES = 4 * UPDATE_OVERHEAD_BYTES
+_ATTEMPT_OVERHEAD_BYTES = 50
+"""Enough for the keys, the punctuation and the attempt's number."""
+
+# Old names. They are kept for programs that import them.
+SHORT = UPDATE_OVERHEAD_BYTES
+LARGEST = MAX_MESSAGE_BYTES
+WIDEST = MAX_JSON_CHARACTER_BYTES
 
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """An order from the leading scheduler to one boot of an agent, about some attempts."""
+    """A control message from the leading scheduler to one boot of an agent, about some attempts."""
 
     kind: ClassVar[str] = ""
     agent: str
@@ -72,15 +81,15 @@ class Order:
         return json.dumps({"schema": SCHEMA, "kind": self.kind, "agent": self.agent, "boot": self.boot, "tasks": tasks})
 
     def parts(self) -> "list[Order]":
-        """Split the order so that each part fits into one message."""
-        batches = split_batches(self.tasks, _max_attempt_size, together=10_000)
+        """Split the message into several if its tasks don't fit into one."""
+        batches = split_batches(self.tasks, _max_attempt_size, together=_MAX_ATTEMPTS_PER_MESSAGE)
         parts: list[Order] = [replace(self, tasks=tasks) for tasks in batches]
-        # An order without tasks, like a Drain, has no batches, but must still be sent.
+        # A message without tasks, like a Drain, has no batches, but must still be sent.
         return parts or [self]
 
     @classmethod
     def decode(cls, raw: bytes) -> Self:
-        """Decode an order of this class. Raises BadMessage with the reason."""
+        """Decode a message of this class. Raises BadMessage with the reason."""
         order = decode_order(raw)
         if not isinstance(order, cls):
             raise BadMessage(f"a {order.kind} is not expected here")
@@ -95,14 +104,14 @@ class Dispatch(Order):
 
 
 class Cancel(Order):
-    """Orders the agent to stop attempts that were cancelled or do not belong to it any more."""
+    """Makes the agent stop attempts that were cancelled or do not belong to it any more."""
 
     __slots__ = ()
     kind = "cancel"
 
 
 class Drain(Order):
-    """Orders the agent to return the attempts that it has not started. It gets no new ones for now."""
+    """Makes the agent release the attempts that it has not started. It gets no new ones for now."""
 
     __slots__ = ()
     kind = "drain"
@@ -112,17 +121,17 @@ ORDERS: Mapping[str, type[Order]] = {order.kind: order for order in (Dispatch, C
 
 
 def decode_order(raw: bytes) -> Order:
-    """Read an order of any kind. Raises BadMessage."""
+    """Decode a control message of any kind: Dispatch, Cancel or Drain. Raises BadMessage."""
     message = _parse_message(raw)
-    kind = ORDERS.get(message.get("kind", Dispatch.kind))
-    if kind is None:
+    message_class = ORDERS.get(message.get("kind", Dispatch.kind))
+    if message_class is None:
         raise BadMessage(f"kind is {message.get('kind')!r}; this dts knows {', '.join(ORDERS)}")
     agent = message.get("agent")
     boot = message.get("boot")
     tasks = message.get("tasks")
     if not (isinstance(agent, str) and isinstance(boot, str) and isinstance(tasks, list)):
-        raise BadMessage(f"a {kind.kind} has an agent, a boot and a list of tasks")
-    return kind(agent, boot, [_decode_numbered_attempt(task) for task in tasks])
+        raise BadMessage(f"a {message_class.kind} has an agent, a boot and a list of tasks")
+    return message_class(agent, boot, [_decode_numbered_attempt(task) for task in tasks])
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +144,7 @@ class StartedAttempt:
 
 @dataclass(frozen=True, slots=True)
 class ReturnedAttempt:
-    """An attempt that its agent returns without having started it."""
+    """An attempt that its agent releases without having started it."""
 
     task: Task | Attempt
 
@@ -146,13 +155,13 @@ Update = StartedAttempt | ReturnedAttempt | FinishedAttempt
 def update_size(update: Update) -> int:
     """Return the size of an update in a message, in bytes, or a little more."""
     if not isinstance(update, FinishedAttempt):
-        return SHORT
+        return UPDATE_OVERHEAD_BYTES
     result = update.result
     texts = (update.log.text, result.output, result.error, result.returned_json, str(result.exception or ""))
-    upper_bound = SHORT + WIDEST * sum(map(len, texts))
+    upper_bound = UPDATE_OVERHEAD_BYTES + MAX_JSON_CHARACTER_BYTES * sum(map(len, texts))
     if update.progress:
-        upper_bound += SHORT + WIDEST * len(update.progress.text)
-    if upper_bound <= 4 * SHORT:
+        upper_bound += UPDATE_OVERHEAD_BYTES + MAX_JSON_CHARACTER_BYTES * len(update.progress.text)
+    if upper_bound <= _MAX_ESTIMATED_BYTES:
         # An estimate is enough for short updates, and encoding each update twice would cost too much.
         return upper_bound
     encoded = to_json(encode_finished(update), inf_nan_mode="constants")
@@ -268,7 +277,7 @@ class Heartbeat:
     waiting: frozenset[tuple[str, int]]
     """Attempts that were assigned to it and have not started."""
     held: frozenset[tuple[str, int]]
-    """Attempts that run, or have ended but are not reported yet, or whose results are late on the bus."""
+    """Attempts in flight: they run, or have ended but are not reported yet, or whose results are late on the bus."""
     part: int = 1
     parts: int = 1
     """A heartbeat with very many attempts is sent in several messages with the same number."""
@@ -283,27 +292,27 @@ class Heartbeat:
         return self.beside(self.cpu)
 
     def beside(self, cpu: float) -> float:
-        """Return the agent's load from 0 to 1, with `cpu` in place of the CPU usage that it has measured itself."""
-        # Both values are rounded, because small differences should not stop agents from taking turns.
+        """Return the agent's load from 0 to 1: the mean of `cpu`, its machine's CPU usage, and that of its tasks."""
+        # They are rounded to steps of 0.2 and 0.1, so that tasks still rotate among agents with similar loads.
         machine_usage = round(cpu * 5) / 5
-        own_usage = round(self.own * 10) / 10
+        tasks_usage = round(self.own * 10) / 10
         # The agent's own tasks are part of both values. They count twice, so that agents on one machine differ.
-        return (machine_usage + own_usage) / 2
+        return (machine_usage + tasks_usage) / 2
 
     def split(self) -> "list[Heartbeat]":
         """Split the heartbeat so that each part fits into one message."""
         total_size = sum(map(_max_attempt_size, chain(self.waiting, self.held)))
-        if total_size <= LARGEST:
+        if total_size <= MAX_MESSAGE_BYTES:
             return [self]
-        listed = [_ListedAttempt(attempt, is_waiting=True) for attempt in self.waiting]
-        listed += [_ListedAttempt(attempt, is_waiting=False) for attempt in self.held]
-        # `together` is above the number of items, so that only the size limits a part.
-        batches = list(split_batches(listed, _ListedAttempt.size, most=LARGEST, together=len(listed) + 1))
+        attempts = [_ListedAttempt(attempt, is_waiting=True) for attempt in self.waiting]
+        attempts += [_ListedAttempt(attempt, is_waiting=False) for attempt in self.held]
+        no_count_limit = len(attempts) + 1
+        batches = list(split_batches(attempts, _ListedAttempt.size, most=MAX_MESSAGE_BYTES, together=no_count_limit))
         heartbeats = []
         for number, batch in enumerate(batches, 1):
             waiting = frozenset(item.attempt for item in batch if item.is_waiting)
-            held = frozenset(item.attempt for item in batch if not item.is_waiting)
-            heartbeats.append(replace(self, waiting=waiting, held=held, part=number, parts=len(batches)))
+            in_flight = frozenset(item.attempt for item in batch if not item.is_waiting)
+            heartbeats.append(replace(self, waiting=waiting, held=in_flight, part=number, parts=len(batches)))
         return heartbeats
 
     def encode(self) -> bytes:
@@ -328,13 +337,13 @@ class Heartbeat:
         """Decode the message. Raises BadMessage."""
         message = _parse_message(raw)
         values: dict[str, Any] = {}
-        for name, kinds in _HEARTBEAT_TYPES.items():
+        for name, types in _HEARTBEAT_TYPES.items():
             values[name] = message.get(name)
-            if not isinstance(values[name], kinds):
+            if not isinstance(values[name], types):
                 raise BadMessage(f"{name} of a heartbeat is {values[name]!r:.50}")
         waiting = message.get("waiting")
-        held = message.get("held")
-        if not (isinstance(waiting, list) and isinstance(held, list)):
+        in_flight = message.get("held")
+        if not (isinstance(waiting, list) and isinstance(in_flight, list)):
             raise BadMessage("a heartbeat has two lists of attempts, waiting and held")
         part = message.get("part", 1)
         parts = message.get("parts", 1)
@@ -342,13 +351,13 @@ class Heartbeat:
         if not are_numbers or not 1 <= part <= parts:
             raise BadMessage("the parts of a heartbeat are numbered from 1 on")
         match message.get("disk"):
-            case [int(free), int(size)]:
-                values["disk"] = free, size
+            case [int(free_bytes), int(total_bytes)]:
+                values["disk"] = (free_bytes, total_bytes)
                 values["disk_path"] = str(message.get("diskPath", ""))
         return cls(
             **values,
             waiting=frozenset(map(_decode_numbered_attempt, waiting)),
-            held=frozenset(map(_decode_numbered_attempt, held)),
+            held=frozenset(map(_decode_numbered_attempt, in_flight)),
             part=part,
             parts=parts,
         )
@@ -366,11 +375,12 @@ def agent_loads(beats: Collection[Heartbeat]) -> dict[str, float]:
     loads = {}
     # A group is machines with similar CPU usage. All get the usage of the least busy one. -1 means no group yet.
     group_cpu = -1.0
-    for beat in sorted(beats, key=attrgetter("cpu")):
-        starts_new_group = beat.cpu > group_cpu + CPU_TOLERANCE
+    for heartbeat in sorted(beats, key=attrgetter("cpu")):
+        starts_new_group = heartbeat.cpu > group_cpu + CPU_TOLERANCE
         if starts_new_group:
-            group_cpu = beat.cpu
-        loads[beat.agent] = beat.beside(group_cpu)
+            group_cpu = heartbeat.cpu
+        # `beside` computes the agent's load as if its machine had this CPU usage.
+        loads[heartbeat.agent] = heartbeat.beside(group_cpu)
     return loads
 
 
@@ -383,8 +393,8 @@ def join_heartbeat(parts: Iterable[Heartbeat]) -> Heartbeat | None:
         return None
     no_attempts: frozenset[tuple[str, int]] = frozenset()
     waiting = no_attempts.union(*(beat.waiting for beat in beats))
-    held = no_attempts.union(*(beat.held for beat in beats))
-    return replace(beats[0], waiting=waiting, held=held, part=1, parts=1)
+    in_flight = no_attempts.union(*(beat.held for beat in beats))
+    return replace(beats[0], waiting=waiting, held=in_flight, part=1, parts=1)
 
 
 _HEARTBEAT_TYPES: Mapping[str, tuple[type, ...]] = {
@@ -403,6 +413,7 @@ _HEARTBEAT_TYPES: Mapping[str, tuple[type, ...]] = {
 
 
 def _parse_message(raw: bytes) -> dict[str, Any]:
+    """Parse a message's JSON, and check its schema version. Raises BadMessage."""
     try:
         message = from_json(raw)
     except ValueError as error:
@@ -415,6 +426,7 @@ def _parse_message(raw: bytes) -> dict[str, Any]:
 
 
 def _decode_numbered_attempt(task: Any) -> tuple[str, int]:
+    """Read a task id and an attempt's number from a JSON object. Raises BadMessage."""
     if isinstance(task, dict):
         task_id = task.get("taskId")
         attempt = task.get("attempt")
@@ -424,11 +436,10 @@ def _decode_numbered_attempt(task: Any) -> tuple[str, int]:
 
 
 def _max_attempt_size(attempt: tuple[str, int]) -> int:
-    """Return the largest size of an attempt in an order or heartbeat, in bytes."""
+    """Return the largest size of an attempt in a control message or heartbeat, in bytes."""
     task_id, _ = attempt
-    bytes_per_character = 1 if task_id.isascii() else WIDEST
-    # 50 bytes are enough for the keys, the punctuation and the attempt's number.
-    return 50 + bytes_per_character * len(task_id)
+    bytes_per_character = 1 if task_id.isascii() else MAX_JSON_CHARACTER_BYTES
+    return _ATTEMPT_OVERHEAD_BYTES + bytes_per_character * len(task_id)
 
 
 def _encode_numbered_attempts(attempts: Iterable[tuple[str, int]]) -> list[dict[str, Any]]:
@@ -448,6 +459,7 @@ def _encode_update(update: Update) -> dict[str, Any]:
 
 
 def _decode_update(entry: Any) -> Update:
+    """Read the JSON object about a finished, released or started attempt. Raises BadMessage."""
     if not isinstance(entry, dict):
         raise BadMessage("each update is an object")
     if "result" in entry:
@@ -455,10 +467,10 @@ def _decode_update(entry: Any) -> Update:
     task = decode_attempt(entry.get("of"))
     if "returned" in entry:
         return ReturnedAttempt(task)
-    began = entry.get("began")
-    if not isinstance(began, int | float):
+    seconds_since_start = entry.get("began")
+    if not isinstance(seconds_since_start, int | float):
         raise BadMessage("an update has a result, or says that its attempt was started or returned")
-    return StartedAttempt(task, float(began))
+    return StartedAttempt(task, float(seconds_since_start))
 
 
 def split_batches(
@@ -469,23 +481,23 @@ def split_batches(
     A list has up to `most` bytes and up to `together` items. An item that is too large gets its own list.
     """
     batch: list[T] = []
-    total = 0
+    batch_bytes = 0
     for item in items:
-        item_size = size(item)
-        is_full = total + item_size > most or len(batch) >= together
+        item_bytes = size(item)
+        is_full = batch_bytes + item_bytes > most or len(batch) >= together
         if batch and is_full:
             yield batch
             batch = []
-            total = 0
+            batch_bytes = 0
         batch.append(item)
-        total += item_size
+        batch_bytes += item_bytes
     if batch:
         yield batch
 
 
 def truncate(text: str, most: int) -> str:
     """Cut `text` so that it takes at most `most` bytes in JSON, and append a note about the cut."""
-    if len(text) * WIDEST <= most:
+    if len(text) * MAX_JSON_CHARACTER_BYTES <= most:
         return text
-    head = text[: most // WIDEST]
+    head = text[: most // MAX_JSON_CHARACTER_BYTES]
     return f"{head}\n… {len(text) - len(head):,} characters cut by dts: too large for one message …"

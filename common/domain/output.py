@@ -12,18 +12,18 @@ from typing import NamedTuple
 
 from common.text.error_line import SEARCHED, error_line, quoted_lines
 
-_MARK = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\.\.|\xe2\x80\xa6)\n")
-"""Matches the mark. Older versions wrote an ellipsis, whose bytes depend on the encoding."""
+_TRUNCATION_MARKER = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\.\.|\xe2\x80\xa6)\n")
+"""Older versions wrote an ellipsis, whose bytes depend on the encoding."""
 MARK_WITHIN = 80
 """How many bytes to search for a mark. It begins at most 16 bytes before the middle of the limit."""
 EXCERPT_HEAD = 1024
 """The size of an excerpt's beginning, in bytes."""
 EXCERPT_TAIL = 3072
 """The size of an excerpt's end, in bytes."""
-_ERROR_BYTES = 800
+_MAX_ERROR_LINE_BYTES = 800
 """How much an excerpt keeps of the lines that `error_line` quotes."""
-_WIDEST = 4
-"""The longest UTF-8 character, in bytes."""
+_MAX_UTF8_BYTES = 4
+"""The size of the longest UTF-8 character."""
 LAST_POSITION = 10**15 - 1
 """The largest position in an output. The numbers of Lua and JavaScript are exact up to here."""
 LINE_WITHIN = 1024
@@ -57,7 +57,7 @@ class TaskOutput:
         self._lock = threading.Lock()
         self._limit = limit
         self._encoding = encoding
-        self._first = bytearray()
+        self._excerpt_start = bytearray()
         """The first EXCERPT_HEAD bytes."""
         self._head = bytearray()
         """The head from `_head_offset` on: the part that was not drained, and at least the last SEARCHED bytes.
@@ -77,6 +77,7 @@ class TaskOutput:
         return self._total
 
     def write(self, data: bytes) -> None:
+        """Append output: to the head of the log until that is full, and then to the tail, a ring buffer."""
         with self._lock:
             self._total += len(data)
             if self._tail is None:
@@ -133,12 +134,15 @@ class TaskOutput:
             return TailPart(start, as_text(from_start[: position - start]))
 
     def finish(self) -> tuple[int, str]:
-        """Return the rest of the log after the last `drain`, as offset and text. Can be called repeatedly."""
+        """Return the rest of the log after the last `drain`, as offset and text. Can be called repeatedly.
+
+        If the middle of the output was dropped, a line between head and tail says how many bytes are missing.
+        """
         with self._lock:
             if self._tail is None:
                 return self._drained, as_text(self._undrained())
-            cut, tail = self._cut_and_tail()
-            mark = truncation_marker(cut) if cut else ""
+            dropped_bytes, tail = self._read_tail()
+            mark = truncation_marker(dropped_bytes) if dropped_bytes else ""
             return self._drained, as_text(self._undrained()) + mark + as_text(tail)
 
     def excerpt(self, encoding: str = "") -> str:
@@ -149,18 +153,18 @@ class TaskOutput:
         encoding = encoding or "utf-8"
         with self._lock:
             if self._tail is None and self._total <= EXCERPT_HEAD:
-                return self._first.decode(encoding, "replace")
-            cut, tail = self._cut_and_tail()
-            first = bytes(self._first)
-            size = self._head_length() + len(tail)
-            last = self._last_kept_bytes(EXCERPT_TAIL, tail, has_cut=cut > 0)
-        if not cut and size <= EXCERPT_HEAD + EXCERPT_TAIL:
+                return self._excerpt_start.decode(encoding, "replace")
+            dropped_bytes, tail = self._read_tail()
+            first = bytes(self._excerpt_start)
+            kept_bytes = self._head_length() + len(tail)
+            last = self._last_kept_bytes(EXCERPT_TAIL, tail, has_cut=dropped_bytes > 0)
+        if not dropped_bytes and kept_bytes <= EXCERPT_HEAD + EXCERPT_TAIL:
             # The whole output fits. `first` and `last` may share bytes, which must appear only once.
-            overlap = max(0, len(first) + len(last) - size)
+            overlap = max(0, len(first) + len(last) - kept_bytes)
             return (first + last[overlap:]).decode(encoding, "replace")
         first = _trim_partial_end(first)
         last = _trim_partial_start(last)
-        mark = truncation_marker(size + cut - len(first) - len(last))
+        mark = truncation_marker(kept_bytes + dropped_bytes - len(first) - len(last))
         return first.decode(encoding, "replace") + mark + last.decode(encoding, "replace")
 
     def failure_excerpt(self, encoding: str = "") -> str:
@@ -189,12 +193,12 @@ class TaskOutput:
         by_position = {}
         for index in indexes:
             rest = b"\n".join(lines[index:])
-            line = _trim_partial_end(lines[index][: _ERROR_BYTES // len(indexes)])
+            line = _trim_partial_end(lines[index][: _MAX_ERROR_LINE_BYTES // len(indexes)])
             by_position[self._total - len(rest)] = line
-        room_for_first = EXCERPT_HEAD - sum(MARK_WITHIN + len(part) for part in by_position.values())
+        max_first_bytes = EXCERPT_HEAD - sum(MARK_WITHIN + len(part) for part in by_position.values())
         last = _trim_partial_start(rest[len(line) :][-EXCERPT_TAIL:])
         by_position[self._total - len(last)] = last
-        excerpt = _trim_partial_end(bytes(self._first[: min(room_for_first, *by_position)]))
+        excerpt = _trim_partial_end(bytes(self._excerpt_start[: min(max_first_bytes, *by_position)]))
         end = len(excerpt)
         for position, part in by_position.items():
             excerpt += truncation_marker(position - end).encode() + part
@@ -207,8 +211,8 @@ class TaskOutput:
         These are the whole lines in the last SEARCHED bytes that are kept, or one empty line.
         """
         with self._lock:
-            cut, tail = self._cut_and_tail()
-            end = self._last_kept_bytes(SEARCHED, tail, has_cut=cut > 0)
+            dropped_bytes, tail = self._read_tail()
+            end = self._last_kept_bytes(SEARCHED, tail, has_cut=dropped_bytes > 0)
         if len(end) < self._total:
             # The first line may be incomplete.
             _, _, end = end.partition(b"\n")
@@ -227,33 +231,35 @@ class TaskOutput:
         return self._head_offset + len(self._head)
 
     def _undrained(self) -> bytes:
+        """Return the bytes of the head that `drain` has not returned yet."""
         return bytes(self._head[self._drained - self._head_offset :])
 
     def _free_drained_head(self) -> None:
         """Free the drained part of the head, except for the last SEARCHED bytes, which `failure_excerpt` reads."""
-        spare = min(self._drained - self._head_offset, len(self._head) - SEARCHED)
-        if spare > 0:
-            del self._head[:spare]
-            self._head_offset += spare
+        freeable = min(self._drained - self._head_offset, len(self._head) - SEARCHED)
+        if freeable > 0:
+            del self._head[:freeable]
+            self._head_offset += freeable
 
     def _fill_head(self, data: bytes) -> bytes:
-        """Add data to the head until it is full. Returns the rest, which belongs to the tail."""
-        room = self._limit // 2 - self._head_offset - len(self._head)
-        taken = data[:room]
-        if len(self._first) < EXCERPT_HEAD:
-            self._first += taken[: EXCERPT_HEAD - len(self._first)]
+        """Add data to the head, the first half of the log, until it is full. Returns the rest, for the tail."""
+        head_limit = self._limit // 2
+        free_bytes = head_limit - self._head_offset - len(self._head)
+        taken = data[:free_bytes]
+        if len(self._excerpt_start) < EXCERPT_HEAD:
+            self._excerpt_start += taken[: EXCERPT_HEAD - len(self._excerpt_start)]
         self._head += taken
-        if len(data) <= room:
+        if len(data) <= free_bytes:
             return b""
         # The head must not split a character: an incomplete one belongs to the tail.
         end_of_head = len(self._head) - _incomplete_length(self._head)
         partial_character = bytes(self._head[end_of_head:])
         del self._head[end_of_head:]
         self._tail = _Ring(self._limit - self._head_length())
-        return partial_character + data[room:]
+        return partial_character + data[free_bytes:]
 
-    def _cut_and_tail(self) -> tuple[int, bytes]:
-        """Return the number of missing bytes, and the tail."""
+    def _read_tail(self) -> tuple[int, bytes]:
+        """Return how many bytes were dropped between head and tail, and the tail."""
         if self._tail is None:
             return 0, b""
         raw = self._tail.last(self._tail.size)
@@ -281,9 +287,9 @@ class _Ring:
 
     def write(self, data: bytes) -> None:
         view = memoryview(data)
-        if room := self.size - len(self._bytes):
-            self._bytes += view[:room]
-            view = view[room:]
+        if free_bytes := self.size - len(self._bytes):
+            self._bytes += view[:free_bytes]
+            view = view[free_bytes:]
         # The ring is full now, so each further byte replaces an old one.
         self.lost += len(view)
         view = view[-self.size :]
@@ -306,7 +312,7 @@ class _Ring:
 
 def _incomplete_length(data: bytes | bytearray) -> int:
     """Return the length of an incomplete UTF-8 character at the end."""
-    for length in range(1, min(_WIDEST, len(data) + 1)):
+    for length in range(1, min(_MAX_UTF8_BYTES, len(data) + 1)):
         byte = data[-length]
         if _is_continuation_byte(byte):
             continue
@@ -339,7 +345,7 @@ def _trim_partial_end(raw: bytes) -> bytes:
 def _trim_partial_start(raw: bytes) -> bytes:
     """Remove the rest of a character at the beginning whose first byte was cut off."""
     start = 0
-    for byte in raw[: _WIDEST - 1]:
+    for byte in raw[: _MAX_UTF8_BYTES - 1]:
         if not _is_continuation_byte(byte):
             break
         start += 1
@@ -396,8 +402,8 @@ class Cut(NamedTuple):
 
 
 def find_cut(piece: bytes, offset: int = 0) -> Cut | None:
-    """Return the first mark in this part of a log, which begins at `offset`."""
-    match = _MARK.search(piece)
+    """Return the first truncation marker in this part of a log, which begins at `offset`."""
+    match = _TRUNCATION_MARKER.search(piece)
     if match is None:
         return None
     digits = match[1].replace(b",", b"")
@@ -406,11 +412,11 @@ def find_cut(piece: bytes, offset: int = 0) -> Cut | None:
 
 def shortest_head(limit: int) -> int:
     """Return the least length of a full head. A character that would be split belongs to the tail."""
-    return limit // 2 - _WIDEST + 1
+    return limit // 2 - _MAX_UTF8_BYTES + 1
 
 
 def truncated_bytes(piece: bytes) -> int:
-    """Return the number of missing bytes from the first mark in this part of a log, or 0 without a mark."""
+    """Return how many bytes the first truncation marker in this part of a log replaces; 0 without a marker."""
     cut = find_cut(piece)
     return cut.missing if cut else 0
 
@@ -421,7 +427,7 @@ def marker_offset(limit: int) -> int:
 
 
 def is_complete(excerpt: str, size: int, limit: int) -> bool:
-    """Return whether the excerpt has the whole output, which was `size` bytes, with a limit of `limit`."""
+    """Return whether the excerpt has the whole output of `size` bytes. `limit` is the task's output limit."""
     fits = size <= min(EXCERPT_HEAD + EXCERPT_TAIL, limit)
     return fits and not truncated_bytes(excerpt.encode(errors="replace"))
 

@@ -4,7 +4,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 MAX_SECONDS_LEFT = 10**9
-"""The largest estimate of a task's remaining time, in seconds."""
+"""The largest estimate of a task's remaining time."""
 
 
 @dataclass(frozen=True, slots=True)

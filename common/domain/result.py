@@ -71,7 +71,7 @@ class TerminationProof:
         return max((count for name, count in self.signals if name == "KILL"), default=0)
 
     def record(self) -> dict[str, Any]:
-        """Return it as stored in the task's history, without default values."""
+        """Return the proof as a JSON object for the task's history, without default values."""
         document: dict[str, Any] = {"by": self.means}
         if not self.certain:
             document["certain"] = False
@@ -135,7 +135,7 @@ class Result:
 
     @property
     def handed_back(self) -> bool:
-        """Whether the task returns to PENDING without using up a retry, because its agent is the cause."""
+        """Whether the task is released to PENDING without using up a retry, because its agent is the cause."""
         return self.reason in HANDED_BACK
 
     def warn(self, kind: str, message: str) -> "Result":

@@ -4,8 +4,10 @@ from dataclasses import dataclass
 
 from dts_client.task_rules import LONGEST_RETRY_AFTER
 
-_LATEST_DATE = 1e10
-_IGNORED = "; warning: the time of RetryAfter is ignored, because a server is older than dts 0.19.0. Upgrade it"
+_MAX_TIMESTAMP = 1e10
+_OLD_SERVER_WARNING = (
+    "; warning: the time of RetryAfter is ignored, because a server is older than dts 0.19.0. Upgrade it"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,12 +25,12 @@ class RetryTime:
 
 
 def decode_retry_time(document: object) -> RetryTime | None:
-    """Read what `RetryTime.document` returned. Returns None for anything else."""
+    """Read a RetryTime from its JSON object. Returns None if the object is invalid."""
     if not isinstance(document, dict):
         return None
     seconds = document.get("seconds")
     at = document.get("at")
-    if _is_valid(seconds, LONGEST_RETRY_AFTER) and _is_valid(at, _LATEST_DATE):
+    if _is_valid(seconds, LONGEST_RETRY_AFTER) and _is_valid(at, _MAX_TIMESTAMP):
         return RetryTime(seconds, at)
     return None
 
@@ -39,20 +41,20 @@ def add_old_server_warning(error: str, retry_after: RetryTime | None) -> str:
     A server that knows the field removes the warning again, in `remove_old_server_warning`.
     """
     if retry_after and retry_after.document():
-        return error + _IGNORED
+        return error + _OLD_SERVER_WARNING
     return error
 
 
 def remove_old_server_warning(error: str, retry_after: RetryTime | None) -> str:
     """Remove the warning of `add_old_server_warning`, unless an older server on the way has dropped `retry_after`."""
     if retry_after:
-        return error.removesuffix(_IGNORED)
+        return error.removesuffix(_OLD_SERVER_WARNING)
     return error
 
 
-def _is_valid(value: object, most: float) -> bool:
+def _is_valid(value: object, maximum: float) -> bool:
     if value is None:
         return True
     if isinstance(value, bool) or not isinstance(value, int | float):
         return False
-    return 0 <= value <= most
+    return 0 <= value <= maximum

@@ -41,16 +41,17 @@ __all__ = [
 
 MAX_ERROR_LENGTH = 200
 """The longest error message, in characters. Invalid values can be very long, and errors go into logs."""
+_MAX_ERRORS_SHOWN = 10
 
 S = TypeVar("S")
 MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
 DEFAULTS = {name: info.get_default(call_default_factory=True) for name, info in AllFields.model_fields.items()}
 """Internal. Don't change its lists and dicts."""
-_LATER_FIELDS = {name for name, since in DECLARED.items() if since.version != FIRST.version}
+_NEWER_FIELDS = {name for name, since in DECLARED.items() if since.version != FIRST.version}
 """The fields that were added after the first release."""
-_values_of_later_fields = itemgetter(*_LATER_FIELDS)
-_LATER_DEFAULTS = _values_of_later_fields(DEFAULTS)
+_values_of_newer_fields = itemgetter(*_NEWER_FIELDS)
+_NEWER_DEFAULTS = _values_of_newer_fields(DEFAULTS)
 CONTENT_OR_HTTP: dict[str, Any] = {"if": {"required": ["http"]}, "else": {"required": ["content"]}}
 """A part of the JSON schema of tasks. Internal."""
 _REQUEST_FIELDS = {"task_id", "request_id", "project"}
@@ -74,14 +75,15 @@ class TaskSpec(AllFields):
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests, even if their JSON differs (F-MGR-03)."""
         values = self.__dict__
-        # Omit later fields that have their defaults, so that the digests of older releases still match.
-        unused = _LATER_FIELDS
+        # Fields that were added after the first release are omitted if they have their defaults, so that the digests
+        # of older releases still match.
+        omitted = _NEWER_FIELDS
         # Most tasks set none of them, which one comparison shows.
-        if _values_of_later_fields(values) != _LATER_DEFAULTS:
-            unused = {name for name in _LATER_FIELDS if values[name] == DEFAULTS[name]}
+        if _values_of_newer_fields(values) != _NEWER_DEFAULTS:
+            omitted = {name for name in _NEWER_FIELDS if values[name] == DEFAULTS[name]}
         # Use the serializer of TaskSpec even for a Submission, so that only the task's own fields count.
-        body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=unused | _REQUEST_FIELDS)
-        # The old default of 1 MiB, so that the digests of requests stored then still match.
+        body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=omitted | _REQUEST_FIELDS)
+        # Hash the default output limit as 1 MiB, its value in older releases, so that their digests still match.
         body = body.replace(b'"output_limit":%d' % OUTPUT_LIMIT, b'"output_limit":1048576', 1)
         return hashlib.blake2b(body, digest_size=12).hexdigest()
 
@@ -103,14 +105,14 @@ class Submission(RequestFields, TaskSpec):
         return needs
 
     def as_request(self) -> dict[str, Any]:
-        """Return the JSON with which it is submitted. Internal."""
+        """Return the submission as a JSON object, without defaults, except a priority that was set. Internal."""
         return self.model_dump(by_alias=True, exclude_defaults=True) | self.given_priority()
 
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests in the same project."""
-        # `request` omits what a parent task may change between its attempts, and `suffix` names the project.
-        request, suffix = self._as_digested(self.task_id)
-        return TaskSpec.digest(request) + suffix
+        # `request` omits what a parent task may change between its attempts.
+        request, project_suffix = self._as_digested(self.task_id)
+        return TaskSpec.digest(request) + project_suffix
 
     @classmethod
     def parse(cls, raw: bytes | str) -> Self:
@@ -129,17 +131,17 @@ class Submission(RequestFields, TaskSpec):
                 text = json_document(raw, "the message")
         except BadText as error:
             raise InvalidTask(f"not JSON: {error}") from None
-        return _build_or_refuse(lambda: parse_json(cls, text))
+        return _build_or_raise_invalid(lambda: parse_json(cls, text))
 
     @classmethod
     def of(cls, **values: Any) -> Self:
-        """Create one from Python values. Raises InvalidTask, like `parse`."""
+        """Create a submission from Python values. Raises InvalidTask, like `parse`."""
 
         def build() -> Any:
             # Most values are valid as they are, so they are coerced only if the first try fails.
             return first_valid(lambda: cls(**values), lambda: cls(**coerce(values, cls)))
 
-        submission: Self = _build_or_refuse(build)
+        submission: Self = _build_or_raise_invalid(build)
         return submission
 
 
@@ -209,14 +211,14 @@ class Task(Stage5State):
         return submission.as_run(self.job)
 
 
-def _build_or_refuse(build: Callable[[], S]) -> S:
+def _build_or_raise_invalid(build: Callable[[], S]) -> S:
     """Return what `build` returns. Raises InvalidTask instead of the errors of pydantic and of the JSON parser."""
     try:
         return build()
     except DuplicateKey as error:
         raise InvalidTask(str(error)) from None
     except ValidationError as error:
-        messages = [_shortened(_error_message(detail)) for detail in error.errors()[:10]]
+        messages = [_shortened(_error_message(detail)) for detail in error.errors()[:_MAX_ERRORS_SHOWN]]
         if len(messages) == 1:
             # Pass the message itself, so that a Phrase keeps its id and can be translated.
             raise InvalidTask(messages[0]) from None

@@ -29,7 +29,7 @@ MAX_CHARACTER_BYTES = 4
 MAX_ARGUMENTS = 10_000
 MAX_TIMEOUT = 30 * 86_400.0
 
-_set = object.__setattr__
+_set_attribute = object.__setattr__
 
 
 class BadItem(ValueError):
@@ -50,7 +50,10 @@ class Since:
     version: str
     """The release that added it. Digests omit such a field while it has its default, so old digests stay valid."""
     stage: Literal[1, 5] = 1
-    """With 5, earlier stages refuse it, and the code that builds it into an agent adds it to `AgentProcess.supported_task_fields`."""
+    """With 5, earlier stages refuse it.
+
+    The code that builds such a field into an agent adds it to `AgentProcess.supported_task_fields`.
+    """
     read_by: Literal["all", "agents", "servers", "nobody"] = "all"
     """Who must know it. The leader chooses only such agents, and a task is refused until all servers know it."""
     child: Literal["refused", "free", "inherited"] = "refused"
@@ -142,6 +145,7 @@ class BaseFields(BaseModel):
         self._check_size()
 
     def _check_content(self) -> None:
+        """Raise an error if the content is missing, or if a task that calls no function has `kwargs`."""
         if not self.content:
             why = phrase("pydantic.missing", "Field required")
             raise BadField(("content",), "must not be empty" if "content" in self.model_fields_set else why)
@@ -149,6 +153,7 @@ class BaseFields(BaseModel):
             raise ValueError(f"kwargs: only {CALL} tasks take them")
 
     def _check_size(self) -> None:
+        """Raise ValueError if content, arguments and environment together exceed MAX_CONTENT bytes."""
         texts = [self.content] if isinstance(self.content, str) else list(self.content)
         if self.type == CALL or self.kwargs:
             texts.append(_call_json(self))
@@ -173,16 +178,16 @@ class BaseFields(BaseModel):
 
     @classmethod
     def trusted(cls, fields: dict[str, Any] | None = None, /, **values: Any) -> Self:
-        """Create it from all fields, already validated. Faster than `model_construct`.
+        """Create an instance from all its fields, without validating them. Faster than `model_construct`.
 
         The dict `fields` is not copied: it becomes the object's `__dict__`, so don't change it afterwards.
         """
         values = fields or values
         spec = cls.__new__(cls)
-        _set(spec, "__dict__", values)
-        _set(spec, "__pydantic_fields_set__", _all_fields(cls))
-        _set(spec, "__pydantic_extra__", None)
-        _set(spec, "__pydantic_private__", None)
+        _set_attribute(spec, "__dict__", values)
+        _set_attribute(spec, "__pydantic_fields_set__", _field_names(cls))
+        _set_attribute(spec, "__pydantic_extra__", None)
+        _set_attribute(spec, "__pydantic_private__", None)
         return spec
 
 
@@ -205,7 +210,7 @@ def sorted_by_key(values: dict[str, Any]) -> dict[str, Any]:
 
 
 @cache
-def _all_fields(model: type[BaseModel]) -> set[str]:
+def _field_names(model: type[BaseModel]) -> set[str]:
     """Return the names of a model's fields. Instances can share this set: they are frozen, and copies get their own."""
     return set(model.model_fields)
 
@@ -226,6 +231,7 @@ def _call_json(spec: BaseFields) -> str:
 
 
 def _check_texts(texts: Iterable[str]) -> None:
+    """Raise ValueError if a text can't be passed to a program, or if all together exceed MAX_CONTENT bytes."""
     size = 0
     for text in texts:
         if "\0" in text:

@@ -19,7 +19,7 @@ class Term:
         """Why the leader ended the term itself."""
 
     def check(self, answers: Iterable[Answer]) -> None:
-        """End the term if the store has refused one of its commands because a newer term has begun."""
+        """Step down if the store has answered FENCED to one of this leader's commands: a newer leader exists."""
         if Answer.FENCED in answers:
             self.end("a newer term has begun")
 

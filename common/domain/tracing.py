@@ -43,7 +43,7 @@ class Caller:
     tracestate: str = ""
     """The data of tracing vendors that came with `traceparent`."""
     exposed: bool = False
-    """Whether others on the network could read the request, or its answer, somewhere on its way."""
+    """Whether others on the network could read the request, or its response, somewhere on its way."""
     admin: bool | None = None
     """Whether it comes from an admin. None stands for this process itself."""
     rights: Rights | None = None
@@ -53,11 +53,11 @@ class Caller:
 
     @property
     def trusted(self) -> bool:
-        """Whether it counts as an admin in a process that can write to the store."""
+        """Whether the caller is an admin, or this process itself (`admin` is None)."""
         return self.admin is not False
 
     def in_trace(self, traceparent: str, tracestate: str) -> "Caller":
-        """Return this caller with the valid parts of a trace context. A tracestate needs a valid traceparent."""
+        """Return a copy with this W3C trace context, or this caller unchanged if `traceparent` is invalid."""
         if not traceparent:
             return self
         valid_parent = parse_traceparent(traceparent)
@@ -83,11 +83,14 @@ class _CurrentCaller:
         self.reset = variable.reset
 
     def get(self) -> Caller:
-        """Raises RuntimeError if a caller is required, and none is set. `peek` returns None instead."""
-        who = self.peek()
-        if who is None and self.required:
+        """Return the caller for whom this thread works; SERVER if none is set.
+
+        Raises RuntimeError if a caller is required, and none is set. `peek` returns None instead.
+        """
+        current = self.peek()
+        if current is None and self.required:
             raise RuntimeError(f"this thread has no caller; wrap its work in as_caller or as_server of {__name__}")
-        return who or SERVER
+        return current or SERVER
 
 
 caller = _CurrentCaller()
