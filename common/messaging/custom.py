@@ -40,7 +40,7 @@ def load_bus(settings: Settings, client: Callable[..., Redis], ids: IdGenerator)
 
 
 class QueueBus(RedisBus):
-    """Sends orders, status updates and output through custom queues.
+    """Sends control messages, status updates and output through custom queues.
 
     Redis still chooses the task-manager that reads, and keeps the heartbeats, which have many readers.
     """
@@ -73,10 +73,10 @@ class QueueBus(RedisBus):
         """Return nothing, because a Queue can't count its messages."""
         return []
 
-    def _queue(
+    def _create_queue(
         self, name: str, consumer: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
     ) -> Inlet[T]:
-        queue = EncodedQueue(partial(self._connect, name), encode, decode, stale_after=self._session / 2)
+        queue = EncodedQueue(partial(self._connect, name), encode, decode, stale_after=self._session_timeout / 2)
         return self._clients.enter_context(closing(queue))
 
 
@@ -94,48 +94,53 @@ class EncodedQueue(Generic[T]):
         decode: Callable[[bytes], T],
         stale_after: float = math.inf,
     ) -> None:
-        self._connect, self._encode, self._decode = connect, encode, decode
-        self._stale_after, self._stale_at = stale_after, math.inf
+        self._connect = connect
+        self._encode = encode
+        self._decode = decode
+        self._stale_after = stale_after
+        self._stale_at = math.inf
         self._lock = threading.RLock()
         self._handle: Queue[bytes] | None = None
         self._taken: dict[str, Message[bytes]] = {}
 
     def open(self) -> None:
-        """Do nothing: an agent drops the orders for its earlier boots."""
+        """Do nothing: an agent drops the messages for its earlier boots."""
 
     def put(self, bodies: Iterable[T]) -> None:
         if encoded := [raw.encode() if isinstance(raw, str) else raw for raw in map(self._encode, bodies)]:
-            with self._calling("put") as handle:
+            with self._locked_handle("put") as handle:
                 handle.put(encoded)
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
         if time.monotonic() > self._stale_at:
             self.close()
-        with self._calling("take") as handle:
-            taken = _messages(handle.take(limit, timeout))
+        with self._locked_handle("take") as handle:
+            taken = _check_messages(handle.take(limit, timeout))
             self._taken |= {message.id: message for message in taken}
         self._stale_at = time.monotonic() + self._stale_after
-        return [message for message in map(self._decoded, taken) if message]
+        return [message for message in map(self._decode_or_reject, taken) if message]
 
     def ack(self) -> None:
         if self._taken:
-            with self._calling("ack") as handle:
+            with self._locked_handle("ack") as handle:
                 handle.ack()
             self._taken.clear()
 
     def reject(self, message: Message[Any], reason: str) -> None:
         if taken := self._taken.pop(message.id, None):
             log.warning("message %s is rejected: %s", message.id, reason)
-            with self._calling("reject") as handle:
+            with self._locked_handle("reject") as handle:
                 handle.reject(taken, reason)
 
     def close(self) -> None:
         with self._lock, suppress(Exception):
-            handle, self._handle, self._taken = self._handle, None, {}
+            handle = self._handle
+            self._handle = None
+            self._taken = {}
             if handle is not None:
                 handle.close()
 
-    def _decoded(self, message: Message[bytes]) -> Message[T] | None:
+    def _decode_or_reject(self, message: Message[bytes]) -> Message[T] | None:
         try:
             return Message(message.id, self._decode(message.body))
         except Exception as error:  # noqa: BLE001  or the message would block the queue for ever
@@ -143,7 +148,7 @@ class EncodedQueue(Generic[T]):
             return None
 
     @contextmanager
-    def _calling(self, method: str) -> Iterator[Queue[bytes]]:
+    def _locked_handle(self, method: str) -> Iterator[Queue[bytes]]:
         with self._lock:
             try:
                 if self._handle is None:
@@ -154,7 +159,7 @@ class EncodedQueue(Generic[T]):
                 raise Unanswered(f"the queue of DTS_BUS failed in `{method}`: {describe_error(error)}") from error
 
 
-def _messages(taken: object) -> Sequence[Message[bytes]]:
+def _check_messages(taken: object) -> Sequence[Message[bytes]]:
     if isinstance(taken, Sequence) and all(isinstance(item, Message) and type(item.body) is bytes for item in taken):
         return taken
     raise TypeError(f"it returned {taken!r:.100} instead of a list of Message(id, bytes)")

@@ -71,7 +71,9 @@ class RedisDeadLetters:
     """Dead letters in Redis lists: tasks pushed by hand and, if the bus is Redis, its messages."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._redis, self._keys, self._scripts = redis, keys, Scripts(redis, keys)
+        self._redis = redis
+        self._keys = keys
+        self._scripts = Scripts(redis, keys)
 
     def newest(self, limit: int) -> Sequence[DeadLetter]:
         queues = (self._keys.tasks_queue, self._keys.status_queue, self._keys.logs_queue)

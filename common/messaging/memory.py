@@ -39,11 +39,13 @@ class MemoryQueue(Generic[T]):
         encode: Callable[[T], bytes],
         decode: Callable[[bytes], T],
     ) -> None:
-        self._broker, self._ids = broker, ids
-        self._encode, self._decode = encode, decode
+        self._broker = broker
+        self._ids = ids
+        self._encode = encode
+        self._decode = decode
         self._in_flight = broker.in_flight.setdefault(consumer, {})
         self._taken: set[str] = set()
-        """Ids of the messages taken by this handle. Other held ones were taken by the consumer's earlier handles."""
+        """Ids of the messages taken by this handle. Other in-flight ones are from the consumer's earlier handles."""
 
     def put(self, bodies: Iterable[T]) -> None:
         encoded = [self._encode(body) for body in bodies]
@@ -53,10 +55,10 @@ class MemoryQueue(Generic[T]):
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
         with self._broker.changed:
-            self._broker.changed.wait_for(lambda: self._left() or self._broker.waiting, timeout)
-            taken = self._left()[:limit] or self._move(limit)
+            self._broker.changed.wait_for(lambda: self._ids_to_redeliver() or self._broker.waiting, timeout)
+            taken = self._ids_to_redeliver()[:limit] or self._move_to_in_flight(limit)
             self._taken |= set(taken)
-            return [message for message_id in taken if (message := self._decoded(message_id))]
+            return [message for message_id in taken if (message := self._decode_or_reject(message_id))]
 
     def ack(self) -> None:
         with self._broker.changed:
@@ -66,30 +68,30 @@ class MemoryQueue(Generic[T]):
 
     def reject(self, message: Message[T], reason: str) -> None:
         with self._broker.changed:
-            self._dead_letter(message.id, reason)
+            self._move_to_dead_letters(message.id, reason)
 
     def close(self) -> None:
         pass
 
-    def _left(self) -> list[str]:
+    def _ids_to_redeliver(self) -> list[str]:
         return [message_id for message_id in self._in_flight if message_id not in self._taken]
 
-    def _move(self, limit: int) -> list[str]:
+    def _move_to_in_flight(self, limit: int) -> list[str]:
         waiting = self._broker.waiting
         bodies = [waiting.popleft() for _ in range(min(limit, len(waiting)))]
         new = dict(zip(self._ids.batch(len(bodies)), bodies, strict=True))
         self._in_flight |= new
         return list(new)
 
-    def _decoded(self, message_id: str) -> Message[T] | None:
+    def _decode_or_reject(self, message_id: str) -> Message[T] | None:
         try:
             return Message(message_id, self._decode(self._in_flight[message_id]))
         except Exception as error:  # noqa: BLE001
             # Catch unexpected errors of `decode` too: the message would be delivered again and block the queue for
             # ever.
-            self._dead_letter(message_id, str(error) if isinstance(error, BadMessage) else repr(error))
+            self._move_to_dead_letters(message_id, str(error) if isinstance(error, BadMessage) else repr(error))
             return None
 
-    def _dead_letter(self, message_id: str, reason: str) -> None:
+    def _move_to_dead_letters(self, message_id: str, reason: str) -> None:
         if message_id in self._in_flight:
             self._broker.dead.append((self._in_flight.pop(message_id), reason))

@@ -1,4 +1,4 @@
-"""The bus on Kafka: a topic for each agent's orders, and one each for reports, output and heartbeats (F-BUS-01)."""
+"""The bus on Kafka: an inbox topic for each agent, and one topic each for reports, output and heartbeats (F-BUS-01)."""
 
 import re
 import threading
@@ -31,71 +31,80 @@ from common.transports.kafka.errors import raise_group_error
 
 T = TypeVar("T")
 
-DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC = (
-    *("task-dispatch-topic", "task-status-update-topic", "task-log-topic"),
-    "agent-heartbeat-topic",
-)
+DISPATCH_TOPIC = "task-dispatch-topic"
+STATUS_TOPIC = "task-status-update-topic"
+LOG_TOPIC = "task-log-topic"
+HEARTBEAT_TOPIC = "agent-heartbeat-topic"
 MANAGER_GROUP = "task-manager"
 """The consumer group of the task-managers, which share the agents' reports."""
 PARTITIONS = 4
 """The number of partitions, and so of task-managers that can share the work. Each agent's reports stay in order."""
 MAX_PARTITION_BYTES = 2**30
 """The size limit for each partition of the two topics that carry output."""
-HOUR, DAY = 3600.0, 86_400.0
+HOUR = 3600.0
+DAY = 86_400.0
 MAX_HEARTBEATS_PER_POLL = 2000
 
 
 class KafkaBus:
-    """The bus on a Kafka cluster. `namespace` is a prefix of all topics. `session_timeout` is the group's session timeout."""
+    """The bus on a Kafka cluster. `namespace` is a prefix of all topics. `session_timeout` is in seconds."""
 
     def __init__(self, connections: KafkaConnections, namespace: str, session_timeout: float) -> None:
-        self._connections, self._session = connections, session_timeout
-        self._given: list[KafkaQueue[Any]] = []
-        self._prefix = _prefix(namespace)
-        self._status = status_topic(namespace)
-        self._logs = Topic(f"{self._prefix}{LOG_TOPIC}", PARTITIONS, DAY, retention_bytes=MAX_PARTITION_BYTES)
-        self._beats = Topic(f"{self._prefix}{HEARTBEAT_TOPIC}", 1, HOUR)
+        self._connections = connections
+        self._session_timeout = session_timeout
+        self._queues_to_close: list[KafkaQueue[Any]] = []
+        self._prefix = _topic_prefix(namespace)
+        self._status_topic = status_topic(namespace)
+        self._log_topic = Topic(f"{self._prefix}{LOG_TOPIC}", PARTITIONS, DAY, retention_bytes=MAX_PARTITION_BYTES)
+        self._heartbeat_topic = Topic(f"{self._prefix}{HEARTBEAT_TOPIC}", partitions=1, retention=HOUR)
         self.logs_group = f"{self._prefix}{MANAGER_GROUP}-logs"
-        self._letters, self._dead_letter_lock = DeadLetterReader(connections, bodies=False), threading.Lock()
+        self._dead_letters = DeadLetterReader(connections, bodies=False)
+        self._dead_letter_lock = threading.Lock()
 
     def orders(self) -> Orders:
-        return KafkaControlSender(self._connections, self._inbox)
+        """Return a sender of control messages to agents."""
+        return KafkaControlSender(self._connections, self._inbox_topic)
 
     def outbox(self, clock: Clock) -> KafkaOutbox:
         """Like `orders`, for a sender that must not wait. The caller runs it as a service. Internal."""
-        return KafkaOutbox(self._connections, self._inbox, lambda order: headers_of(order.agent, order.tasks), clock)
+        return KafkaOutbox(
+            self._connections, self._inbox_topic, lambda order: headers_of(order.agent, order.tasks), clock
+        )
 
     def inbox(self, agent: str) -> Inlet[Order]:
-        return self._kept(KafkaQueue(self._connections, self._inbox(agent), "", Codec(Order.encode, decode_order)))
+        """Return the agent's queue of control messages."""
+        codec = Codec(Order.encode, decode_order)
+        return self._close_later(KafkaQueue(self._connections, self._inbox_topic(agent), group="", codec=codec))
 
     def status(self, manager: str = "") -> Queue[StatusUpdate]:
-        def headers(update: StatusUpdate) -> Headers:
-            return headers_of(update.agent, [(report.task.task_id, report.task.attempt) for report in update.updates])
-
-        def key(update: StatusUpdate) -> str:
-            return update.agent.removeprefix(MARKER)
-
-        return self._shared(self._status, Codec(StatusUpdate.encode, StatusUpdate.decode, key, headers), MANAGER_GROUP)
+        """Return the queue of status updates, which the task-managers share."""
+        codec = Codec(StatusUpdate.encode, StatusUpdate.decode, _status_partition_key, _status_headers)
+        return self._create_group_queue(self._status_topic, codec, MANAGER_GROUP)
 
     def logs(self, manager: str = "") -> Queue[LogUpdate]:
-        def headers(update: LogUpdate) -> Headers:
-            task = update.chunk.task
-            return headers_of(task.agent, [(task.task_id, task.attempt)])
-
+        """Return the queue of task output, which the task-managers share."""
+        codec = Codec(LogUpdate.encode, LogUpdate.decode, _log_partition_key, _log_headers)
         # A separate group, because each new member causes a rebalance of the whole group.
-        codec = Codec(LogUpdate.encode, LogUpdate.decode, lambda one: one.chunk.task.agent, headers)
-        return self._shared(self._logs, codec, f"{MANAGER_GROUP}-logs")
+        return self._create_group_queue(self._log_topic, codec, f"{MANAGER_GROUP}-logs")
 
     def beat(self, beat: Heartbeat) -> None:
-        self._connections.ensure_topics([self._beats])
-        own, headers = beat.agent.encode(), headers_of(beat.agent, ())
-        self._connections.send([(self._beats.name, own, part.encode(), headers) for part in beat.split()])
+        """Publish a heartbeat, in several messages if it is large."""
+        self._connections.ensure_topics([self._heartbeat_topic])
+        key = beat.agent.encode()
+        headers = headers_of(beat.agent, attempts=())
+        self._connections.send([(self._heartbeat_topic.name, key, part.encode(), headers) for part in beat.split()])
 
     def beats(self) -> Beats:
-        return KafkaHeartbeats(self._kept(KafkaQueue(self._connections, self._beats, "", Codec(_beat, _beat_or_none))))
+        """Return a reader of all agents' heartbeats."""
+        codec = Codec(_encode_heartbeat, _decode_heartbeat)
+        queue = KafkaQueue(self._connections, self._heartbeat_topic, group="", codec=codec)
+        return KafkaHeartbeats(self._close_later(queue))
 
     def destinations(self) -> Sequence[str]:
-        """Leaves out the topics that Kafka's operator manages, so that the leader does not delete them."""
+        """Return the agents that have an inbox topic.
+
+        Topics that Kafka's operator manages are left out, so that the leader does not delete them.
+        """
         prefix = f"{self._prefix}{DISPATCH_TOPIC}."
         return [
             agent_of(name.removeprefix(prefix))
@@ -104,21 +113,25 @@ class KafkaBus:
         ]
 
     def forget(self, agents: Sequence[str]) -> None:
-        there = set(self._connections.topics())
-        inboxes = [self._inbox(agent) for agent in agents]
+        """Delete the inbox topics of these agents."""
+        existing = set(self._connections.topics())
+        inboxes = [self._inbox_topic(agent) for agent in agents]
         self._connections.remove(
-            [topic.fallback_name if topic.fallback_name in there else topic.name for topic in inboxes]
+            [topic.fallback_name if topic.fallback_name in existing else topic.name for topic in inboxes]
         )
 
     def traffic(self) -> Sequence[Traffic]:
+        """Return how many messages were sent to each topic, and how many wait in it."""
         topics = [f"{self._prefix}{name}" for name in (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC)]
         group = f"{self._prefix}{MANAGER_GROUP}"
-        seen = traffic(self._connections, topics, {self._status.name: group, self._logs.name: self.logs_group})
+        group_by_topic = {self._status_topic.name: group, self._log_topic.name: self.logs_group}
+        counts = traffic(self._connections, topics, group_by_topic)
         with self._dead_letter_lock:
-            left = self._letters.unsettled(
-                [topic.name for topic in seen if topic.name.endswith(DEAD_LETTER_SUFFIX) and topic.waiting]
+            # Kafka also counts the dead letters that were dropped or replayed.
+            dead_letter_counts = self._dead_letters.unsettled(
+                [topic.name for topic in counts if topic.name.endswith(DEAD_LETTER_SUFFIX) and topic.waiting]
             )
-        return [replace(topic, waiting=left.get(topic.name, topic.waiting)) for topic in seen]
+        return [replace(topic, waiting=dead_letter_counts.get(topic.name, topic.waiting)) for topic in counts]
 
     def managers(self) -> list[str]:
         """Return the ids of the task-managers that read these topics. Raises Unavailable. Internal."""
@@ -136,62 +149,67 @@ class KafkaBus:
             for name in self._connections.topics()
             if name.startswith(prefix) and not name.endswith(DEAD_LETTER_SUFFIX)
         ]
-        dead = map(dead_letter_topic, [self._status.name, self._logs.name, *inboxes])
-        return [self._status, self._logs, self._beats, *dead]
+        dead = map(dead_letter_topic, [self._status_topic.name, self._log_topic.name, *inboxes])
+        return [self._status_topic, self._log_topic, self._heartbeat_topic, *dead]
 
     def replicas(self) -> Replicas:
         """Return the state of the brokers that store the topics of this bus. Raises Unavailable. Internal."""
-        ours = tuple(f"{self._prefix}{name}" for name in (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC))
+        prefixes = tuple(f"{self._prefix}{name}" for name in (DISPATCH_TOPIC, STATUS_TOPIC, LOG_TOPIC, HEARTBEAT_TOPIC))
         with self._connections.admin() as admin:
-            return read_replicas(admin, ours, self._status.name)
+            return read_replicas(admin, prefixes, self._status_topic.name)
 
     def close(self) -> None:
         with self._dead_letter_lock:
-            self._letters.close()
-        for queue in self._given:
+            self._dead_letters.close()
+        for queue in self._queues_to_close:
             queue.close()
         self._connections.close()
 
-    def _inbox(self, agent: str) -> Topic:
-        # Messages are only hints, and useless after an hour.
-        return inbox_topic(f"{self._prefix}{DISPATCH_TOPIC}.", agent, HOUR)
+    def _inbox_topic(self, agent: str) -> Topic:
+        # The store has the tasks themselves, so a message is only a hint, and useless after an hour.
+        return inbox_topic(f"{self._prefix}{DISPATCH_TOPIC}.", agent, retention=HOUR)
 
-    def _shared(self, topic: Topic, codec: Codec[T], group: str) -> Queue[T]:
+    def _create_group_queue(self, topic: Topic, codec: Codec[T], group: str) -> Queue[T]:
+        """Return a queue whose readers share the topic's partitions as one consumer group."""
         queue = KafkaQueue(
-            self._connections, topic, f"{self._prefix}{group}", codec, shared=True, session_timeout=self._session
+            self._connections,
+            topic,
+            f"{self._prefix}{group}",
+            codec,
+            shared=True,
+            session_timeout=self._session_timeout,
         )
-        return self._kept(queue)
+        return self._close_later(queue)
 
-    def _kept(self, queue: KafkaQueue[T]) -> KafkaQueue[T]:
-        self._given.append(queue)
+    def _close_later(self, queue: KafkaQueue[T]) -> KafkaQueue[T]:
+        """Return the queue, and close it when the bus is closed."""
+        self._queues_to_close.append(queue)
         return queue
 
 
 class KafkaControlSender:
-    """Sends orders to the agents' topics, all at once."""
+    """Sends control messages to the agents' topics, all at once."""
 
     def __init__(self, connections: KafkaConnections, topic: Callable[[str], Topic]) -> None:
-        self._connections, self._topic = connections, topic
+        self._connections = connections
+        self._topic_of = topic
 
     def publish(self, orders: Sequence[Order]) -> None:
+        """Send each control message to its agent's topic, in several parts if it is large."""
         # Agents create their topic before they register. A deleted topic is created again for the agent's next boot.
-        self._connections.ensure_topics([self._topic(order.agent) for order in orders])
-        self._connections.send(
-            [
-                (
-                    self._connections.actual_name(self._topic(part.agent)),
-                    None,
-                    part.encode().encode(),
-                    headers_of(part.agent, part.tasks),
-                )
-                for order in orders
-                for part in order.parts()
-            ]
-        )
+        self._connections.ensure_topics([self._topic_of(order.agent) for order in orders])
+        records = []
+        for order in orders:
+            for part in order.parts():
+                topic_name = self._connections.actual_name(self._topic_of(part.agent))
+                body = part.encode().encode()
+                records.append((topic_name, None, body, headers_of(part.agent, part.tasks)))
+        self._connections.send(records)
 
     def warm(self, agents: Sequence[str]) -> None:
-        self._connections.ensure_topics([self._topic(agent) for agent in agents])
-        self._connections.load_metadata([self._connections.actual_name(self._topic(agent)) for agent in agents])
+        """Create these agents' topics and load their metadata, so that the first messages are sent faster."""
+        self._connections.ensure_topics([self._topic_of(agent) for agent in agents])
+        self._connections.load_metadata([self._connections.actual_name(self._topic_of(agent)) for agent in agents])
 
 
 class KafkaHeartbeats:
@@ -199,23 +217,27 @@ class KafkaHeartbeats:
 
     def __init__(self, queue: Inlet[Heartbeat | None]) -> None:
         self._queue = queue
-        self._seen: dict[str, tuple[Heartbeat, float]] = {}
+        self._latest: dict[str, tuple[Heartbeat, float]] = {}
         self._parts: dict[str, list[Heartbeat]] = {}
         """The parts of each agent's newest heartbeat, if it was sent in several messages."""
 
     def look(self, timeout: float) -> Mapping[str, tuple[Heartbeat, float]]:
+        """Poll for heartbeats. Returns each agent's newest one, and its age in seconds."""
         for message in self._queue.take(MAX_HEARTBEATS_PER_POLL, timeout):
-            if message.body and (beat := self._whole(message.body)):
-                self._seen[beat.agent] = (beat, time.monotonic())
+            beat = self._reassemble(message.body) if message.body else None
+            if beat:
+                self._latest[beat.agent] = (beat, time.monotonic())
         now = time.monotonic()
-        return {agent: (beat, now - at) for agent, (beat, at) in self._seen.items()}
+        return {agent: (beat, now - received_at) for agent, (beat, received_at) in self._latest.items()}
 
-    def _whole(self, beat: Heartbeat) -> Heartbeat | None:
+    def _reassemble(self, beat: Heartbeat) -> Heartbeat | None:
+        """Add a part of a heartbeat. Returns the whole heartbeat, or None while parts are missing."""
         if beat.parts == 1:
             return beat
-        before = self._parts.get(beat.agent, [])
-        same = [part for part in before if (part.boot, part.number, part.parts) == (beat.boot, beat.number, beat.parts)]
-        self._parts[beat.agent] = [*same, beat]
+        received_parts = self._parts.get(beat.agent, [])
+        heartbeat_id = (beat.boot, beat.number, beat.parts)
+        same_heartbeat = [part for part in received_parts if (part.boot, part.number, part.parts) == heartbeat_id]
+        self._parts[beat.agent] = [*same_heartbeat, beat]
         return join_heartbeat(self._parts[beat.agent])
 
     def close(self) -> None:
@@ -224,7 +246,7 @@ class KafkaHeartbeats:
 
 def dead_letter_topics(namespace: str | None) -> re.Pattern[str]:
     """Return the pattern for names of dead-letter topics in this namespace, or in all if it is None."""
-    prefix = ".*" if namespace is None else re.escape(_prefix(namespace))
+    prefix = ".*" if namespace is None else re.escape(_topic_prefix(namespace))
     return re.compile(
         rf"{prefix}(?:{STATUS_TOPIC}|{LOG_TOPIC}|{HEARTBEAT_TOPIC}|{DISPATCH_TOPIC}\..+){re.escape(DEAD_LETTER_SUFFIX)}"
     )
@@ -232,15 +254,19 @@ def dead_letter_topics(namespace: str | None) -> re.Pattern[str]:
 
 def inbox_topic(prefix: str, agent: str, retention: float) -> Topic:
     """Return an agent's topic: `prefix`, its id and, if another topic has a similar name, a checksum."""
-    plain, marked = f"{prefix}{agent}", f"{prefix}{agent}-{_checksum(agent)}"
+    plain_name = f"{prefix}{agent}"
+    name_with_checksum = f"{prefix}{agent}-{_checksum(agent)}"
     if agent.endswith((DEAD_LETTER_SUFFIX, DEAD_LETTER_SUFFIX.replace(".", "_"))):
         # This name would be the dead-letter topic of another agent.
-        return Topic(marked, 1, retention)
-    return Topic(plain, 1, retention, marked if "." in agent or "_" in agent else "")
+        return Topic(name_with_checksum, partitions=1, retention=retention)
+    # Kafka refuses a topic whose name differs from that of another only in '.' and '_'.
+    may_collide = "." in agent or "_" in agent
+    fallback_name = name_with_checksum if may_collide else ""
+    return Topic(plain_name, partitions=1, retention=retention, fallback_name=fallback_name)
 
 
 def agent_of(name: str) -> str:
-    """Return the agent of a topic, from its name without the prefix."""
+    """Return the agent's id from the name of its topic without the prefix, which may end with a checksum."""
     agent, _, checksum = name.rpartition("-")
     return agent if agent and checksum == _checksum(agent) else name
 
@@ -251,10 +277,10 @@ def _checksum(agent: str) -> str:
 
 def status_topic(namespace: str) -> Topic:
     """Return the topic for agents' reports."""
-    return Topic(f"{_prefix(namespace)}{STATUS_TOPIC}", PARTITIONS, 7 * DAY, retention_bytes=MAX_PARTITION_BYTES)
+    return Topic(f"{_topic_prefix(namespace)}{STATUS_TOPIC}", PARTITIONS, 7 * DAY, retention_bytes=MAX_PARTITION_BYTES)
 
 
-def _prefix(namespace: str) -> str:
+def _topic_prefix(namespace: str) -> str:
     return re.sub(r"[^A-Za-z0-9._-]", "_", namespace)
 
 
@@ -267,11 +293,30 @@ def headers_of(agent: str, attempts: Sequence[tuple[str, int]]) -> Headers:
     return [*headers, ("tasks", str(len(attempts)).encode())]
 
 
-def _beat(beat: Heartbeat | None) -> bytes:
+def _status_partition_key(update: StatusUpdate) -> str:
+    """Return the agent's id. Removing the prefix puts the leader's markers in the same partition as its updates."""
+    return update.agent.removeprefix(MARKER)
+
+
+def _status_headers(update: StatusUpdate) -> Headers:
+    attempts = [(report.task.task_id, report.task.attempt) for report in update.updates]
+    return headers_of(update.agent, attempts)
+
+
+def _log_partition_key(update: LogUpdate) -> str:
+    return update.chunk.task.agent
+
+
+def _log_headers(update: LogUpdate) -> Headers:
+    task = update.chunk.task
+    return headers_of(task.agent, [(task.task_id, task.attempt)])
+
+
+def _encode_heartbeat(beat: Heartbeat | None) -> bytes:
     return beat.encode() if beat else b""
 
 
-def _beat_or_none(raw: bytes) -> Heartbeat | None:
+def _decode_heartbeat(raw: bytes) -> Heartbeat | None:
     """Decode a heartbeat. An invalid one is ignored instead of kept as a dead letter, because the next comes soon."""
     try:
         return Heartbeat.decode(raw)

@@ -1,4 +1,4 @@
-"""KafkaOutbox: sends the leader's orders without waiting for Kafka, and finds the agents it can't reach. Internal."""
+"""KafkaOutbox: sends control messages without waiting for Kafka, and finds the agents it can't reach. Internal."""
 
 import logging
 import threading
@@ -20,31 +20,31 @@ from common.transports.kafka.internals import Producer
 log = logging.getLogger("dts.outbox")
 
 UNREACHABLE_AFTER = 3.0
-"""An agent is unreachable while an order for it has had no confirmation for so many seconds."""
+"""An agent is unreachable while a message for it has had no confirmation for so many seconds."""
 RECONNECT_INTERVAL = 10.0
 """Seconds between two new producers while an agent is unreachable. Its topic may be gone, or the brokers have moved."""
 CHECK_INTERVAL = 0.5
 """Seconds between two checks of the confirmations."""
 METADATA_CHECK_INTERVAL = 0.02
-"""The same while an order waits for the metadata of its topic."""
+"""The same while a message waits for the metadata of its topic."""
 
 
 @dataclass(slots=True)
 class _Message:
     order: Order
-    since: float
+    published_at: float
     confirmation: Future | None = None
     """None until the producer has the message."""
 
     @property
-    def is_stored(self) -> bool:
+    def is_confirmed(self) -> bool:
         return self.confirmation is not None and bool(self.confirmation.succeeded())
 
 
 class KafkaOutbox(Service):
-    """Keeps each order until Kafka confirms it. Thread-safe, and only `step` blocks.
+    """Keeps each message until Kafka confirms it. Thread-safe, and only `step` blocks.
 
-    Repeated orders do no harm. So the producer need not be idempotent, and one partition's failure affects no other.
+    Duplicates do no harm. So the producer need not be idempotent, and one partition's failure affects no other.
     """
 
     name = "outbox"
@@ -57,8 +57,8 @@ class KafkaOutbox(Service):
         clock: Clock,
     ) -> None:
         self._connections = connections
-        self._topic = topic
-        self._headers = headers
+        self._topic_of = topic
+        self._headers_of = headers
         self._clock = clock
         self.wakeup: threading.Event = threading.Event()
         self._lock = threading.RLock()
@@ -67,15 +67,15 @@ class KafkaOutbox(Service):
         self._topic_names: dict[str, str] = {}
         """The topic of each agent; '' until it is known to exist."""
         self._messages: dict[bytes, _Message] = {}
-        """The unconfirmed orders by their bodies, so that an order which the scans repeat is kept only once."""
-        self._cause = ""
+        """The unconfirmed messages by their bodies, so that a message which the scans repeat is kept only once."""
+        self._last_error = ""
 
     def publish(self, orders: Sequence[Order]) -> None:
-        """Begin to send these orders."""
+        """Begin to send these control messages."""
         parts = {part.encode().encode(): part for order in orders for part in order.parts()}
         with self._lock:
             for body, order in parts.items():
-                if body in self._messages and not self._messages[body].is_stored:
+                if body in self._messages and not self._messages[body].is_confirmed:
                     continue
                 message = _Message(order, self._clock.monotonic())
                 self._messages[body] = message
@@ -92,19 +92,23 @@ class KafkaOutbox(Service):
         self.wakeup.set()
 
     def unreachable(self) -> set[str]:
-        """Return the agents whose orders Kafka does not confirm."""
-        limit = self._clock.monotonic() - UNREACHABLE_AFTER
+        """Return the agents whose messages Kafka does not confirm."""
+        cutoff = self._clock.monotonic() - UNREACHABLE_AFTER
         with self._lock:
             messages = self._messages.values()
-            return {message.order.agent for message in messages if message.since < limit and not message.is_stored}
+            return {
+                message.order.agent
+                for message in messages
+                if message.published_at < cutoff and not message.is_confirmed
+            }
 
     def probe(self) -> None:
-        """Send all agents an order that they ignore, so that `unreachable` also finds those without tasks."""
+        """Send all agents a message that they ignore, so that `unreachable` also finds those without tasks."""
         with self._lock:
             self.publish([Cancel(agent, boot="") for agent in self._topic_names])
 
     def retain(self, live: Collection[str]) -> None:
-        """Forget all other agents. One that is stopping still gets its orders, unless it is unreachable."""
+        """Forget all other agents. One that is stopping still gets its messages, unless it is unreachable."""
         with self._lock:
             sending = {message.order.agent for message in self._messages.values()} - self.unreachable()
             kept = sending.union(live)
@@ -112,52 +116,58 @@ class KafkaOutbox(Service):
             self._messages = {body: message for body, message in self._messages.items() if message.order.agent in kept}
 
     def step(self) -> float:
-        """Raises Unavailable while an agent is unreachable, so that the outage is logged and reported."""
+        """Send the unconfirmed messages again, after connecting and creating topics if necessary.
+
+        Raises Unavailable while an agent is unreachable, so that the outage is logged and reported.
+        """
         # First, because the rest may block or fail.
-        self._send_again()
+        self._retry_unconfirmed()
         self._connect()
-        self._make_topics()
-        has_unsent = self._send_again()
-        if unreachable := self.unreachable():
-            cause = self._cause or "Kafka did not confirm"
+        self._ensure_topics()
+        has_unsent = self._retry_unconfirmed()
+        unreachable = self.unreachable()
+        if unreachable:
+            cause = self._last_error or "Kafka did not confirm"
             raise Unavailable(f"{len(unreachable)} agent(s) get no tasks, such as {min(unreachable)}: {cause}")
-        self._cause = ""
+        self._last_error = ""
         return METADATA_CHECK_INTERVAL if has_unsent else CHECK_INTERVAL
 
     def close(self) -> None:
-        """Drop all orders, because the next leader's scans repeat them. A later term may use the outbox again."""
+        """Drop all messages, because the next leader's scans repeat them. A later term may use the outbox again."""
         with self._lock:
             self._replace_producer(None)
             self._messages.clear()
             self._topic_names.clear()
 
     def _send(self, body: bytes, message: _Message) -> None:
+        """Pass the message to the producer, unless that would block because the topic is not known yet."""
         message.confirmation = None
         name = self._topic_names[message.order.agent]
         if self._producer and name and self._producer.has_metadata(name):
             # The next step tries again.
             with suppress(KafkaError):
-                message.confirmation = self._producer.send(name, body, None, self._headers(message.order))
+                message.confirmation = self._producer.send(name, body, None, self._headers_of(message.order))
 
-    def _send_again(self) -> bool:
-        """Drop the stored messages, and send the failed and unsent ones. Returns whether any are still unsent."""
+    def _retry_unconfirmed(self) -> bool:
+        """Drop the confirmed messages, and send the failed and unsent ones. Returns whether any are still unsent."""
         with self._lock:
             for body, message in list(self._messages.items()):
-                if message.is_stored:
+                if message.is_confirmed:
                     del self._messages[body]
                 elif message.confirmation is None:
                     self._send(body, message)
                 elif message.confirmation.failed():
-                    self._after_failure(body, message, message.confirmation.exception)
+                    self._handle_failure(body, message, message.confirmation.exception)
             return any(message.confirmation is None for message in self._messages.values())
 
-    def _after_failure(self, body: bytes, message: _Message, failure: KafkaError) -> None:
+    def _handle_failure(self, body: bytes, message: _Message, failure: KafkaError) -> None:
+        """Drop a message that Kafka refuses as invalid. After any other failure, send it again."""
         error = translate_error(failure)
         if isinstance(error, BadMessage):
             log.warning("dropped a message for %s: %s", message.order.agent, error)
             del self._messages[body]
         else:
-            self._cause = str(error)
+            self._last_error = str(error)
             self._send(body, message)
 
     def _connect(self) -> None:
@@ -171,8 +181,9 @@ class KafkaOutbox(Service):
         with self._lock:
             self._replace_producer(producer)
             for agent in unreachable & self._topic_names.keys():
-                self._connections.mark_unchecked(self._topic(agent))
+                self._connections.mark_unchecked(self._topic_of(agent))
                 self._topic_names[agent] = ""
+            # Asking for metadata begins to load it.
             for name in filter(None, self._topic_names.values()):
                 producer.has_metadata(name)
 
@@ -181,12 +192,13 @@ class KafkaOutbox(Service):
             self._producer.discard()
         self._producer = producer
         for message in self._messages.values():
-            if not message.is_stored:
+            if not message.is_confirmed:
                 message.confirmation = None
 
-    def _make_topics(self) -> None:
+    def _ensure_topics(self) -> None:
+        """Create the missing topics of agents, and begin to load their metadata."""
         with self._lock:
-            topics = {agent: self._topic(agent) for agent, name in self._topic_names.items() if not name}
+            topics = {agent: self._topic_of(agent) for agent, name in self._topic_names.items() if not name}
         # One request for all is faster. If Kafka refuses it, the loop finds out for which agent.
         with suppress(Unready):
             self._connections.ensure_topics(list(topics.values()))
@@ -194,7 +206,7 @@ class KafkaOutbox(Service):
             try:
                 self._connections.ensure_topics([topic])
             except Unready as error:
-                self._cause = str(error)
+                self._last_error = str(error)
                 continue
             with self._lock:
                 self._topic_names[agent] = self._connections.actual_name(topic)

@@ -31,13 +31,11 @@ log = logging.getLogger("dts.queue")
 MIN_POLL_TIMEOUT = 0.05
 """The shortest poll in seconds, because messages have to be fetched first."""
 DEAD_LETTER_SUFFIX = ".dlq"
-"""The suffix of dead-letter topics."""
 DEAD_LETTER_RETENTION = 30 * 86_400.0
 """Seconds."""
 EXCERPT_BYTES = 65_536
 """How many bytes to keep of a message that is too large for the dead-letter topic."""
 MAX_REASON_CHARS = 2_000
-"""Characters."""
 MAX_METADATA_BYTES = 4_000
 """The largest metadata of an offset, in bytes: Kafka's default for offset.metadata.max.bytes."""
 Headers = list[tuple[str, bytes]]
@@ -77,18 +75,22 @@ class KafkaQueue(Generic[T]):
         shared: bool = False,
         session_timeout: float = 10.0,
     ) -> None:
-        self._connections, self._topic, self._group, self._codec = connections, topic, group, codec
+        self._connections = connections
+        self._topic = topic
+        self._group = group
+        self._codec = codec
         self._decode = codec.decode
-        self._shared, self._session = shared, session_timeout
+        self._shared = shared
+        self._session_timeout = session_timeout
         self._consumer: Consumer | None = None
-        self._bodies: dict[str, bytes] = {}
+        self._unacked_bodies: dict[str, bytes] = {}
         """Messages that were taken and not acknowledged: id -> original body."""
-        self._taken: set[TopicPartition] = set()
+        self._unacked_partitions: set[TopicPartition] = set()
         """Partitions with messages that were taken and may not be acknowledged yet."""
-        self._settled: dict[TopicPartition, int] = {}
-        """The group's committed offset: all earlier messages are settled."""
-        self._skipped: dict[TopicPartition, set[int]] = {}
-        """Settled offsets after the committed one."""
+        self._committed_offsets: dict[TopicPartition, int] = {}
+        """The group's offset in each partition: all earlier messages are acknowledged."""
+        self._acked_ahead: dict[TopicPartition, set[int]] = {}
+        """Offsets after the committed one that were acknowledged individually, and must not be delivered again."""
         self._was_connected = False
         """Whether the consumer was ever connected. If not, it may still be connecting."""
         self._joining_since: float | None = None
@@ -96,57 +98,60 @@ class KafkaQueue(Generic[T]):
         self.rejected = 0
 
     @property
-    def _name(self) -> str:
+    def _topic_name(self) -> str:
         return self._connections.actual_name(self._topic)
 
     @property
-    def _dead(self) -> Topic:
-        return dead_letter_topic(self._name)
+    def _dead_letter_topic(self) -> Topic:
+        return dead_letter_topic(self._topic_name)
 
     def put(self, bodies: Iterable[T]) -> None:
-        waiting = list(bodies)
-        if not waiting:
+        """Encode the messages, and send them to the topic."""
+        to_send = list(bodies)
+        if not to_send:
             return
         self._connections.ensure_topics([self._topic])
         messages = []
-        for body in waiting:
+        for body in to_send:
             text = self._codec.encode(body)
             value = text.encode(errors="surrogateescape") if isinstance(text, str) else text
             key = self._codec.key(body).encode() if self._codec.key else None
-            messages.append((self._name, key, value, self._codec.headers(body)))
+            messages.append((self._topic_name, key, value, self._codec.headers(body)))
         self._connections.send(messages)
 
     def open(self) -> None:
         """Set the offset at which reading begins; later calls do nothing. Raises Unavailable."""
-        self._opened()
+        self._open_consumer()
 
-    def _opened(self) -> Consumer:
+    def _open_consumer(self) -> Consumer:
+        """Return the consumer. The first call creates it, and the topic if that is missing."""
         if self._consumer is not None:
             return self._consumer
         self._connections.ensure_topics([self._topic])
-        consumer = self._connections.consumer(self._group or None, self._session)
+        consumer = self._connections.consumer(self._group or None, self._session_timeout)
         try:
             with kafka_errors():
                 self._set_start_offset(consumer)
         except Exception:
             consumer.close(timeout_ms=0)
-            # If the topic was deleted meanwhile, nobody else may ever create it again.
+            # The topic may have been deleted meanwhile, so the next call must create it again.
             self._connections.mark_unchecked(self._topic)
             raise
         self._consumer = consumer
         return consumer
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
-        consumer = self._opened()
+        """Return up to `limit` messages. Invalid ones are moved to the dead-letter topic."""
+        consumer = self._open_consumer()
         with kafka_errors():
             polled = consumer.poll(int(max(timeout, MIN_POLL_TIMEOUT) * 1000), max_records=limit)
-            if not polled and timeout < MIN_POLL_TIMEOUT and self._left(consumer):
-                # Existing messages are returned even with a timeout of 0; they only have to be fetched.
+            if not polled and timeout < MIN_POLL_TIMEOUT and self._has_unread_messages(consumer):
+                # Existing messages are returned even with a timeout of 0, but the first poll was too short for them.
                 polled = consumer.poll(int(REQUEST_TIMEOUT * 1000), max_records=limit)
-        self._notice(consumer, brought=bool(polled))
-        messages, unreadable = self._decoded(polled)
+        self._check_connection(consumer, has_received=bool(polled))
+        messages, unreadable = self._decode_records(polled)
         try:
-            self._dead_letter(unreadable)
+            self._move_to_dead_letters(unreadable)
         except Exception:
             # None of these messages was returned. They must be delivered again, or the next `ack` would include them.
             for partition in polled.keys() & consumer.assignment():
@@ -154,19 +159,22 @@ class KafkaQueue(Generic[T]):
             raise
         return messages
 
-    def _decoded(self, polled: Mapping[TopicPartition, Sequence[Any]]) -> tuple[list[Message[T]], list[_Unreadable]]:
+    def _decode_records(
+        self, polled: Mapping[TopicPartition, Sequence[Any]]
+    ) -> tuple[list[Message[T]], list[_Unreadable]]:
         """Return the valid messages among these records, and the invalid ones."""
         messages: list[Message[T]] = []
         unreadable: list[_Unreadable] = []
         for partition, records in polled.items():
-            self._taken.add(partition)
+            self._unacked_partitions.add(partition)
             for record in records:
-                if record.offset in self._skipped.get(partition, ()):
+                if record.offset in self._acked_ahead.get(partition, ()):
                     continue
-                body, number = record.value or b"", f"{partition.partition}-{record.offset}"
+                body = record.value or b""
+                message_id = f"{partition.partition}-{record.offset}"
                 try:
-                    messages.append(Message(number, self._decode(body)))
-                    self._bodies[number] = body
+                    messages.append(Message(message_id, self._decode(body)))
+                    self._unacked_bodies[message_id] = body
                 except Exception as error:  # noqa: BLE001
                     # Catch unexpected errors of `decode` too: the message would be delivered again and block the
                     # reader for ever.
@@ -175,41 +183,50 @@ class KafkaQueue(Generic[T]):
         return messages, unreadable
 
     def ack(self) -> None:
-        self._bodies.clear()
+        """Acknowledge all messages that were taken, by committing the consumer's position in each partition."""
+        self._unacked_bodies.clear()
         if self._consumer is None or not self._group:
             return
         with kafka_errors():
             # Partitions that moved to another handle are acknowledged there.
-            self._taken &= self._consumer.assignment()
+            self._unacked_partitions &= self._consumer.assignment()
             # Don't use the remembered offset: another handle may have had the partition meanwhile and committed more.
-            within = int(REQUEST_TIMEOUT * 1000)
-            reached = {partition: self._consumer.position(partition, timeout_ms=within) for partition in self._taken}
-            moved = {
-                partition: at
-                for partition, at in reached.items()
-                if at is not None and self._settled.get(partition) != at
+            timeout_ms = int(REQUEST_TIMEOUT * 1000)
+            positions = {
+                partition: self._consumer.position(partition, timeout_ms=timeout_ms)
+                for partition in self._unacked_partitions
             }
-            if moved:
-                self._skipped = {
-                    partition: {n for n in gone if n >= moved.get(partition, 0)}
-                    for partition, gone in self._skipped.items()
-                }
-                self._commit(self._consumer, moved)
+            new_offsets = {
+                partition: offset
+                for partition, offset in positions.items()
+                if offset is not None and self._committed_offsets.get(partition) != offset
+            }
+            if new_offsets:
+                self._forget_acked_before(new_offsets)
+                self._commit(self._consumer, new_offsets)
             # Cleared last, so that the next `ack` repeats commits that failed because of a rebalance.
-            self._taken = {partition for partition, at in reached.items() if at is None}
+            self._unacked_partitions = {partition for partition, offset in positions.items() if offset is None}
+
+    def _forget_acked_before(self, new_offsets: Mapping[TopicPartition, int]) -> None:
+        """Forget the individually acknowledged offsets that a commit of `new_offsets` covers."""
+        self._acked_ahead = {
+            partition: {offset for offset in acked if offset >= new_offsets.get(partition, 0)}
+            for partition, acked in self._acked_ahead.items()
+        }
 
     def reject(self, message: Message[T], reason: str) -> None:
-        body = self._bodies.pop(message.id, None)
+        """Move a message that was taken to the dead-letter topic."""
+        body = self._unacked_bodies.pop(message.id, None)
         if body is not None:
             partition, _, offset = message.id.partition("-")
-            self._dead_letter([(TopicPartition(self._name, int(partition)), int(offset), body, reason)])
+            self._move_to_dead_letters([(TopicPartition(self._topic_name, int(partition)), int(offset), body, reason)])
 
     def settle(self, message: Message[T]) -> bool:
         """Acknowledge a single message. Returns whether this handle had taken it and not acknowledged it yet."""
-        if self._bodies.pop(message.id, None) is None:
+        if self._unacked_bodies.pop(message.id, None) is None:
             return False
         partition, _, offset = message.id.partition("-")
-        self._skip([(TopicPartition(self._name, int(partition)), int(offset))])
+        self._ack_individually([(TopicPartition(self._topic_name, int(partition)), int(offset))])
         return True
 
     def close(self) -> None:
@@ -218,10 +235,12 @@ class KafkaQueue(Generic[T]):
             self._consumer = None
 
     def _set_start_offset(self, consumer: Consumer) -> None:
+        """Set where the consumer begins: at its group's committed offset, or without a group at the topic's end."""
         if self._shared:
-            consumer.subscribe([self._name])
+            # Kafka assigns the partitions, and sets their offsets.
+            consumer.subscribe([self._topic_name])
             return
-        within = int(REQUEST_TIMEOUT * 1000)
+        timeout_ms = int(REQUEST_TIMEOUT * 1000)
         partitions = self._connections.partitions(self._topic)
         consumer.assign(partitions)
         if not self._group:
@@ -229,24 +248,28 @@ class KafkaQueue(Generic[T]):
                 consumer.seek(partition, end)
             return
         for partition in partitions:
-            known = consumer.committed(partition, metadata=True, timeout_ms=within)
-            if known is not None and known.offset >= 0:
-                self._settled[partition] = known.offset
-                self._skipped[partition] = decode_acked_offsets(known.metadata)
-                consumer.seek(partition, known.offset)
+            committed = consumer.committed(partition, metadata=True, timeout_ms=timeout_ms)
+            if committed is not None and committed.offset >= 0:
+                self._committed_offsets[partition] = committed.offset
+                self._acked_ahead[partition] = decode_acked_offsets(committed.metadata)
+                consumer.seek(partition, committed.offset)
             else:
                 consumer.seek_to_beginning(partition)
-            if consumer.position(partition, timeout_ms=within) is None:
-                raise Unavailable(f"Kafka is away: it did not return the first offset of {self._name}")
+            if consumer.position(partition, timeout_ms=timeout_ms) is None:
+                raise Unavailable(f"Kafka is away: it did not return the first offset of {self._topic_name}")
 
-    def _notice(self, consumer: Consumer, *, brought: bool) -> None:
-        """Raise Unavailable without a connection or a group: then an empty poll does not mean an empty queue."""
-        connected = brought or consumer.is_connected
-        if brought or not connected or not consumer.is_joining:
+    def _check_connection(self, consumer: Consumer, *, has_received: bool) -> None:
+        """Raise Unavailable if the consumer has lost its connection, or can't join its group.
+
+        In both cases, an empty poll does not mean that the queue is empty.
+        """
+        connected = has_received or consumer.is_connected
+        is_waiting_for_group = not has_received and connected and consumer.is_joining
+        if not is_waiting_for_group:
             self._joining_since = None
         elif self._joining_since is None:
             self._joining_since = time.monotonic()
-        elif time.monotonic() - self._joining_since > self._session + 2 * STUCK_MEMBER_TIMEOUT:
+        elif time.monotonic() - self._joining_since > self._session_timeout + 2 * STUCK_MEMBER_TIMEOUT:
             raise Unavailable(
                 f"Kafka answers, but does not form the consumer group {self._group}; its log says why. "
                 "If its disk was full, see `dts docs troubleshooting#after-kafkas-disk-was-full`"
@@ -256,62 +279,73 @@ class KafkaQueue(Generic[T]):
         elif self._was_connected:
             raise Unavailable("Kafka is away: no broker is connected")
 
-    def _left(self, consumer: Consumer) -> bool:
+    def _has_unread_messages(self, consumer: Consumer) -> bool:
         """Return whether the topic has messages that were not taken yet."""
-        ours: Collection[TopicPartition] = consumer.assignment()
-        end_offset_by_partition = end_offsets(consumer, ours) if ours else {}
+        assigned: Collection[TopicPartition] = consumer.assignment()
+        end_offset_by_partition = end_offsets(consumer, assigned) if assigned else {}
         return any(
             (consumer.position(partition, timeout_ms=1000) or 0) < end
             for partition, end in end_offset_by_partition.items()
         )
 
-    def _dead_letter(self, letters: Sequence[_Unreadable]) -> None:
-        """Store dead letters, each with position, original body and reason, before their messages are settled."""
+    def _move_to_dead_letters(self, letters: Sequence[_Unreadable]) -> None:
+        """Store dead letters, each with position, original body and reason, and then acknowledge their messages."""
         if not letters:
             return
-        self._connections.ensure_topics([self._dead])
-        at = from_datetime(datetime.now(UTC))
-        found = [
-            _DeadLetter(f"{partition.partition}-{offset}", at, reason, body)
+        self._connections.ensure_topics([self._dead_letter_topic])
+        rejected_at = from_datetime(datetime.now(UTC))
+        dead_letters = [
+            _DeadLetter(f"{partition.partition}-{offset}", rejected_at, reason, body)
             for partition, offset, body, reason in letters
         ]
         try:
-            self._connections.send([(self._dead.name, None, letter.encode(), []) for letter in found])
+            self._connections.send(
+                [(self._dead_letter_topic.name, None, letter.encode(), []) for letter in dead_letters]
+            )
         except BadMessage:
             # A topic that was created by hand may have a lower limit.
-            for letter in found:
-                self._connections.send([(self._dead.name, None, letter.excerpt(MAX_REASON_CHARS), [])])
+            for letter in dead_letters:
+                self._connections.send([(self._dead_letter_topic.name, None, letter.excerpt(MAX_REASON_CHARS), [])])
         self.rejected += len(letters)
         for partition, offset, _, reason in letters:
-            number = f"{partition.partition}-{offset}"
-            what = (number, partition.topic, self._dead.name, reason)
-            log.warning("message %s of %s can't be read, and was moved to %s: %s", *what)
-        self._skip([(partition, offset) for partition, offset, *_ in letters])
+            message_id = f"{partition.partition}-{offset}"
+            log.warning(
+                "message %s of %s can't be read, and was moved to %s: %s",
+                message_id,
+                partition.topic,
+                self._dead_letter_topic.name,
+                reason,
+            )
+        self._ack_individually([(partition, offset) for partition, offset, *_ in letters])
 
-    def _skip(self, positions: Sequence[tuple[TopicPartition, int]]) -> None:
-        """Settle single messages. Kafka stores one offset per reader, and later settled ones go into its metadata."""
+    def _ack_individually(self, positions: Sequence[tuple[TopicPartition, int]]) -> None:
+        """Acknowledge single messages. Kafka stores one offset per group, so later ones go into its metadata."""
         for partition, offset in positions:
-            self._skipped.setdefault(partition, set()).add(offset)
+            self._acked_ahead.setdefault(partition, set()).add(offset)
         if self._group and not self._shared:
             with kafka_errors():
-                self._commit(self._opened(), {partition: self._settled.get(partition, 0) for partition, _ in positions})
+                self._commit(
+                    self._open_consumer(),
+                    {partition: self._committed_offsets.get(partition, 0) for partition, _ in positions},
+                )
 
     def _commit(self, consumer: Consumer, positions: Mapping[TopicPartition, int]) -> None:
+        """Commit these offsets. Later offsets that are already acknowledged go into the metadata of the commit."""
         offsets = {}
-        for partition, at in positions.items():
-            gone = self._skipped.setdefault(partition, set())
-            while at in gone:
-                gone.discard(at)
-                at += 1  # noqa: PLW2901
-            offsets[partition] = OffsetAndMetadata(at, _noted(gone), -1)
+        for partition, position in positions.items():
+            acked_ahead = self._acked_ahead.setdefault(partition, set())
+            # Move past the acknowledged messages that follow directly.
+            offset = position
+            while offset in acked_ahead:
+                acked_ahead.discard(offset)
+                offset += 1
+            offsets[partition] = OffsetAndMetadata(offset, _encode_acked_offsets(acked_ahead), leader_epoch=-1)
         consumer.commit(offsets, timeout_ms=int(REQUEST_TIMEOUT * 1000))
-        self._settled |= {partition: position.offset for partition, position in offsets.items()}
+        self._committed_offsets |= {partition: committed.offset for partition, committed in offsets.items()}
 
 
 @dataclass(frozen=True, slots=True)
 class _DeadLetter:
-    """A dead letter."""
-
     id: str
     at: str
     reason: str
@@ -319,18 +353,20 @@ class _DeadLetter:
 
     def encode(self) -> bytes:
         """Encode it as JSON, shortened if it is too large for Kafka."""
-        whole = self._encoded(self.reason, self.body)
+        whole = self._to_json(self.reason, self.body)
         return whole if len(whole) < MAX_MESSAGE_BYTES - 1_000 else self.excerpt(EXCERPT_BYTES)
 
-    def excerpt(self, most: int) -> bytes:
-        """Return the letter with only the first `most` bytes of its body."""
-        if len(self.body) <= most:
-            return self._encoded(self.reason, self.body)
-        cut = f"{self.reason}; too large to be kept whole: these are the first {most:,} of {len(self.body):,} bytes"
-        return self._encoded(cut, self.body[:most], bytes=len(self.body))
+    def excerpt(self, max_bytes: int) -> bytes:
+        """Return the letter with only the first `max_bytes` bytes of its body."""
+        if len(self.body) <= max_bytes:
+            return self._to_json(self.reason, self.body)
+        longer_reason = (
+            f"{self.reason}; too large to be kept whole: these are the first {max_bytes:,} of {len(self.body):,} bytes"
+        )
+        return self._to_json(longer_reason, self.body[:max_bytes], bytes=len(self.body))
 
-    def _encoded(self, reason: str, body: bytes, **more: int) -> bytes:
-        letter: dict[str, Any] = {"id": self.id, "at": self.at, "reason": reason, **more}
+    def _to_json(self, reason: str, body: bytes, **extra_fields: int) -> bytes:
+        letter: dict[str, Any] = {"id": self.id, "at": self.at, "reason": reason, **extra_fields}
         try:
             return json.dumps({**letter, "body": body.decode()}, ensure_ascii=False).encode()
         except UnicodeError:
@@ -338,17 +374,24 @@ class _DeadLetter:
             return json.dumps({**letter, "body": body.decode(errors="surrogateescape")}).encode()
 
 
-def _noted(offsets: set[int]) -> str:
-    """Encode settled offsets as ranges, [first, last]. Those that don't fit are delivered again after a restart."""
-    runs: list[list[int]] = []
+def _encode_acked_offsets(offsets: set[int]) -> str:
+    """Encode offsets as JSON ranges, [first, last], for the metadata of a commit.
+
+    Ranges that don't fit are left out, so their messages are delivered again after a restart.
+    """
+    ranges: list[list[int]] = []
     for offset in sorted(offsets):
-        if runs and runs[-1][1] == offset - 1:
-            runs[-1][1] = offset
+        continues_last_range = ranges and ranges[-1][1] == offset - 1
+        if continues_last_range:
+            ranges[-1][1] = offset
         else:
-            runs.append([offset, offset])
-    while len(text := json.dumps(runs, separators=(",", ":"))) > MAX_METADATA_BYTES:
-        runs = runs[: len(runs) * MAX_METADATA_BYTES // len(text)]
-    return text if runs else ""
+            ranges.append([offset, offset])
+    text = json.dumps(ranges, separators=(",", ":"))
+    while len(text) > MAX_METADATA_BYTES:
+        fitting_count = len(ranges) * MAX_METADATA_BYTES // len(text)
+        ranges = ranges[:fitting_count]
+        text = json.dumps(ranges, separators=(",", ":"))
+    return text if ranges else ""
 
 
 def dead_letter_topic(name: str) -> Topic:

@@ -22,7 +22,8 @@ def traffic(connections: KafkaConnections, topics: Sequence[str], readers: Mappi
             if found["name"] in topics or found["name"].startswith(tuple(f"{topic}." for topic in topics))
             for part in found["partitions"]
         ]
-        ends, begins = _offsets(admin, partitions, OffsetSpec.LATEST), _offsets(admin, partitions, OffsetSpec.EARLIEST)
+        ends = _offsets(admin, partitions, OffsetSpec.LATEST)
+        begins = _offsets(admin, partitions, OffsetSpec.EARLIEST)
         offsets = admin.list_group_offsets(dict.fromkeys(readers.values())) if partitions else {}
     read = {
         partition: position.offset

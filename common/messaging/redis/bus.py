@@ -4,6 +4,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack, closing
+from itertools import islice
 from typing import TypeVar
 
 from redis import Redis
@@ -27,36 +28,43 @@ STANDBY_RETRY_INTERVAL = 0.3
 
 
 class RedisBus:
-    """`client` creates clients and takes the options of `connect`.
+    """The bus on Redis lists. `client` creates clients and takes the options of `connect`.
 
     A task-manager that does not renew its lock for `session_timeout` seconds is replaced.
     """
 
     def __init__(self, client: Callable[..., Redis], keys: Keys, ids: IdGenerator, session_timeout: float) -> None:
-        self._client, self._keys, self._ids, self._session = client, keys, ids, session_timeout
+        self._create_client = client
+        self._keys = keys
+        self._ids = ids
+        self._session_timeout = session_timeout
         self._clients = ExitStack()
-        self._redis = self._connected()
+        self._redis = self._connect_redis()
 
     def orders(self) -> Orders:
+        """Return a sender of control messages to agents."""
         return RedisControlSender(self._redis, self._keys)
 
     def inbox(self, agent: str) -> Inlet[Order]:
-        return self._queue(self._keys.agent_queue(agent), agent, Order.encode, decode_order)
+        return self._create_queue(self._keys.agent_queue(agent), agent, Order.encode, decode_order)
 
     def status(self, manager: str = "") -> Queue[StatusUpdate]:
-        return self._shared(self._keys.status_queue, manager, StatusUpdate.encode, StatusUpdate.decode)
+        return self._create_manager_queue(self._keys.status_queue, manager, StatusUpdate.encode, StatusUpdate.decode)
 
     def logs(self, manager: str = "") -> Queue[LogUpdate]:
-        return self._shared(self._keys.logs_queue, manager, LogUpdate.encode, LogUpdate.decode)
+        return self._create_manager_queue(self._keys.logs_queue, manager, LogUpdate.encode, LogUpdate.decode)
 
     def beat(self, beat: Heartbeat) -> None:
+        """Store the heartbeat in place of the agent's previous one."""
         with redis_errors():
             self._redis.hset(self._keys.heartbeats, beat.agent, beat.encode())
 
     def beats(self) -> Beats:
+        """Return a reader of all agents' heartbeats."""
         return RedisHeartbeats(self._redis, self._keys)
 
     def destinations(self) -> Sequence[str]:
+        """Return the agents that have sent a heartbeat, and so may have a queue."""
         with redis_errors():
             return sorted(map(str, self._redis.hkeys(self._keys.heartbeats)))
 
@@ -77,39 +85,41 @@ class RedisBus:
                 pipe.llen(self._keys.moving(queue, MANAGER_CONSUMER))
                 pipe.hlen(self._keys.in_flight_messages(queue, MANAGER_CONSUMER))
                 pipe.llen(self._keys.dead_letters(queue))
-            found = pipe.execute()
-        seen = []
-        for queue, (waiting, moving, in_flight, dead) in zip(queues, zip(*[iter(found)] * 4, strict=True), strict=True):
-            seen.append(Traffic(queue, waiting + moving + in_flight))
+            counts = iter(pipe.execute())
+        traffic = []
+        for queue in queues:
+            waiting, moving, in_flight, dead = islice(counts, 4)
+            traffic.append(Traffic(queue, waiting + moving + in_flight))
             if dead:
-                seen.append(Traffic(self._keys.dead_letters(queue), dead))
-        return seen
+                traffic.append(Traffic(self._keys.dead_letters(queue), dead))
+        return traffic
 
     def close(self) -> None:
         self._clients.close()
 
-    def _shared(
+    def _create_manager_queue(
         self, name: str, manager: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
     ) -> Queue[T]:
-        queue = self._queue(name, MANAGER_CONSUMER, encode, decode)
+        """Return a queue that only one task-manager reads at a time. Senders pass no `manager`, and need no lock."""
+        queue = self._create_queue(name, MANAGER_CONSUMER, encode, decode)
         if not manager:
             return queue
         return ExclusiveReader(
-            queue, Scripts(self._redis, self._keys), self._keys.reader_lock(name), manager, self._session
+            queue, Scripts(self._redis, self._keys), self._keys.reader_lock(name), manager, self._session_timeout
         )
 
-    def _queue(
+    def _create_queue(
         self, name: str, consumer: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
     ) -> Inlet[T]:
-        client = self._connected(blocking=True)
+        client = self._connect_redis(blocking=True)
         return RedisListQueue(client, self._keys, name, consumer, ids=self._ids, encode=encode, decode=decode)
 
-    def _connected(self, **options: bool) -> Redis:
-        return self._clients.enter_context(closing(self._client(**options)))
+    def _connect_redis(self, **options: bool) -> Redis:
+        return self._clients.enter_context(closing(self._create_client(**options)))
 
 
 class RedisControlSender(RedisDispatches):
-    """Sends orders to the agents' lists."""
+    """Sends control messages to the agents' lists."""
 
     def warm(self, agents: Sequence[str]) -> None:
         """Do nothing: lists need no lookup."""
@@ -125,8 +135,11 @@ class ExclusiveReader(Queue[T]):
     """
 
     def __init__(self, queue: Queue[T], scripts: Scripts, key: str, manager: str, session_timeout: float) -> None:
-        self._queue, self._scripts, self._key = queue, scripts, key
-        self._manager, self._session = manager, session_timeout
+        self._queue = queue
+        self._scripts = scripts
+        self._lock_key = key
+        self._manager = manager
+        self._session_timeout = session_timeout
         self._renew_at = 0.0
         self.interrupt = interrupt_of(queue)
 
@@ -134,11 +147,11 @@ class ExclusiveReader(Queue[T]):
         self._queue.put(bodies)
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
-        if not self._reads():
-            threading.Event().wait(min(timeout, STANDBY_RETRY_INTERVAL, self._session / 10))
+        if not self._acquire_or_renew_lock():
+            threading.Event().wait(min(timeout, STANDBY_RETRY_INTERVAL, self._session_timeout / 10))
             return []
         # The lock has to be renewed in time.
-        return self._queue.take(limit, min(timeout, self._session / 5))
+        return self._queue.take(limit, min(timeout, self._session_timeout / 5))
 
     def ack(self) -> None:
         self._queue.ack()
@@ -147,14 +160,17 @@ class ExclusiveReader(Queue[T]):
         self._queue.reject(message, reason)
 
     def close(self) -> None:
-        self._scripts.call("lock_reader", self._manager, [self._key], [0])
+        # A lifetime of 0 releases the lock.
+        self._scripts.call("lock_reader", self._manager, [self._lock_key], [0])
         self._queue.close()
 
-    def _reads(self) -> bool:
+    def _acquire_or_renew_lock(self) -> bool:
+        """Return whether this task-manager has the reader's lock, after trying to get or renew it if that is due."""
         now = time.monotonic()
         if now >= self._renew_at:
-            reads = bool(self._scripts.call("lock_reader", self._manager, [self._key], [int(self._session * 1000)]))
-            self._renew_at = now + self._session / 8 if reads else 0.0
+            ttl_ms = int(self._session_timeout * 1000)
+            has_lock = bool(self._scripts.call("lock_reader", self._manager, [self._lock_key], [ttl_ms]))
+            self._renew_at = now + self._session_timeout / 8 if has_lock else 0.0
         return self._renew_at > 0
 
 
@@ -162,23 +178,25 @@ class RedisHeartbeats:
     """Reads the newest heartbeats from a hash. Their age counts from when they were first seen here."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._redis, self._keys = redis, keys
-        self._seen: dict[str, tuple[Heartbeat, float]] = {}
+        self._redis = redis
+        self._keys = keys
+        self._latest: dict[str, tuple[Heartbeat, float]] = {}
 
     def look(self, timeout: float) -> Mapping[str, tuple[Heartbeat, float]]:
+        """Poll for heartbeats. Returns each agent's newest one, and its age in seconds."""
         with redis_errors():
-            found = self._redis.hgetall(self._keys.heartbeats)
+            stored = self._redis.hgetall(self._keys.heartbeats)
         now = time.monotonic()
-        for agent, text in found.items():
+        for agent, text in stored.items():
             try:
                 beat = Heartbeat.decode(str(text).encode(errors="surrogateescape"))
             except BadMessage:
                 # Invalid data from another program. The agent's next heartbeat will replace it.
                 continue
-            known = self._seen.get(str(agent))
-            if known is None or (known[0].boot, known[0].number) != (beat.boot, beat.number):
-                self._seen[str(agent)] = (beat, now)
-        return {agent: (beat, now - at) for agent, (beat, at) in self._seen.items() if agent in found}
+            previous = self._latest.get(str(agent))
+            if previous is None or (previous[0].boot, previous[0].number) != (beat.boot, beat.number):
+                self._latest[str(agent)] = (beat, now)
+        return {agent: (beat, now - seen_at) for agent, (beat, seen_at) in self._latest.items() if agent in stored}
 
     def close(self) -> None:
         """Nothing is held open."""

@@ -1,8 +1,8 @@
 """A queue on a Redis list. Anybody can add messages with LPUSH, for example with redis-cli.
 
-A script moves taken messages to the consumer's held messages, and gives each an id that stays
-the same if it is delivered again. So a consumer that crashes at any point gets them again, and acknowledging
-them twice does no harm.
+A script moves taken messages to the consumer's hash of in-flight messages, and gives each an id that stays the same if
+it is delivered again. So a consumer that crashes at any point gets them again, and acknowledging them twice does no
+harm.
 """
 
 import json
@@ -30,7 +30,8 @@ log = logging.getLogger("dts.queue")
 
 MAX_DEAD_LETTERS = 10_000
 MIN_BATCH_SIZE = 8
-"""The least number of messages to request."""
+BATCH_GROWTH_FACTOR = 4
+"""After a full batch, the next request asks for so many times more messages."""
 CHECK_AFTER_EMPTY_ACKS = 8
 """If there is nothing to acknowledge so many times in a row, check whether the server has taken messages."""
 MAX_WAIT_WITHOUT_TAKEOVER = 0.5
@@ -55,25 +56,30 @@ class RedisListQueue(Generic[T]):
         encode: Callable[[T], str | bytes],
         decode: Callable[[bytes], T],
     ) -> None:
-        self._redis, self._blocking = redis, BlockingCommands(redis)
+        self._redis = redis
+        self._blocking = BlockingCommands(redis)
         self.interrupt = self._blocking.interrupt
         """Ends the wait of `take`; None if this client can't."""
         self._scripts = Scripts(redis, keys)
-        self._name, self._consumer, self._ids = name, consumer, ids
-        self._moving, self._in_flight_key = keys.moving(name, consumer), keys.in_flight_messages(name, consumer)
-        self._dead = keys.dead_letters(name)
-        self._encode, self._decode = encode, decode
-        self._unsettled: dict[str, str] = {}
+        self._name = name
+        self._consumer = consumer
+        self._ids = ids
+        self._moving_key = keys.moving(name, consumer)
+        self._in_flight_key = keys.in_flight_messages(name, consumer)
+        self._dead_letter_key = keys.dead_letters(name)
+        self._encode = encode
+        self._decode = decode
+        self._unacked: dict[str, str] = {}
         """Messages that were taken and not acknowledged: id -> original body."""
-        self._again: list[tuple[str, str]] = []
-        """Held messages to deliver again."""
-        # A new handle does not know which messages the previous one held, nor does this one after a lost answer.
-        self._in_doubt = True
-        self._quiet = False
+        self._to_redeliver: list[tuple[str, str]] = []
+        """In-flight messages to deliver again."""
+        # A new handle does not know which messages are in flight, nor does this one after a lost reply.
+        self._needs_recovery = True
+        self._was_empty = False
         """Whether the last wait ended without a message. Then `take` waits first, and reads afterwards."""
-        self._expected = MIN_BATCH_SIZE
+        self._batch_size = MIN_BATCH_SIZE
         """How many messages to request first: about as many as the last time."""
-        self._settled = 0
+        self._empty_acks = 0
         """How many times in a row there was nothing to acknowledge."""
         self.rejected = 0
 
@@ -87,77 +93,98 @@ class RedisListQueue(Generic[T]):
                 self._redis.lpush(self._name, *encoded)
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
+        """Return up to `limit` messages, and wait up to `timeout` seconds if there are none."""
         try:
-            with self._naming_wrong_type_keys():
-                if self._in_doubt:
+            with self._explain_wrong_type_errors():
+                if self._needs_recovery:
                     self._recover_in_flight()
-                should_read_first = not self._quiet or timeout <= 0 or self._again
-                taken = self._next(limit) if should_read_first else []
-                if not taken and self._wait(timeout):
-                    taken = self._next(limit)
-                self._quiet = not taken
-                return self._decoded(taken)
+                # An idle queue waits first, which saves a request.
+                should_read_first = not self._was_empty or timeout <= 0 or self._to_redeliver
+                taken = self._fetch(limit) if should_read_first else []
+                if not taken and self._wait_for_message(timeout):
+                    taken = self._fetch(limit)
+                self._was_empty = not taken
+                return self._decode_messages(taken)
         except Exception:
-            self._in_doubt, self._quiet = True, False
+            self._needs_recovery = True
+            self._was_empty = False
             raise
 
     def ack(self) -> None:
-        self._settled = 0 if self._unsettled else (self._settled + 1) % CHECK_AFTER_EMPTY_ACKS
-        if self._settled:
+        """Acknowledge the taken messages by deleting them from the in-flight hash."""
+        if self._should_skip_ack():
             return
-        with self._naming_wrong_type_keys(), redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            if self._unsettled:
-                pipe.hdel(self._in_flight_key, *self._unsettled)
+        with self._explain_wrong_type_errors(), redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            if self._unacked:
+                pipe.hdel(self._in_flight_key, *self._unacked)
             pipe.hlen(self._in_flight_key)
-            in_flight = pipe.execute()[-1]
-        self._unsettled = {}
-        # The server has more messages than this handle knows: a `take` was carried out after its time limit.
-        self._in_doubt = self._in_doubt or in_flight != len(self._again)
+            in_flight_count = pipe.execute()[-1]
+        self._unacked = {}
+        if in_flight_count != len(self._to_redeliver):
+            # Redis has in-flight messages that this handle never received: it ran a `take` after that had timed out.
+            self._needs_recovery = True
+
+    def _should_skip_ack(self) -> bool:
+        """Count the acks in a row that have no messages, and skip most. The others check the in-flight hash."""
+        if self._unacked:
+            self._empty_acks = 0
+            return False
+        self._empty_acks = (self._empty_acks + 1) % CHECK_AFTER_EMPTY_ACKS
+        return self._empty_acks > 0
 
     def reject(self, message: Message[T], reason: str) -> None:
-        known = dict(self._again) | self._unsettled
-        with self._naming_wrong_type_keys():
-            self._dead_letter([(message.id, known.get(message.id, ""), reason)])
-        self._again = [(message_id, body) for message_id, body in self._again if message_id != message.id]
+        bodies = dict(self._to_redeliver) | self._unacked
+        with self._explain_wrong_type_errors():
+            self._move_to_dead_letters([(message.id, bodies.get(message.id, ""), reason)])
+        self._to_redeliver = [(message_id, body) for message_id, body in self._to_redeliver if message_id != message.id]
 
     def close(self) -> None:
         self._redis.close()
 
     def _recover_in_flight(self) -> None:
+        """Read this consumer's unacknowledged messages from Redis, so that they are delivered again."""
         with redis_errors():
             in_flight = self._redis.hgetall(self._in_flight_key)
         # All of them are delivered again, so there is nothing to acknowledge.
-        self._again = sorted((str(message_id), str(body)) for message_id, body in in_flight.items())
-        self._unsettled, self._in_doubt = {}, False
+        self._to_redeliver = sorted((str(message_id), str(body)) for message_id, body in in_flight.items())
+        self._unacked = {}
+        self._needs_recovery = False
 
-    def _next(self, limit: int) -> list[tuple[str, str]]:
-        if self._again:
-            again, self._again = self._again[:limit], self._again[limit:]
-            return again
+    def _fetch(self, limit: int) -> list[tuple[str, str]]:
+        """Return up to `limit` pairs of id and body without waiting. Messages to deliver again come first."""
+        if self._to_redeliver:
+            redelivered = self._to_redeliver[:limit]
+            self._to_redeliver = self._to_redeliver[limit:]
+            return redelivered
         taken: list[tuple[str, str]] = []
-        # Each message needs an id. Creating one for every possible message would take longer than the rest.
-        wanted = self._expected
+        # Each request brings ids for its messages. Creating `limit` ids is slow, so the batches begin small and grow.
+        batch_size = self._batch_size
         while len(taken) < limit:
-            ids = self._ids.batch(min(wanted, limit - len(taken)))
-            flat = self._scripts.call("take", self._consumer, [self._name, self._moving, self._in_flight_key], ids)
-            taken += zip(flat[::2], flat[1::2], strict=True)
-            if len(flat) < 2 * len(ids):
+            ids = self._ids.batch(min(batch_size, limit - len(taken)))
+            ids_and_bodies = self._scripts.call(
+                "take", self._consumer, [self._name, self._moving_key, self._in_flight_key], ids
+            )
+            taken += zip(ids_and_bodies[::2], ids_and_bodies[1::2], strict=True)
+            is_list_empty = len(ids_and_bodies) < 2 * len(ids)
+            if is_list_empty:
                 break
-            wanted *= 4
-        self._expected = max(MIN_BATCH_SIZE, len(taken))
+            batch_size *= BATCH_GROWTH_FACTOR
+        self._batch_size = max(MIN_BATCH_SIZE, len(taken))
         return taken
 
-    def _wait(self, timeout: float) -> bool:
+    def _wait_for_message(self, timeout: float) -> bool:
+        """Block until a message arrives, and return whether one did. Redis moves it to this consumer's own list."""
         if timeout <= 0:
             return False
         with redis_errors():
-            moved = self._blocking.move(self._name, self._moving, min(timeout, LONGEST_BLOCK))
+            moved = self._blocking.move(self._name, self._moving_key, min(timeout, LONGEST_BLOCK))
             if moved is None and timeout > MAX_WAIT_WITHOUT_TAKEOVER:
                 # The last wait of a frozen or disconnected reader may have moved a message after this one took over.
-                return bool(self._redis.exists(self._moving))
+                return bool(self._redis.exists(self._moving_key))
         return moved is not None
 
-    def _decoded(self, taken: list[tuple[str, str]]) -> list[Message[T]]:
+    def _decode_messages(self, taken: list[tuple[str, str]]) -> list[Message[T]]:
+        """Decode pairs of id and body. Invalid messages are moved to the dead-letter list."""
         messages: list[Message[T]] = []
         unreadable: list[tuple[str, str, str]] = []
         for message_id, body in taken:
@@ -166,30 +193,46 @@ class RedisListQueue(Generic[T]):
             except Exception as error:  # noqa: BLE001
                 # Catch unexpected errors of `decode` too: the message would be delivered again and block the queue for
                 # ever.
-                unreadable.append((message_id, body, str(error) if isinstance(error, BadMessage) else repr(error)))
+                reason = str(error) if isinstance(error, BadMessage) else repr(error)
+                unreadable.append((message_id, body, reason))
         if unreadable:
-            self._dead_letter(unreadable)
+            self._move_to_dead_letters(unreadable)
         # Stored last, so that the next `ack` does not include messages that the caller never received.
-        self._unsettled |= dict(taken)
+        self._unacked |= dict(taken)
         return messages
 
-    def _dead_letter(self, letters: list[tuple[str, str, str]]) -> None:
+    def _move_to_dead_letters(self, letters: list[tuple[str, str, str]]) -> None:
         """Move messages to the dead-letter list. Each is an id, the original body and the reason."""
-        args = [part for message_id, body, reason in letters for part in (message_id, _members(reason, body))]
-        self._scripts.call("dead_letter", self._consumer, [self._in_flight_key, self._dead], [MAX_DEAD_LETTERS, *args])
+        args = [part for message_id, body, reason in letters for part in (message_id, _json_fields(reason, body))]
+        self._scripts.call(
+            "dead_letter", self._consumer, [self._in_flight_key, self._dead_letter_key], [MAX_DEAD_LETTERS, *args]
+        )
         self.rejected += len(letters)
         for message_id, _, reason in letters:
-            what = (message_id, self._name, self._dead, reason)
-            log.warning("message %s of %s can't be read, and was moved to %s: %s", *what)
+            log.warning(
+                "message %s of %s can't be read, and was moved to %s: %s",
+                message_id,
+                self._name,
+                self._dead_letter_key,
+                reason,
+            )
 
     @contextmanager
-    def _naming_wrong_type_keys(self) -> Iterator[None]:
+    def _explain_wrong_type_errors(self) -> Iterator[None]:
+        """Replace a WRONGTYPE error of Redis with one that names the key, and says how to repair it."""
         try:
             yield
         except CorruptTask as error:
-            kinds = {self._name: "list", self._moving: "list", self._in_flight_key: "hash", self._dead: "list"}
+            expected_types = {
+                self._name: "list",
+                self._moving_key: "list",
+                self._in_flight_key: "hash",
+                self._dead_letter_key: "list",
+            }
             with redis_errors():
-                wrong_type = [key for key, kind in kinds.items() if self._redis.type(key) not in (kind, "none")]
+                wrong_type = [
+                    key for key, expected in expected_types.items() if self._redis.type(key) not in (expected, "none")
+                ]
             names = ", ".join(wrong_type) or self._name
             raise CorruptTask(
                 f"{names}: another program changed the type of this key, so nothing can be read from {self._name}; "
@@ -197,23 +240,26 @@ class RedisListQueue(Generic[T]):
             ) from error
 
 
-def _members(reason: str, body: str) -> str:
+def _json_fields(reason: str, body: str) -> str:
     """Return the fields of a JSON object. Bytes that are not UTF-8 become escaped surrogates, so it is always valid."""
     letter = {"reason": reason, "body": body}
     readable = json.dumps(letter, ensure_ascii=False)
-    return (json.dumps(letter) if _SURROGATE.search(readable) else readable)[1:-1]
+    text = json.dumps(letter) if _SURROGATE.search(readable) else readable
+    return text[1:-1]
 
 
 class RedisDispatches:
-    """Appends orders to `queue:agent:<agentId>`, all in one round trip. Thread-safe.
+    """Appends control messages to `queue:agent:<agentId>`, all in one round trip. Thread-safe.
 
-    The client may repeat commands, because repeated orders do no harm.
+    The client may repeat commands, because repeated messages do no harm.
     """
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._redis, self._keys = redis, keys
+        self._redis = redis
+        self._keys = keys
 
     def publish(self, orders: "Sequence[Order]") -> None:
+        """Push each control message to its agent's list."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for order in orders:
                 pipe.lpush(self._keys.agent_queue(order.agent), order.encode())
