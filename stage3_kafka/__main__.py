@@ -51,15 +51,16 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     sender = resources.bus.orders()
     leader = Leader(resources, sender)
 
-    def duties(term: Term) -> Sequence[Service]:
-        live = leader.create_live_agents()
+    def create_leader_services(term: Term) -> Sequence[Service]:
+        """Create the services that run while this scheduler is the leader."""
+        live_agents = leader.create_live_agents()
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
         work_stealing = WorkStealing(
-            sender, heartbeats, agents=live.agents, clock=resources.clock, on_steal=leader.pause_prefetch
+            sender, heartbeats, agents=live_agents.agents, clock=resources.clock, on_steal=leader.pause_prefetch
         )
-        return [*bus_services(leader, sender, term, live, heartbeats), work_stealing]
+        return [*bus_services(leader, sender, term, live_agents, heartbeats), work_stealing]
 
-    return scheduler_process(resources, duties)
+    return scheduler_process(resources, create_leader_services)
 
 
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:

@@ -11,17 +11,17 @@ from common.domain.messages import (
 )
 
 MAX_MESSAGES_PER_RECEIVE = 500
-"""The most messages to take at once. Each can name many tasks."""
+"""Each message can name many tasks."""
 RECEIVE_TIMEOUT = 0.3
 """How long one step waits for messages, in seconds, if the wait can't be interrupted."""
 PAUSE_AFTER_RECEIVE = 0.001
-"""The pause after a step that received messages, in seconds. It leaves processor time for starting the tasks."""
+"""Seconds. The pause leaves processor time for starting the tasks."""
 MAX_WAITING_ATTEMPTS = 20_000
-"""The most attempts that may wait at an agent. The leader assigns far fewer, and sends dropped attempts again."""
+"""The leader assigns far fewer attempts to an agent, and sends dropped attempts again."""
 MAX_INLINE_OUTPUT_CHARS = 65_536
 """The most characters of output to send in one message with the result."""
 MAX_LOG_MESSAGE_CHARS = 131_072
-"""The most characters of output in one message. Encoded, they may take six times as many bytes."""
+"""Encoded, a character may take six bytes."""
 TRUNCATED_FIELD_BYTES = 100_000
 """The size to which the error and the output are each shortened if a result is too large for one message, in bytes."""
 
@@ -31,17 +31,17 @@ def split_output(results: Sequence[FinishedAttempt]) -> tuple[list[LogChunk], li
 
     Each returned result fits in one message.
     """
-    output = []
+    separate_output = []
     sendable_results = []
     for finished in results:
         # If a part of the output was sent already, the rest must go through the same queue, or it could arrive first.
         is_partly_sent = finished.log.offset > 0
         if is_partly_sent or len(finished.log.text) > MAX_INLINE_OUTPUT_CHARS:
-            output.append(finished.log)
+            separate_output.append(finished.log)
             sendable_results.append(_shorten_to_fit(finished.without_log()))
         else:
             sendable_results.append(_shorten_to_fit(finished))
-    return output, sendable_results
+    return separate_output, sendable_results
 
 
 def _shorten_to_fit(finished: FinishedAttempt) -> FinishedAttempt:

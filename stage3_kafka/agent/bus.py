@@ -1,7 +1,7 @@
-"""An agent on the message bus: ControlMessageListener receives orders, BusReport sends results and output.
+"""An agent on the message bus: ControlMessageListener receives the leader's messages, BusReport sends results.
 
-`ControlMessageListener.step` is the consumer's loop of tiny/agent.py, and BusReport is `send` of that file. Between the two, the
-TaskRunner of stage 1 runs the tasks. The sizes of messages are in batching.py.
+`ControlMessageListener.step` is the consumer's loop of tiny/agent.py, and BusReport is `send` of that file. Between the
+two, the TaskRunner of stage 1 runs the tasks. The sizes of messages are in batching.py.
 """
 
 import logging
@@ -45,10 +45,10 @@ log = logging.getLogger("dts.listener")
 
 
 class ControlMessageListener(Service):
-    """Carries out the leader's orders: adds new attempts to `assigned`, stops cancelled attempts, and gives back
+    """Handles the leader's control messages: adds new attempts to `assigned`, stops cancelled attempts, and releases
     waiting attempts if the agent is drained.
 
-    `listening` is set when orders can reach this agent. The agent must not register before that.
+    `listening` is set when messages can reach this agent. The agent must not register before that.
     """
 
     name = "listener"
@@ -65,6 +65,7 @@ class ControlMessageListener(Service):
         self.interrupt = interrupt_of(inbox)
 
     def step(self) -> float:
+        """Receive a batch of control messages, handle them, and acknowledge them."""
         self._inbox.open()
         self.listening.set()
         timeout = INTERRUPTIBLE_WAIT if self.interrupt else RECEIVE_TIMEOUT
@@ -73,10 +74,10 @@ class ControlMessageListener(Service):
             return 0
         failpoint("work-received")
         for message in messages:
-            # The topic may still have orders for an earlier boot of this agent.
+            # The topic may still have messages for an earlier boot of this agent.
             if message.body.boot == self._assigned.boot:
                 self._handle(message.body)
-        # If this process dies now, the leader sends the orders again.
+        # If this process dies now, the leader sends the messages again.
         self._inbox.ack()
         return PAUSE_AFTER_RECEIVE
 
@@ -84,33 +85,34 @@ class ControlMessageListener(Service):
         self._inbox.close()
 
     def release_unstarted(self) -> None:
-        """Give back the attempts that have not started, so that other agents can run them."""
+        """Release the attempts that have not started, so that other agents can run them."""
         waiting = self._assigned.release_waiting()
         if waiting:
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
             self._report.returned(waiting)
 
-    def _handle(self, order: Order) -> None:
-        match order:
+    def _handle(self, message: Order) -> None:
+        """Queue dispatched attempts, stop cancelled ones, or release the waiting ones for a drain."""
+        match message:
             case Dispatch():
                 # The leader sends tasks again, so an earlier drain is over.
                 self.draining.clear()
                 if log.isEnabledFor(logging.DEBUG):
-                    log.debug("assigned", extra=task_fields(order.tasks))
+                    log.debug("assigned", extra=task_fields(message.tasks))
                 if len(self._assigned) < MAX_WAITING_ATTEMPTS:
-                    returned = self._assigned.add(order.tasks)
-                    # The agent has given these back before, and the leader may not know that yet.
-                    if returned:
-                        self._report.returned(returned)
+                    already_released = self._assigned.add(message.tasks)
+                    # The leader may not know yet that the agent has released these.
+                    if already_released:
+                        self._report.returned(already_released)
             case Cancel():
-                self._assigned.remove(order.tasks)
-                for task_id, attempt in order.tasks:
+                self._assigned.remove(message.tasks)
+                for task_id, attempt in message.tasks:
                     self._running_attempts.cancel(task_id, attempt)
             case Drain():
                 self.draining.set()
                 self.release_unstarted()
             case _:
-                log.warning("unknown order: %s", order.kind)
+                log.warning("unknown order: %s", message.kind)
 
 
 class BusReport:
@@ -127,15 +129,15 @@ class BusReport:
         *,
         check: SendCheck | None = None,
     ) -> None:
-        self._status = status
-        self._logs = logs
+        self._status_queue = status
+        self._log_queue = logs
         self._agent = agent
         self._boot_id = boot_id
         self._lock = threading.Lock()
         self._last_update_number = 0
-        self._running: set[tuple[str, int]] = set()
+        self._reported_running: set[tuple[str, int]] = set()
         """The attempts whose start was sent, and whose result was not."""
-        self._check = check or SendCheck(SystemClock())
+        self._send_check = check or SendCheck(SystemClock())
         self.on_results_sent: Callable[[Sequence[FinishedAttempt], int], None] = lambda *_: None
         """Internal. Called with the results that were sent, and the number of the last update."""
 
@@ -145,48 +147,57 @@ class BusReport:
         return self._last_update_number
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
-        with self._check.sending("starts"):
+        """Report that these attempts are running, each with the seconds since its start."""
+        with self._send_check.sending("starts"):
             self._send([[StartedAttempt(task, seconds)] for task, seconds in attempts])
-        self._running.update([(task.task_id, task.attempt) for task, _ in attempts])
+        self._reported_running.update([(task.task_id, task.attempt) for task, _ in attempts])
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
+        """Report that these attempts were released without being started."""
         self._send([[ReturnedAttempt(task)] for task in attempts])
 
     def logs(self, chunks: Sequence[LogChunk]) -> None:
-        self._logs.put(LogUpdate(piece) for chunk in chunks for piece in chunk.pieces(MAX_LOG_MESSAGE_CHARS))
+        """Send the output of tasks, in pieces that each fit in one message."""
+        self._log_queue.put(LogUpdate(piece) for chunk in chunks for piece in chunk.pieces(MAX_LOG_MESSAGE_CHARS))
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+        """Send the results of finished attempts. Long output goes first, in messages of its own."""
         long_output, results = split_output(ends)
-        # A start that could not be sent goes with its result.
-        with self._check.sending("results"), self._check.sending("starts"):
+        # A start that could not be sent goes with its result, so this also shows whether starts can be sent.
+        with self._send_check.sending("results"), self._send_check.sending("starts"):
             self.logs(long_output)
-            self._send([self._with_start(finished) for finished in results])
+            self._send([self._updates_for_result(finished) for finished in results])
         if results:
             self.on_results_sent(results, self._last_update_number)
-        self._running.difference_update([(finished.task.task_id, finished.task.attempt) for finished in results])
+        self._reported_running.difference_update(
+            [(finished.task.task_id, finished.task.attempt) for finished in results]
+        )
 
     def send_empty_update(self) -> None:
         """Send an update that has only a number. Once that is stored, no earlier update is on its way."""
         self._send([[]])
 
-    def _with_start(self, finished: FinishedAttempt) -> list[Update]:
-        """Return the updates for a result. If a short attempt ended before its start was sent, add that (F-AGT-05)."""
-        start_was_sent = (finished.task.task_id, finished.task.attempt) in self._running
+    def _updates_for_result(self, finished: FinishedAttempt) -> list[Update]:
+        """Return the result, preceded by a start update if the attempt ended before one was sent (F-AGT-05)."""
+        start_was_sent = (finished.task.task_id, finished.task.attempt) in self._reported_running
         if start_was_sent or not finished.seconds:
             return [finished]
         return [StartedAttempt(finished.task, finished.seconds), finished]
 
     def _send(self, groups: Sequence[Sequence[Update]]) -> None:
-        """Send updates in few messages. Those of one group stay together, so no manager stores only a part of them."""
+        """Pack the updates into few numbered messages, and send those.
+
+        The updates of one group stay in one message, so no task-manager stores only a part of them.
+        """
         messages = []
-        for batch in split_batches(groups, _group_size):
+        for batch in split_batches(groups, _total_bytes):
             updates = list(chain.from_iterable(batch))
             with self._lock:
                 self._last_update_number += 1
                 messages.append(StatusUpdate(self._agent, self._boot_id, self._last_update_number, updates))
         if messages:
-            self._status.put(messages)
+            self._status_queue.put(messages)
 
 
-def _group_size(group: Sequence[Update]) -> int:
-    return sum(map(update_size, group))
+def _total_bytes(updates: Sequence[Update]) -> int:
+    return sum(map(update_size, updates))

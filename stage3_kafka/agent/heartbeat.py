@@ -49,9 +49,9 @@ class LoadMeter:
             parent = str(work_directory.parent.absolute())
             # A path can have bytes that are not UTF-8, and the heartbeat is sent as JSON.
             self.disk_path = parent.encode(errors="replace").decode()
-        self._root = root
+        self._root_pid = root
         self._cores = psutil.cpu_count() or 1
-        self._used: dict[tuple[int, float], float] = {}
+        self._cpu_seconds: dict[tuple[int, float], float] = {}
         self._measured_at = time.monotonic()
         # The first call always returns 0.0.
         psutil.cpu_percent()
@@ -59,15 +59,15 @@ class LoadMeter:
     def measure(self, *, tasks: bool = True) -> ResourceUsage:
         """Return the load since the last call. With `tasks=False`, skip the search for the processes of tasks."""
         now = time.monotonic()
-        used = self._processor_seconds() if tasks else self._used
-        spent = sum(seconds - self._used.get(process, 0.0) for process, seconds in used.items())
+        cpu_seconds = self._read_cpu_seconds() if tasks else self._cpu_seconds
+        spent = sum(seconds - self._cpu_seconds.get(process, 0.0) for process, seconds in cpu_seconds.items())
         elapsed = max(0.01, now - self._measured_at)
-        own = spent / elapsed / self._cores
-        self._used = used
+        tasks_cpu_share = spent / elapsed / self._cores
+        self._cpu_seconds = cpu_seconds
         self._measured_at = now
         return ResourceUsage(
             cpu=round(psutil.cpu_percent() / 100, 3),
-            own=round(min(1.0, own), 3),
+            own=round(min(1.0, tasks_cpu_share), 3),
             memory=round(psutil.virtual_memory().percent / 100, 3),
         )
 
@@ -79,32 +79,33 @@ class LoadMeter:
                 return usage.free, usage.total
         return None
 
-    def _processor_seconds(self) -> dict[tuple[int, float], float]:
+    def _read_cpu_seconds(self) -> dict[tuple[int, float], float]:
         """Return the processor time of each process of the tasks, by process id and start time."""
-        used = {}
-        for pid in _list_descendants(self._root):
+        cpu_seconds = {}
+        for pid in _list_descendants(self._root_pid):
             try:
                 if self._belongs_to_task(pid):
                     process = psutil.Process(pid)
                     times = process.cpu_times()
-                    used[pid, process.create_time()] = times.user + times.system
+                    cpu_seconds[pid, process.create_time()] = times.user + times.system
             except psutil.Error:
                 continue
-        return used
+        return cpu_seconds
 
     def _belongs_to_task(self, pid: int) -> bool:
+        """Return whether this descendant process belongs to a task. With a boot id, its environment must have it."""
         if pid == os.getpid():
             return False
         return not self._boot_id or has_variables(pid, {"DTS_BOOT": self._boot_id})
 
 
-def _list_descendants(root: int) -> list[int]:
+def _list_descendants(root_pid: int) -> list[int]:
     try:
-        return descendants(root)
+        return descendants(root_pid)
     except OSError:
         # The kernel has no list of children, so psutil reads all processes of the machine.
         with contextlib.suppress(psutil.Error):
-            return [process.pid for process in psutil.Process(root).children(recursive=True)]
+            return [process.pid for process in psutil.Process(root_pid).children(recursive=True)]
         return []
 
 
@@ -128,7 +129,7 @@ class AgentState:
         waiting = self.assigned.waiting()
         in_flight = self.running_attempts.in_flight_keys()
         unstored = self.unstored()
-        running = self.running_attempts.busy_slots()
+        busy_slots = self.running_attempts.busy_slots()
         # Without tasks, there are no processes to search for.
         load = self.load.measure(tasks=not self.running_attempts.may_sleep())
         return Heartbeat(
@@ -136,8 +137,8 @@ class AgentState:
             boot=self.assigned.boot,
             number=number,
             told=self.report.last_update_number,
-            running=running,
-            free=max(0, self.slots - running),
+            running=busy_slots,
+            free=max(0, self.slots - busy_slots),
             cpu=load.cpu,
             own=load.own,
             memory=load.memory,
@@ -165,17 +166,17 @@ class HeartbeatSender(Service):
         check: SendCheck | None = None,
     ) -> None:
         self._bus = bus
-        self._heartbeat = heartbeat
+        self._build_heartbeat = heartbeat
         self._interval = interval
         self._clock = clock
-        self._check = check or SendCheck(clock)
+        self._send_check = check or SendCheck(clock)
         self._number = 0
         self._next_beat_at = clock.monotonic()
 
     def step(self) -> float:
         self._number += 1
-        heartbeat = self._heartbeat(self._number)
-        with self._check.sending("heartbeats"):
+        heartbeat = self._build_heartbeat(self._number)
+        with self._send_check.sending("heartbeats"):
             self._bus.beat(heartbeat)
         now = self._clock.monotonic()
         # The interval is from start to start, however long the sending took.

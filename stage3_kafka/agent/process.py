@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from common.contracts import Report
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
+from stage1_mvp.agent.reporter import OutputPacing
 from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, RequestStart
 from stage2_zk.agent.registration import AgentRegistration
@@ -24,11 +25,13 @@ def bus_agent(
     on_deadline: Callable[[float], None] | None = None,
     first: Sequence[Service] = (),
     reporting: Callable[[Report], Sequence[Service]] = lambda _: (),
+    output_pacing: OutputPacing | None = None,
 ) -> AgentProcess:
     """Set the services of this boot, and return `process`. Before an attempt starts, `start` is asked for permission.
 
-    `metered` may wrap the report, and `on_deadline` may receive the deadlines of the lease (see AgentProcess.create_lease_keeper).
-    The services in `first` are started before the others. `reporting` returns further services that use the report.
+    `metered` may wrap the report, and `on_deadline` may receive the deadlines of the lease (see
+    AgentProcess.create_lease_keeper). The services in `first` are started before the others. `reporting` returns
+    further services that use the report.
     """
     resources = process.resources
     running_attempts = process.running_attempts
@@ -39,10 +42,12 @@ def bus_agent(
     process.readiness.check_sending = send_check.problem
     bus_report = BusReport(bus.status(), bus.logs(), resources.member, resources.boot_id, check=send_check)
     report = metered(bus_report)
-    sent = resources.close_later(SentResults(process.spool.directory, resources.boot_id, resources.clock))
-    bus_report.on_results_sent = sent.add
+    sent_results = resources.close_later(SentResults(process.spool.directory, resources.boot_id, resources.clock))
+    bus_report.on_results_sent = sent_results.add
     recovery = BootRecovery(process.work_directory, process.spool, report)
-    resender = Resender(resources, sent, bus_report, inherited=recovery.read_unreported_results, hurry=signals.hurry)
+    resender = Resender(
+        resources, sent_results, bus_report, inherited=recovery.read_unreported_results, hurry=signals.hurry
+    )
     listener = ControlMessageListener(bus.inbox(resources.member), assigned, running_attempts, report)
     registration = AgentRegistration(
         resources.registry,
@@ -61,13 +66,13 @@ def bus_agent(
         settings.slots, running_attempts, assigned, bus_report, listener, meter, unstored=resender.unstored
     )
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed, heartbeats
-    # are sent, cancellations arrive, results are reported, and newly assigned tasks are returned.
+    # are sent, cancellations arrive, results are reported, and newly assigned tasks are released.
     return process.with_services(
         *first,
         process.create_lease_keeper(registration.live_until, on_deadline),
         HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock, check=send_check),
         resender,
-        *process.create_reporting_services(report),
+        *process.create_reporting_services(report, output_pacing),
         *reporting(bus_report),
         recovery,
         listener,

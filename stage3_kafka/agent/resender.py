@@ -10,7 +10,7 @@ from common.domain.errors import Unavailable
 from common.process.logs import task_fields
 from common.process.service import SLEEP_UNTIL_WOKEN, Service
 from common.startup.resources import Resources
-from stage1_mvp.agent.batching import CLOSE_TIMEOUT
+from stage1_mvp.agent.reporter import CLOSE_TIMEOUT
 from stage3_kafka.agent.bus import BusReport
 from stage3_kafka.agent.sent_results import AttemptKey, SentResult, SentResults
 
@@ -20,12 +20,16 @@ CHECK_INTERVAL = 0.25
 """Seconds between two checks. Usually a check is one request, however many results were sent."""
 LATE_AFTER = 2.0
 """After how many seconds a result that is not stored may be lost."""
+CLOSE_POLL_INTERVAL = 0.05
+"""Seconds between two checks while the agent stops."""
 MAX_RESENDS = 5
 """How often to send a result again. If it is still not stored, the task-managers refuse it."""
 
 
 class Resender(Service):
-    """A result is lost if the store still waits for it, although a later update of this boot is stored.
+    """Sends the results again that the bus has lost.
+
+    A result is lost if the store still waits for it, although a later update of this boot is stored.
 
     So while the task-managers are down or behind, no result is sent twice. `inherited` returns the results of
     earlier boots that are not sent yet. `close` waits up to CLOSE_TIMEOUT seconds for the store, unless `hurry` is set.
@@ -47,67 +51,73 @@ class Resender(Service):
         self._agent = resources.member
         self._boot_id = resources.boot_id
         self._clock = resources.clock
-        self._sent = sent
+        self._sent_results = sent
         self._report = report
-        self._inherited = inherited
-        self._check_at = 0.0
-        self._check_late_at = 0.0
-        self._confirmed = 0
+        self._read_inherited_results = inherited
+        self._next_check_at = 0.0
+        self._next_late_check_at = 0.0
+        self._confirmed_update_number = 0
         self.wakeup = sent.first_added
 
     def step(self) -> float:
         now = self._clock.monotonic()
-        if now < self._check_at:
-            return self._check_at - now
-        has_slept = now > self._check_at + SLEEP_UNTIL_WOKEN / 2
-        self._check_at = now + CHECK_INTERVAL
-        if has_slept and not self._sent.all():
+        if now < self._next_check_at:
+            return self._next_check_at - now
+        has_slept = now > self._next_check_at + SLEEP_UNTIL_WOKEN / 2
+        self._next_check_at = now + CHECK_INTERVAL
+        if has_slept and not self._sent_results.all():
             self._check_last_update()
-        return SLEEP_UNTIL_WOKEN if self._check() else CHECK_INTERVAL
+        are_all_stored = self._check_results()
+        return SLEEP_UNTIL_WOKEN if are_all_stored else CHECK_INTERVAL
 
     def unstored(self) -> set[AttemptKey]:
         """Return the attempts that heartbeats must list, so that the leader waits for their results. Thread-safe."""
-        keys = {(finished.task.task_id, finished.task.attempt) for finished in self._inherited()}
+        keys = {(finished.task.task_id, finished.task.attempt) for finished in self._read_inherited_results()}
         # No scan misses a recent result of a live boot yet, and a busy agent has thousands of them.
-        for key, result in self._sent.all().items():
+        for key, result in self._sent_results.all().items():
             if self._is_late(result) or result.finished.task.boot != self._boot_id:
                 keys.add(key)
         return keys
 
     def close(self) -> None:
+        """Wait a limited time until all sent results are stored."""
         deadline = self._clock.monotonic() + CLOSE_TIMEOUT
         with suppress(Unavailable):
-            while not self._check() and self._clock.monotonic() < deadline:
-                if self._clock.wait(self._hurry, 0.05):
+            while not self._check_results() and self._clock.monotonic() < deadline:
+                if self._clock.wait(self._hurry, CLOSE_POLL_INTERVAL):
                     break
-        if left := self._sent.all():
-            log.warning("%d results are sent, but may not be stored; the next boot will send them again", len(left))
+        unstored = self._sent_results.all()
+        if unstored:
+            log.warning("%d results are sent, but may not be stored; the next boot will send them again", len(unstored))
 
-    def _check(self) -> bool:
+    def _check_results(self) -> bool:
         """Forget stored results, and send lost ones again. Returns whether all are stored."""
-        results = self._sent.all()
+        results = self._sent_results.all()
         if not results:
             return True
         (in_flight_ids,) = self._store.in_flight_ids([self._agent])
-        self._sent.remove(key for key, result in results.items() if result.finished.task.task_id not in in_flight_ids)
-        left = self._sent.all()
-        late = {key: result for key, result in left.items() if self._is_late(result)}
-        if late and self._clock.monotonic() >= self._check_late_at:
-            self._check_late_at = self._clock.monotonic() + LATE_AFTER / 2
-            self._check_late(late)
-        return not left
+        self._sent_results.remove(
+            key for key, result in results.items() if result.finished.task.task_id not in in_flight_ids
+        )
+        unstored = self._sent_results.all()
+        late = {key: result for key, result in unstored.items() if self._is_late(result)}
+        if late and self._clock.monotonic() >= self._next_late_check_at:
+            self._next_late_check_at = self._clock.monotonic() + LATE_AFTER / 2
+            self._resend_lost(late)
+        return not unstored
 
-    def _check_late(self, late: dict[AttemptKey, SentResult]) -> None:
+    def _resend_lost(self, late: dict[AttemptKey, SentResult]) -> None:
+        """Send those late results again that are lost: a later update of this boot is stored, but they are not."""
         # Read the number before the tasks. Otherwise a result that is stored in between would count as lost.
-        boot_id, applied = self._store.last_applied().get(self._agent, ("", 0))
+        boot_id, last_stored_number = self._store.last_applied().get(self._agent, ("", 0))
         awaited = {(task.task_id, task.attempt) for task in self._store.in_flight_tasks(self._agent)}
-        self._sent.remove(late.keys() - awaited)
+        self._sent_results.remove(late.keys() - awaited)
         missing = [key for key in late if key in awaited]
-        lost = [key for key in missing if boot_id == self._boot_id and late[key].update_number <= applied]
+        lost = [key for key in missing if boot_id == self._boot_id and late[key].update_number <= last_stored_number]
         refused = [key for key in lost if late[key].resends >= MAX_RESENDS]
         if refused:
             log.error("results are given up, because the task-managers refuse them", extra=task_fields(refused))
-            self._sent.remove(refused)
+            self._sent_results.remove(refused)
         elif lost:
             log.warning("the bus has lost %d results; sending them again", len(lost), extra=task_fields(lost))
             self._report.finished([late[key].finished for key in lost])
@@ -116,14 +126,15 @@ class Resender(Service):
             self._report.send_empty_update()
 
     def _check_last_update(self) -> None:
-        """Replace a last update that is not stored. The leader waits for it, even if it only returned tasks."""
+        """Replace a last update that is not stored. The leader waits for it, even if it only released tasks."""
         number = self._report.last_update_number
-        if number == self._confirmed:
+        if number == self._confirmed_update_number:
             return
         if self._store.last_applied().get(self._agent) == (self._boot_id, number):
-            self._confirmed = number
+            self._confirmed_update_number = number
         else:
             self._report.send_empty_update()
 
     def _is_late(self, result: SentResult) -> bool:
+        """Return whether the result was first sent so long ago that it should be stored by now."""
         return self._clock.monotonic() >= result.first_sent_at + LATE_AFTER

@@ -25,7 +25,7 @@ class SentResult:
 
 
 @dataclass
-class _File:
+class _SpoolFile:
     spool: Spool
     unstored: set[AttemptKey] = field(default_factory=set)
 
@@ -43,29 +43,30 @@ class SentResults:
         self._clock = clock
         self._lock = threading.Lock()
         self._results: dict[AttemptKey, SentResult] = {}
-        self._files = [_File(Spool(directory, f"{boot_id}.{name}")) for name in "ab"]
+        self._files = [_SpoolFile(Spool(directory, f"{boot_id}.{name}")) for name in "ab"]
         """The older file, and the newer one."""
         self._closed = False
         self.first_added = threading.Event()
 
     def add(self, results: Sequence[FinishedAttempt], update_number: int) -> None:
-        """Keep results that were sent in status updates up to this number."""
+        """Keep sent results in memory and on disk. `update_number` is the last status update that carried them."""
         now = self._clock.monotonic()
         with self._lock:
             if not self._results:
                 self.first_added.set()
-            newer = self._files[-1]
-            newer.spool.append(results)
+            newer_file = self._files[-1]
+            newer_file.spool.append(results)
             if self._closed:
-                # A thread of an abandoned boot is late. The next boot can't read the file while it is locked.
-                newer.spool.close()
+                # Appending after `close` has locked the file again, and then the next boot could not read it.
+                newer_file.spool.close()
             for finished in results:
                 key = (finished.task.task_id, finished.task.attempt)
-                newer.unstored.add(key)
-                if earlier := self._results.get(key):
+                newer_file.unstored.add(key)
+                earlier = self._results.get(key)
+                if earlier:
                     self._results[key] = SentResult(finished, update_number, earlier.first_sent_at, earlier.resends + 1)
                 else:
-                    self._results[key] = SentResult(finished, update_number, now, 0)
+                    self._results[key] = SentResult(finished, update_number, first_sent_at=now, resends=0)
 
     def all(self) -> dict[AttemptKey, SentResult]:
         with self._lock:
@@ -81,7 +82,9 @@ class SentResults:
                 if not file.unstored:
                     file.spool.mark_all_stored()
                     file.spool.truncate_if_all_stored()
-            if not self._files[0].unstored:
+            older_file = self._files[0]
+            if not older_file.unstored:
+                # New results go to the empty file, so that the other one can be emptied next.
                 self._files.reverse()
 
     def close(self) -> None:

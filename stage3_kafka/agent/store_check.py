@@ -31,19 +31,19 @@ class StoreCheck:
         self._store = TaskStore(redis, keys)
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[tuple[Answer, dict[str, str]]]:
-        """Return an answer and the fields of the task's hash for each attempt.
+        """Check which attempts may start. Returns an answer and the fields of the task's hash for each attempt.
 
         The answer is OK if the attempt is assigned to this boot and has not started.
         """
-        answers = self._read(attempts)
-        ready = [fields for answer, fields in answers if answer is Answer.OK]
-        # Most tasks are complete as read. Others lack the results of needed tasks, or values shared with a workflow.
-        if not any(fields.get("needs") or fields.get(SHARED) for fields in ready):
+        answers = self._read_and_check(attempts)
+        startable = [fields for answer, fields in answers if answer is Answer.OK]
+        # Most tasks are complete as read. Others lack the results of dependencies, or values shared with a workflow.
+        if not any(fields.get("needs") or fields.get(SHARED) for fields in startable):
             return answers
-        # Reading the needed tasks takes more requests, and seconds if an answer is lost. The tasks may be cancelled in
+        # Reading the dependencies takes more requests, and seconds if a reply is lost. The tasks may be cancelled in
         # that time, so they are read again afterwards.
-        self._store.add_dependency_results(ready)
-        second_answers = self._read(attempts)
+        self._store.add_dependency_results(startable)
+        second_answers = self._read_and_check(attempts)
         checked = []
         for (answer, fields), (second_answer, _) in zip(answers, second_answers, strict=True):
             if answer is Answer.OK:
@@ -52,14 +52,15 @@ class StoreCheck:
                 checked.append((answer, fields))
         return checked
 
-    def _read(self, attempts: Sequence[Attempt]) -> list[tuple[Answer, dict[str, str]]]:
-        found = read_hashes(self._redis, [self._keys.task(attempt.task_id) for attempt in attempts])
+    def _read_and_check(self, attempts: Sequence[Attempt]) -> list[tuple[Answer, dict[str, str]]]:
+        """Read each attempt's task from Redis. Returns whether the attempt may start, and the task's fields."""
+        hashes = read_hashes(self._redis, [self._keys.task(attempt.task_id) for attempt in attempts])
         # `read_hashes` returns errors in place of hashes. Raising them here converts them to errors of dts.
         with redis_errors():
-            for fields in found:
+            for fields in hashes:
                 if isinstance(fields, Exception):
                     raise fields
-        return [(_answer(attempt, fields), fields) for attempt, fields in zip(attempts, found, strict=True)]
+        return [(_answer(attempt, fields), fields) for attempt, fields in zip(attempts, hashes, strict=True)]
 
 
 def _answer(attempt: Attempt, fields: dict[str, str]) -> Answer:

@@ -5,7 +5,9 @@ from common.process.failpoints import failpoint
 from common.process.service import INTERRUPTIBLE_WAIT
 
 MAX_MESSAGES_PER_RECEIVE = 200
-"""The most messages to take at once. Each can be about many tasks."""
+"""Each message can be about many tasks."""
+MAX_LOG_MESSAGES_PER_RECEIVE = MAX_MESSAGES_PER_RECEIVE // 10
+"""Messages with output can be large, so fewer are taken at once."""
 RECEIVE_TIMEOUT = 0.3
 """How long one step waits for messages, in seconds, if the wait can't be interrupted or an acknowledgement is owed."""
 ACK_INTERVAL = 0.2
@@ -17,7 +19,7 @@ class AckTimer:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._ack_at = 0.0
+        self._next_ack_at = 0.0
         self.has_unacked_messages = False
 
     def receive_timeout(self, *, interruptible: bool) -> float:
@@ -28,11 +30,11 @@ class AckTimer:
 
     def is_due(self) -> bool:
         """Return whether it is time to acknowledge, although more messages may wait."""
-        return self._clock.monotonic() >= self._ack_at
+        return self._clock.monotonic() >= self._next_ack_at
 
     def restart(self) -> None:
-        """Note that all messages are acknowledged."""
+        """Record that all messages are acknowledged, and schedule the next acknowledgement."""
         if self.has_unacked_messages:
             self.has_unacked_messages = False
             failpoint("updates-acknowledged")
-        self._ack_at = self._clock.monotonic() + ACK_INTERVAL
+        self._next_ack_at = self._clock.monotonic() + ACK_INTERVAL

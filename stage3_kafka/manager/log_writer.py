@@ -6,7 +6,7 @@ from common.contracts import Message, Queue
 from common.domain.messages import LogUpdate
 from common.process.service import INTERRUPTIBLE_WAIT, Service, interrupt_of
 from common.store.tasks import TaskStore
-from stage3_kafka.manager.batching import MAX_MESSAGES_PER_RECEIVE, RECEIVE_TIMEOUT
+from stage3_kafka.manager.batching import MAX_LOG_MESSAGES_PER_RECEIVE, RECEIVE_TIMEOUT
 
 
 class LogWriter(Service):
@@ -25,8 +25,7 @@ class LogWriter(Service):
         # If the last step could not store its messages, they are tried again.
         if not self._unwritten:
             timeout = INTERRUPTIBLE_WAIT if self.interrupt else RECEIVE_TIMEOUT
-            # Messages with output can be large, so fewer are taken at once.
-            self._unwritten = self._queue.take(MAX_MESSAGES_PER_RECEIVE // 10, timeout)
+            self._unwritten = self._queue.take(MAX_LOG_MESSAGES_PER_RECEIVE, timeout)
         if self._unwritten:
             self._store.log([message.body.chunk for message in self._unwritten], self._actor)
             self._unwritten = ()

@@ -1,4 +1,4 @@
-"""Manager: stores what agents report: starts, results and returned tasks (F-MGR-01, F-MGR-02).
+"""Manager: stores what agents report: starts, results and released tasks (F-MGR-01, F-MGR-02).
 
 `step` is the loop of tiny/manager.py, with `ack` in place of `commit`. `_apply` is `store` of that file, but uses
 scripts that check the status and the attempt before they write.
@@ -19,7 +19,7 @@ from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
 from common.process.service import Service, interrupt_of
 from common.store.tasks import TaskStore
-from stage1_mvp.agent.reporter import stored_result_log_entries
+from stage1_mvp.agent.store_report import stored_result_log_entries
 from stage3_kafka.manager.batching import MAX_MESSAGES_PER_RECEIVE, AckTimer
 
 log = logging.getLogger("dts.manager")
@@ -42,25 +42,26 @@ class Manager(Service):
         self._actor = manager
         self._gated = gated
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
-        self._acks = AckTimer(clock)
+        self._ack_timer = AckTimer(clock)
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        # If Redis is down, `_apply_all` raises. The next step then gets the same messages from `_unapplied`.
+        """Receive a batch of status updates, store them, and only then acknowledge them."""
+        # If Redis is down, `_apply_or_reject` raises. The next step then gets the same messages from `_unapplied`.
         if not self._unapplied:
-            timeout = self._acks.receive_timeout(interruptible=bool(self.interrupt))
+            timeout = self._ack_timer.receive_timeout(interruptible=bool(self.interrupt))
             self._unapplied = self._queue.take(MAX_MESSAGES_PER_RECEIVE, timeout)
         messages = self._unapplied
         if messages:
             failpoint("updates-received")
-            self._apply_all(messages)
+            self._apply_or_reject(messages)
             self._unapplied = ()
-            self._acks.has_unacked_messages = True
+            self._ack_timer.has_unacked_messages = True
             failpoint("updates-stored")
-        if not messages or self._acks.is_due():
+        if not messages or self._ack_timer.is_due():
             # Acknowledge even without messages, because `take` may have moved invalid ones to the dead letters.
             self._queue.ack()
-            self._acks.restart()
+            self._ack_timer.restart()
         return 0
 
     def close(self) -> None:
@@ -71,12 +72,12 @@ class Manager(Service):
         finally:
             self._queue.close()
 
-    def _apply_all(self, messages: Sequence[Message[StatusUpdate]]) -> None:
+    def _apply_or_reject(self, messages: Sequence[Message[StatusUpdate]]) -> None:
+        """Store the updates in these messages. A message about a corrupt task becomes a dead letter."""
         try:
             self._apply([message.body for message in messages])
         except CorruptTask:
-            # One task has invalid data. Store the messages one by one, so that only the message about that task is
-            # rejected.
+            # Store the messages one by one, so that only the message about the corrupt task is rejected.
             for message in messages:
                 try:
                     self._apply([message.body])
@@ -84,51 +85,55 @@ class Manager(Service):
                     self._queue.reject(message, str(error))
 
     def _apply(self, updates: Sequence[StatusUpdate]) -> None:
+        """Store the starts, releases and results in these updates, and then each agent's last update number."""
         reports = [report for update in updates for report in update.updates]
         results = [report for report in reports if isinstance(report, FinishedAttempt)]
         starts = [report for report in reports if isinstance(report, StartedAttempt)]
-        returned = [report.task for report in reports if isinstance(report, ReturnedAttempt)]
+        released = [report.task for report in reports if isinstance(report, ReturnedAttempt)]
         # A result also reports the start.
-        ended = {_id_and_attempt(finished.task) for finished in results}
-        starts = [start for start in starts if _id_and_attempt(start.task) not in ended]
-        refused: Counter[Answer] = Counter()
+        attempts_with_result = {_id_and_attempt(finished.task) for finished in results}
+        starts = [start for start in starts if _id_and_attempt(start.task) not in attempts_with_result]
+        refusal_counts: Counter[Answer] = Counter()
         if starts:
-            self._store_starts(starts, refused)
-        # Apply returned attempts before results: an agent that doesn't know whether an attempt was granted sends both,
+            self._store_starts(starts, refusal_counts)
+        # Apply released attempts before results: an agent that doesn't know whether an attempt was granted sends both,
         # in this order.
-        if returned:
-            self._store_returns(returned)
+        if released:
+            self._store_releases(released)
         if results:
-            self._store_results(results, refused)
+            self._store_results(results, refusal_counts)
         # Store the numbers of the updates last, because a running task counts as lost if its agent no longer has it and
         # all updates of that agent are stored.
-        self._store.record_applied_updates({update.agent: (update.boot, update.number) for update in updates}, refused)
+        self._store.record_applied_updates(
+            {update.agent: (update.boot, update.number) for update in updates}, refusal_counts
+        )
 
-    def _store_starts(self, starts: Sequence[StartedAttempt], refused: Counter[Answer]) -> None:
+    def _store_starts(self, starts: Sequence[StartedAttempt], refusal_counts: Counter[Answer]) -> None:
         tasks = [start.task for start in starts]
         answers = self._store.mark_running([(start.task, start.seconds) for start in starts], self._actor)
-        self._count_refusals(refused, tasks, answers)
+        self._count_refusals(refusal_counts, tasks, answers)
         running = [task for task, answer in zip(tasks, answers, strict=True) if answer is Answer.OK]
         log_by_outcome(log, "applied", [("RUNNING", task.task_id, task.attempt) for task in running])
 
-    def _store_returns(self, returned: Sequence[Task | Attempt]) -> None:
-        results = self._store.release_unstarted(returned, self._actor)
-        outcomes = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in results if answer.done]
+    def _store_releases(self, released: Sequence[Task | Attempt]) -> None:
+        replies = self._store.release_unstarted(released, self._actor)
+        outcomes = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in replies if answer.done]
         log_by_outcome(log, "handed back", outcomes)
 
-    def _store_results(self, results: Sequence[FinishedAttempt], refused: Counter[Answer]) -> None:
+    def _store_results(self, results: Sequence[FinishedAttempt], refusal_counts: Counter[Answer]) -> None:
+        """Store the results of finished attempts, and count those that the store refuses."""
         replies = self._store.report(results, self._actor, ungated=not self._gated)
-        self._count_refusals(refused, [finished.task for finished in results], [answer for answer, _ in replies])
+        self._count_refusals(refusal_counts, [finished.task for finished in results], [answer for answer, _ in replies])
         log_by_outcome(log, "applied", stored_result_log_entries(results, replies))
 
     def _count_refusals(
-        self, refused: Counter[Answer], tasks: Sequence[Task | Attempt], answers: Sequence[Answer]
+        self, refusal_counts: Counter[Answer], tasks: Sequence[Task | Attempt], answers: Sequence[Answer]
     ) -> None:
-        """Count repeated and late updates, which change nothing."""
+        """Count each answer other than OK. The store refuses repeated and late updates, which change nothing."""
         for task, answer in zip(tasks, answers, strict=True):
             if answer is Answer.OK:
                 continue
-            refused[answer] += 1
+            refusal_counts[answer] += 1
             # A repeated update is normal after a crash, so only the other refusals are logged.
             if not answer.done:
                 log.info("update of %s refused: %s", task.agent, answer, extra=task_fields([_id_and_attempt(task)]))

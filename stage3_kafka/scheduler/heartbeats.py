@@ -34,39 +34,38 @@ class HeartbeatReader(Service):
         self._echo_name = f"~{leader}"
         self._clock = clock
         self._boot_id = str(clock.monotonic())
-        self._beats: Beats | None = None
-        self._seen: Mapping[str, tuple[Heartbeat, float]] = {}
+        self._reader: Beats | None = None
+        self._latest: Mapping[str, tuple[Heartbeat, float]] = {}
         """The newest heartbeat of each agent, and its age in seconds at the time `_read_at`."""
         self._loads: Mapping[str, float] = {}
         self._read_at = self._clock.monotonic()
-        self._applied: Mapping[str, tuple[str, int]] = {}
-        self._echo_at = 0.0
-        self._echoes = 0
+        self._last_applied: Mapping[str, tuple[str, int]] = {}
+        self._next_echo_at = 0.0
+        self._echo_number = 0
 
     def step(self) -> float:
-        if self._beats is None:
-            self._beats = self._bus.beats()
-        seen = self._beats.look(RECEIVE_TIMEOUT)
-        self._loads = agent_loads([beat for beat, _ in seen.values()])
+        """Read the newest heartbeats, and check which of the agents' updates are stored."""
+        if self._reader is None:
+            self._reader = self._bus.beats()
+        latest = self._reader.look(RECEIVE_TIMEOUT)
+        self._loads = agent_loads([beat for beat, _ in latest.values()])
         now = self._clock.monotonic()
-        self._seen = seen
+        self._latest = latest
         self._read_at = now
         # Read which updates are stored only while some agent has sent more than are known to be stored.
-        if not all(self.are_updates_stored(beat) for beat, _ in self._seen.values()):
-            self._applied = self._store.last_applied()
-        if self._read_at >= self._echo_at:
-            self._echo_at = self._read_at + ECHO_INTERVAL
-            self._echoes += 1
-            self._bus.beat(_build_echo(self._echo_name, self._boot_id, self._echoes))
+        if not all(self.are_updates_stored(beat) for beat, _ in self._latest.values()):
+            self._last_applied = self._store.last_applied()
+        if now >= self._next_echo_at:
+            self._send_echo(now)
         return POLL_INTERVAL
 
     def close(self) -> None:
-        if self._beats:
-            self._beats.close()
+        if self._reader:
+            self._reader.close()
 
     def is_bus_delivering(self) -> bool:
-        """Return whether the bus delivers heartbeats now."""
-        return self._age(self._echo_name) < MAX_HEARTBEAT_AGE
+        """Return whether a heartbeat that this reader sent to itself has arrived recently."""
+        return self._age_of_latest(self._echo_name) < MAX_HEARTBEAT_AGE
 
     def agents_without_bus(self, agents: set[str]) -> set[str]:
         """Return those of these agents that report without the bus. Only stage 5 has such agents. Internal."""
@@ -76,31 +75,35 @@ class HeartbeatReader(Service):
         """Return the seconds since the last heartbeat of this boot, or infinity if no heartbeat has arrived."""
         if not self._has_heartbeat(agent, boot_id):
             return float("inf")
-        return self._age(agent)
+        return self._age_of_latest(agent)
 
     def fresh_heartbeats(self) -> dict[str, Heartbeat]:
-        """Return the newest heartbeat of each agent, leaving out heartbeats that are older than MAX_HEARTBEAT_AGE seconds."""
-        # Names with "~" are not agents, but the echoes of this leader and of earlier ones.
+        """Return the newest heartbeat of each agent, unless it is older than MAX_HEARTBEAT_AGE seconds."""
+        # Names with "~" are not agents, but leaders that sent heartbeats to themselves.
         return {
             agent: beat
-            for agent, (beat, _) in self._seen.items()
-            if agent != self._echo_name and not agent.startswith("~") and self._age(agent) < MAX_HEARTBEAT_AGE
+            for agent, (beat, _) in self._latest.items()
+            if agent != self._echo_name and not agent.startswith("~") and self._age_of_latest(agent) < MAX_HEARTBEAT_AGE
         }
 
     def machine_load(self, candidate: Candidate) -> float:
         """Return the agent's load from 0 to 1, according to its heartbeat; 0 if the load is unknown."""
         # Not `age`: in stage 5 that also answers for joined agents, which have no entry in `_loads`.
-        if not self._has_heartbeat(candidate.agent, candidate.boot) or self._age(candidate.agent) >= MAX_HEARTBEAT_AGE:
+        if (
+            not self._has_heartbeat(candidate.agent, candidate.boot)
+            or self._age_of_latest(candidate.agent) >= MAX_HEARTBEAT_AGE
+        ):
             return 0.0
         return self._loads[candidate.agent]
 
     def are_updates_stored(self, beat: Heartbeat) -> bool:
         """Return whether all updates that the agent sent before this heartbeat are stored."""
-        # Each boot numbers its updates from 1. `beat.told` is the last number sent, and `number` the last one stored.
-        boot_id, number = self._applied.get(beat.agent, ("", 0))
-        if beat.told == 0:
+        last_sent_number = beat.told
+        if last_sent_number == 0:
             return True
-        return boot_id == beat.boot and number >= beat.told
+        # Each boot numbers its updates from 1, so the number of another boot does not count.
+        stored_boot_id, last_stored_number = self._last_applied.get(beat.agent, ("", 0))
+        return stored_boot_id == beat.boot and last_stored_number >= last_sent_number
 
     def may_have_started(self, task: Task) -> bool:
         """Return whether the task's agent may have the task, or may have sent an update about it that is not stored
@@ -110,24 +113,34 @@ class HeartbeatReader(Service):
         if beat is None or beat.boot != task.boot:
             return True
         attempt = (task.task_id, task.attempt)
-        return attempt in beat.waiting or attempt in beat.held or not self.are_updates_stored(beat)
+        is_at_agent = attempt in beat.waiting or attempt in beat.held
+        return is_at_agent or not self.are_updates_stored(beat)
+
+    def _send_echo(self, now: float) -> None:
+        """Send a heartbeat to this reader itself. Its arrival shows that the bus delivers heartbeats."""
+        self._next_echo_at = now + ECHO_INTERVAL
+        self._echo_number += 1
+        self._bus.beat(_build_echo(self._echo_name, self._boot_id, self._echo_number))
 
     def _has_heartbeat(self, agent: str, boot_id: str) -> bool:
-        seen = self._seen.get(agent)
-        if not seen:
+        """Return whether the agent's newest heartbeat is from this boot."""
+        latest = self._latest.get(agent)
+        if not latest:
             return False
-        beat, _age = seen
+        beat, _age = latest
         return beat.boot == boot_id
 
-    def _age(self, agent: str) -> float:
-        seen = self._seen.get(agent)
-        if not seen:
+    def _age_of_latest(self, agent: str) -> float:
+        """Return the age of the agent's newest heartbeat in seconds, or infinity if it has none."""
+        latest = self._latest.get(agent)
+        if not latest:
             return float("inf")
-        _beat, age_when_read = seen
+        _beat, age_when_read = latest
         return age_when_read + self._clock.monotonic() - self._read_at
 
 
 def _build_echo(name: str, boot_id: str, number: int) -> Heartbeat:
+    """Return an empty heartbeat, which the leader sends to itself to test the bus."""
     return Heartbeat(
         agent=name,
         boot=boot_id,

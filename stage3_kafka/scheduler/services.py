@@ -1,4 +1,4 @@
-"""The duties of a leading scheduler that sends its orders over the message bus."""
+"""The services of a leading scheduler that sends its control messages over the message bus."""
 
 from common.contracts import Orders
 from common.domain.term import Term
@@ -12,6 +12,9 @@ from stage3_kafka.scheduler.scans.commands import CommandSender
 from stage3_kafka.scheduler.scans.reconciliation import ReconciliationScan
 from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 
+IDLE_SCAN_INTERVAL = 2.0
+"""Seconds between two steps of a scan while the system is idle."""
+
 
 def bus_services(
     leader: Leader, sender: Orders, term: Term, live: LiveAgents, heartbeats: HeartbeatReader
@@ -24,7 +27,8 @@ def bus_services(
     blame = BlameCheck(resources.status_updates, store, heartbeats, f"{resources.boot_id}-{term.epoch}", clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
     heartbeat_idle_interval = 1.0 if resources.settings.kafka else 3.0
-    silent = SilentAgentScan(store, term, heartbeats, agents=live.agents, clock=clock, may_blame=blame.may_blame)
+    reconciliation = ReconciliationScan(store, sender, term, heartbeats, clock, may_blame=blame.may_blame)
+    silent_agents = SilentAgentScan(store, term, heartbeats, agents=live.agents, clock=clock, may_blame=blame.may_blame)
     return [
         *leader.create_services(
             term,
@@ -36,9 +40,9 @@ def bus_services(
         ),
         blame,
         leader.slow_when_idle(heartbeats, heartbeat_idle_interval),
-        leader.slow_when_idle(QueueWarmer(sender, agents=live.agents), 2.0),
-        leader.slow_when_idle(ReconciliationScan(store, sender, term, heartbeats, clock, may_blame=blame.may_blame), 0),
-        leader.slow_when_idle(CommandSender(store, sender, heartbeats, clock), 2.0),
-        leader.slow_when_idle(silent, 2.0),
+        leader.slow_when_idle(QueueWarmer(sender, agents=live.agents), IDLE_SCAN_INTERVAL),
+        leader.slow_when_idle(reconciliation, 0),
+        leader.slow_when_idle(CommandSender(store, sender, heartbeats, clock), IDLE_SCAN_INTERVAL),
+        leader.slow_when_idle(silent_agents, IDLE_SCAN_INTERVAL),
         QueueJanitor(resources.bus, store, agents=live.agents, delete_after=resources.settings.forget, clock=clock),
     ]

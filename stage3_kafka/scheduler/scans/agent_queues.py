@@ -11,6 +11,11 @@ from common.text.timestamps import to_seconds_or_none
 
 log = logging.getLogger("dts.scans")
 
+WARM_INTERVAL = 0.5
+"""Seconds between two checks for new agents."""
+MAX_CLEANUP_INTERVAL = 60.0
+"""The most seconds between two checks for queues to delete."""
+
 
 class QueueWarmer(Service):
     """Looks up the queues of new agents, so that their first tasks are sent faster."""
@@ -20,15 +25,16 @@ class QueueWarmer(Service):
     def __init__(self, sender: Orders, *, agents: Callable[[], Sequence[Candidate]]) -> None:
         self._sender = sender
         self._agents = agents
-        self._known: frozenset[str] = frozenset()
+        self._known_agents: frozenset[str] = frozenset()
 
     def step(self) -> float:
+        """Look up the queues of the agents that are new since the last step."""
         agents = frozenset(agent.agent for agent in self._agents())
-        new_agents = agents - self._known
+        new_agents = agents - self._known_agents
         if new_agents:
             self._sender.warm(sorted(new_agents))
-        self._known = agents
-        return 0.5
+        self._known_agents = agents
+        return WARM_INTERVAL
 
 
 class QueueJanitor(Service):
@@ -53,30 +59,36 @@ class QueueJanitor(Service):
         self._gone_since: dict[str, float] = {}
 
     def step(self) -> float:
-        with_queue = self._bus.destinations()
+        """Delete the queues of the agents that have been gone for long enough."""
+        agents_with_queue = self._bus.destinations()
         now = self._clock.monotonic()
         live = {agent.agent for agent in self._agents()}
-        leases = self._store.leases(with_queue)
+        leases = self._store.leases(agents_with_queue)
         # A name with "~" is not an agent: a leader sends heartbeats to itself under such a name (HeartbeatReader).
         # The bus in Redis lists it here, because it lists all senders of heartbeats.
-        gone = [agent for agent in with_queue if agent not in live and not leases[agent] and not agent.startswith("~")]
-        # Only agents that the last step missed too: after a long stop of the whole system, they need time to start.
-        old = [
+        gone = [
+            agent
+            for agent in agents_with_queue
+            if agent not in live and not leases[agent] and not agent.startswith("~")
+        ]
+        # Only agents that were gone in the last step too: after a long stop of the system, they need time to start.
+        expired = [
             agent for agent, since in self._gone_since.items() if agent in gone and now - since >= self._delete_after
         ]
         self._gone_since = {agent: since for agent, since in self._gone_since.items() if agent in gone}
-        self._note_gone([agent for agent in gone if agent not in self._gone_since], now)
-        if old:
-            self._bus.forget(old)
-            log.info("deleted the queues of agents that are gone: %s", ", ".join(old))
-        return min(60.0, self._delete_after / 4)
+        self._record_gone_since([agent for agent in gone if agent not in self._gone_since], now)
+        if expired:
+            self._bus.forget(expired)
+            log.info("deleted the queues of agents that are gone: %s", ", ".join(expired))
+        return min(MAX_CLEANUP_INTERVAL, self._delete_after / 4)
 
-    def _note_gone(self, agents: Sequence[str], now: float) -> None:
-        """Count each absence from the last renewal of the agent's lease, so that an election does not restart it."""
+    def _record_gone_since(self, agents: Sequence[str], now: float) -> None:
+        """Record each agent as gone since the last renewal of its lease, so that an election doesn't reset the time."""
         if not agents:
             return
-        seen = self._store.seen_agents()
+        last_seen = self._store.seen_agents()
         store_time = self._store.now()
         for agent in agents:
-            renewed_at = to_seconds_or_none(seen.get(agent, {}).get("at")) or store_time
-            self._gone_since[agent] = now - max(0.0, store_time - renewed_at)
+            renewed_at = to_seconds_or_none(last_seen.get(agent, {}).get("at")) or store_time
+            seconds_gone = max(0.0, store_time - renewed_at)
+            self._gone_since[agent] = now - seconds_gone

@@ -1,4 +1,4 @@
-"""CommandSender: sends cancel and drain orders to agents, and repeats them until they are done."""
+"""CommandSender: sends cancel and drain messages to agents, and repeats them until they are done."""
 
 import threading
 from itertools import groupby
@@ -17,11 +17,11 @@ SCAN_INTERVAL = 0.1
 DRAIN_SCAN_INTERVAL = 0.5
 """Seconds between two checks for drained agents, which are less urgent."""
 RESEND_INTERVAL = 1.0
-"""After how many seconds to send an order again, in case it was lost."""
+"""After how many seconds to send a message again, in case it was lost."""
 
 
 class CommandSender(Service):
-    """Sends orders for the cancel and drain requests in the store. Sending an order twice is harmless."""
+    """Sends control messages for the cancel and drain requests in the store. Sending a message twice is harmless."""
 
     name = "commands"
 
@@ -38,10 +38,11 @@ class CommandSender(Service):
         self._heartbeats = heartbeats
         self._clock = clock
         self._sent_at: dict[tuple[str, int] | str, float] = {}
-        """When each order was last sent: a cancel by its task id and attempt, a drain by its agent."""
-        self._drains_at = 0.0
+        """When each message was last sent: a cancel by its task id and attempt, a drain by its agent."""
+        self._next_drain_scan_at = 0.0
 
     def step(self) -> float:
+        """Send the cancel and drain messages that are due."""
         now = self._clock.monotonic()
         messages = [*self._collect_cancels(now), *self._collect_drains(now)]
         if messages:
@@ -52,33 +53,35 @@ class CommandSender(Service):
         return SCAN_INTERVAL
 
     def _collect_cancels(self, now: float) -> list[Order]:
-        due = []
+        """Return one Cancel for each agent with tasks that are being cancelled, unless it was just sent."""
+        due_tasks = []
         for task in self._store.cancelling(SCRIPT_BATCH_SIZE):
             attempt = (task.task_id, task.attempt)
             if self._is_due(attempt, now):
                 self._sent_at[attempt] = now
-                due.append(task)
+                due_tasks.append(task)
         messages: list[Order] = []
-        for (agent, boot_id), its_tasks in groupby(sorted(due, key=_agent_and_boot), key=_agent_and_boot):
-            attempts = [(task.task_id, task.attempt) for task in its_tasks]
+        for (agent, boot_id), agent_tasks in groupby(sorted(due_tasks, key=_agent_and_boot), key=_agent_and_boot):
+            attempts = [(task.task_id, task.attempt) for task in agent_tasks]
             messages.append(Cancel(agent, boot_id, attempts))
         return messages
 
     def _collect_drains(self, now: float) -> list[Order]:
-        if now < self._drains_at or not self._heartbeats.fresh_heartbeats():
+        """Return a Drain for each agent that should be drained, but whose heartbeat does not show that yet."""
+        if now < self._next_drain_scan_at or not self._heartbeats.fresh_heartbeats():
             return []
-        self._drains_at = now + DRAIN_SCAN_INTERVAL
-        # For each agent that gets no new tasks, this has the reason: "drained" or "quarantined".
-        cordoned = self._store.cordoned_agents()
+        self._next_drain_scan_at = now + DRAIN_SCAN_INTERVAL
+        cordon_reasons = self._store.cordoned_agents()
         messages: list[Order] = []
         for agent, beat in self._heartbeats.fresh_heartbeats().items():
-            has_obeyed = beat.draining and not beat.waiting
-            if cordoned.get(agent) == "drained" and not has_obeyed and self._is_due(agent, now):
+            is_drained = beat.draining and not beat.waiting
+            if cordon_reasons.get(agent) == "drained" and not is_drained and self._is_due(agent, now):
                 self._sent_at[agent] = now
                 messages.append(Drain(agent, beat.boot))
         return messages
 
     def _is_due(self, subject: tuple[str, int] | str, now: float) -> bool:
+        """Return whether no message about this attempt or agent was sent recently."""
         return subject not in self._sent_at or now >= self._sent_at[subject] + RESEND_INTERVAL
 
 

@@ -57,10 +57,10 @@ class _FirstSeen(NamedTuple):
 class ReconciliationScan(Service):
     """Corrects lasting differences between the store and the heartbeats.
 
-    A task that is RUNNING in the store, but that its agent does not have, is taken back. A task that an agent still
+    A task that is RUNNING in the store, but that its agent does not have, is requeued. A task that an agent still
     runs, although the task is no longer assigned to it, is stopped.
 
-    A task is taken back only if all updates of its agent are stored. Otherwise its result could still be on its way.
+    A task is requeued only if all updates of its agent are stored. Otherwise its result could still be on its way.
     """
 
     name = "inventory"
@@ -86,40 +86,51 @@ class ReconciliationScan(Service):
         self._stray: dict[_StrayAttempt, _FirstSeen] = {}
 
     def step(self) -> float:
+        """Requeue the tasks that their agents have lost, and cancel the attempts that agents should no longer run."""
         beats = self._heartbeats.fresh_heartbeats()
         now = self._clock.monotonic()
+        missing, stray = self._compare_with_store(beats)
+        lasting_missing = _track_differences(self._missing, missing, now)
+        # Until all updates of its agent are stored, a missing task may have ended, with its result still on the way.
+        lost = [task for task in lasting_missing if self._heartbeats.are_updates_stored(missing[task])]
+        self._requeue_lost(lost[:SCRIPT_BATCH_SIZE])
+        lasting_stray = _track_differences(self._stray, stray, now)
+        self._cancel_stray(lasting_stray[:SCRIPT_BATCH_SIZE])
+        return SCAN_INTERVAL
+
+    def _compare_with_store(
+        self, beats: Mapping[str, Heartbeat]
+    ) -> tuple[dict[_MissingTask, Heartbeat], dict[_StrayAttempt, Heartbeat]]:
+        """Return the tasks that only the store lists for an agent, and the attempts that only its heartbeat lists."""
         ids_by_agent = self._store.in_flight_ids(list(beats))
         missing: dict[_MissingTask, Heartbeat] = {}
         stray: dict[_StrayAttempt, Heartbeat] = {}
         for (agent, beat), stored_ids in zip(beats.items(), ids_by_agent, strict=True):
-            reported_ids = {task_id for task_id, _ in beat.held | beat.waiting}
+            in_flight = beat.held
+            reported_ids = {task_id for task_id, _ in in_flight | beat.waiting}
             for task_id in stored_ids - reported_ids:
                 missing[_MissingTask(agent, beat.boot, task_id)] = beat
-            for task_id, attempt in beat.held:
+            for task_id, attempt in in_flight:
                 if task_id not in stored_ids:
                     stray[_StrayAttempt(agent, beat.boot, task_id, attempt)] = beat
-        long_missing = _track_differences(self._missing, missing, now)
-        # Until all updates of its agent are stored, a missing task may have ended, with its result still on the way.
-        lost = [task for task in long_missing if self._heartbeats.are_updates_stored(missing[task])]
-        self._take_back(lost[:SCRIPT_BATCH_SIZE])
-        long_stray = _track_differences(self._stray, stray, now)
-        self._stop(long_stray[:SCRIPT_BATCH_SIZE])
-        return SCAN_INTERVAL
+        return missing, stray
 
-    def _take_back(self, suspects: list[_MissingTask]) -> None:
+    def _requeue_lost(self, suspects: list[_MissingTask]) -> None:
+        """Requeue the tasks that are RUNNING in the store although their agent does not have them."""
         if not suspects:
             return
-        found = self._store.get_many_or_errors([suspect.task_id for suspect in suspects])
+        stored_tasks = self._store.get_many_or_errors([suspect.task_id for suspect in suspects])
         now = self._store.now()
         lost = [
             task
-            for suspect, task in zip(suspects, found, strict=True)
+            for suspect, task in zip(suspects, stored_tasks, strict=True)
             if isinstance(task, Task) and _is_lost(task, suspect, now)
         ]
+        # Leave out the tasks whose results may only be delayed by the bus.
         tasks = self._may_blame(lost)
-        answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
-        self._term.check(answer for answer, _ in answers)
-        for task, (answer, new_status) in zip(tasks, answers, strict=True):
+        replies = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
+        self._term.check(answer for answer, _ in replies)
+        for task, (answer, new_status) in zip(tasks, replies, strict=True):
             if answer is Answer.OK:
                 log.warning(
                     "taken back, because %s does not have it: now %s",
@@ -128,12 +139,13 @@ class ReconciliationScan(Service):
                     extra=task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch),
                 )
 
-    def _stop(self, suspects: list[_StrayAttempt]) -> None:
+    def _cancel_stray(self, suspects: list[_StrayAttempt]) -> None:
+        """Send a Cancel for each attempt that an agent runs although it is no longer the task's current attempt."""
         if not suspects:
             return
-        found = self._store.get_many_or_errors([suspect.task_id for suspect in suspects])
+        stored_tasks = self._store.get_many_or_errors([suspect.task_id for suspect in suspects])
         cancels = []
-        for suspect, task in zip(suspects, found, strict=True):
+        for suspect, task in zip(suspects, stored_tasks, strict=True):
             # The suspects come from the store's lists of each agent's tasks, but the task's hash decides.
             if isinstance(task, Task) and _is_current_attempt(task, suspect):
                 continue
@@ -155,8 +167,8 @@ def _is_lost(task: Task, suspect: _MissingTask, now: float) -> bool:
         return False
     if (task.agent, task.boot) != (suspect.agent, suspect.boot):
         return False
-    # The task may have been missing only because its order was late. Then the heartbeat can be older than the task's
-    # start.
+    # The task may have been missing only because its dispatch was late. Then the heartbeat can be older than the
+    # task's start.
     return to_seconds_or_zero(task.started_at) + GRACE_PERIOD <= now
 
 

@@ -44,9 +44,10 @@ class SilentAgentScan(Service):
         self._agents = agents
         self._clock = clock
         self._silent_since: dict[tuple[str, str], float] = {}
-        self._last_evicted: dict[str, str] = {}
+        self._last_evicted_boot: dict[str, str] = {}
 
     def step(self) -> float:
+        """Evict each agent whose heartbeats have been overdue for a further HEARTBEAT_TIMEOUT seconds."""
         now = self._clock.monotonic()
         suspects = [
             agent for agent in self._agents() if self._heartbeats.age(agent.agent, agent.boot) > HEARTBEAT_TIMEOUT
@@ -61,13 +62,16 @@ class SilentAgentScan(Service):
             self._term.check([answer])
             if answer is Answer.OK:
                 log.warning("%s is evicted: it sends no heartbeats", agent, extra={"boot": boot_id})
-                self._quarantine_if_never_heard(agent, boot_id)
+                self._quarantine_if_silent_after_restart(agent, boot_id)
         return SCAN_INTERVAL
 
-    def _quarantine_if_never_heard(self, agent: str, boot_id: str) -> None:
-        """An agent on another bus looks idle after each restart, so it would get the same tasks for ever."""
-        has_restarted = self._last_evicted.get(agent, boot_id) != boot_id
-        self._last_evicted[agent] = boot_id
+    def _quarantine_if_silent_after_restart(self, agent: str, boot_id: str) -> None:
+        """Quarantine an agent that was evicted before, and has sent no heartbeat since its restart.
+
+        An agent on another bus looks idle after each restart, so it would get the same tasks for ever.
+        """
+        has_restarted = self._last_evicted_boot.get(agent, boot_id) != boot_id
+        self._last_evicted_boot[agent] = boot_id
         if has_restarted and math.isinf(self._heartbeats.age(agent, boot_id)):
             self._store.quarantine(agent, QUARANTINE_DURATION, self._term.leader)
             log.warning("%s gets no tasks: it is silent after a restart, too. Check its DTS_KAFKA", agent)

@@ -1,4 +1,4 @@
-"""WorkStealing: asks full agents to return waiting tasks, so that another agent can run them."""
+"""WorkStealing: asks full agents to release waiting tasks, so that another agent can run them."""
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
@@ -23,12 +23,12 @@ Attempt = tuple[str, int]
 
 
 class WorkStealing(Service):
-    """Sends a drain order to each full agent at which tasks have waited too long.
+    """Sends a drain message to each full agent at which tasks have waited too long.
 
-    Fast agents get a few tasks in advance. If an agent's running tasks then take long, its other tasks have to wait.
-    The order only makes the agent return those tasks. The agent is not drained in the store, and still gets new ones.
+    Fast agents prefetch a few tasks. If an agent's running tasks then take long, its other tasks have to wait.
+    The message only makes the agent release those. The agent is not drained in the store, and still gets new tasks.
 
-    The agent has to return the tasks itself, because without a start gate only the agent knows that it won't start
+    The agent has to release the tasks itself, because without a start gate only the agent knows that it won't start
     them.
     """
 
@@ -52,27 +52,29 @@ class WorkStealing(Service):
         self._waiting_since: Mapping[Attempt, float] = {}
         """The monotonic time at which each waiting attempt was first seen in a heartbeat."""
         self._requested_at: dict[str, float] = {}
-        """The monotonic time at which each agent was last asked to return its tasks."""
+        """The monotonic time at which each agent was last asked to release its tasks."""
 
     def step(self) -> float:
+        """Ask full agents to release tasks that have waited too long, if another agent could run them."""
         now = self._clock.monotonic()
         live = {agent.agent: agent for agent in self._agents()}
         beats = {agent: beat for agent, beat in self._heartbeats.fresh_heartbeats().items() if agent in live}
         waiting = {attempt for beat in beats.values() for attempt in beat.waiting}
         self._waiting_since = {attempt: self._waiting_since.get(attempt, now) for attempt in waiting}
-        overloaded = {agent for agent, beat in beats.items() if beat.free == 0 and self._waits_long(beat, now)}
+        overloaded = {agent for agent, beat in beats.items() if beat.free == 0 and self._has_overdue_task(beat, now)}
         targets = [beats[agent] for agent in sorted(overloaded) if not self._was_just_asked(agent, now)]
         if not targets:
             return SCAN_INTERVAL
+        # `shut` is set if the agent is cordoned.
         another_agent_can_help = any(agent not in overloaded and not live[agent].shut for agent in beats)
         if another_agent_can_help:
-            self._ask_to_return(targets, now)
+            self._ask_to_release(targets, now)
         return SCAN_INTERVAL
 
     def _was_just_asked(self, agent: str, now: float) -> bool:
         return agent in self._requested_at and now - self._requested_at[agent] < RESEND_INTERVAL
 
-    def _ask_to_return(self, targets: Sequence[Heartbeat], now: float) -> None:
+    def _ask_to_release(self, targets: Sequence[Heartbeat], now: float) -> None:
         for beat in targets:
             self._on_steal(beat.agent)
         self._dispatches.publish([Drain(beat.agent, beat.boot) for beat in targets])
@@ -80,7 +82,7 @@ class WorkStealing(Service):
             self._requested_at[beat.agent] = now
             log.info("asked %s to return its waiting tasks", beat.agent, extra=task_fields(sorted(beat.waiting)))
 
-    def _waits_long(self, beat: Heartbeat, now: float) -> bool:
+    def _has_overdue_task(self, beat: Heartbeat, now: float) -> bool:
         """Return whether a task has waited at this agent for MAX_TASK_WAIT seconds."""
         if not beat.waiting:
             return False
