@@ -1,4 +1,4 @@
-"""The client side of RPC: finds the providers of a service, and calls any of them.
+"""The client side of RPC: finds the providers (servers) of a service, and calls any of them.
 
 This is `connect` of stage4_api/tiny/api.py, but `RpcClient.call` tries the next provider if one fails.
 """
@@ -14,7 +14,6 @@ from common.rpc.connections import ConnectionPool, ProviderConnection, TryAnothe
 from common.rpc.providers import provider_addresses, provider_group
 
 MAX_PROVIDERS_PER_CALL = 3
-"""How many providers to try for one call."""
 
 log = logging.getLogger("dts.rpc")
 
@@ -38,23 +37,24 @@ class Providers:
     def __init__(self, registry: Registry, service: str) -> None:
         self._service = service
         self._addresses: Sequence[str] = ()
-        self._logged = False
-        self._watching = registry.watch(provider_group(service), self._changed)
+        self._warned_of_none = False
+        self._watch = registry.watch(provider_group(service), self._update_addresses)
 
     def __call__(self) -> Sequence[str]:
         return self._addresses
 
     def close(self) -> None:
-        self._watching.close()
+        self._watch.close()
 
-    def _changed(self, members: Mapping[str, Info]) -> None:
-        found = provider_addresses(members)
-        if found:
-            if set(found) != set(self._addresses):
-                log.info("%s is served at %s", self._service, ", ".join(found))
-            self._addresses, self._logged = found, False
-        elif self._addresses and not self._logged:
-            self._logged = True
+    def _update_addresses(self, members: Mapping[str, Info]) -> None:
+        addresses = provider_addresses(members)
+        if addresses:
+            if set(addresses) != set(self._addresses):
+                log.info("%s is served at %s", self._service, ", ".join(addresses))
+            self._addresses = addresses
+            self._warned_of_none = False
+        elif self._addresses and not self._warned_of_none:
+            self._warned_of_none = True
             log.warning("no provider of %s is registered; the last known ones are still used", self._service)
 
 
@@ -62,7 +62,7 @@ class RpcClient:
     """Calls methods of a service. Thread-safe: each call has its own connection.
 
     `providers` returns the current addresses, `dial` connects to one. The provider with the fewest running calls is
-    used; equal ones take turns, and those that failed recently come last.
+    used; equal ones are used round-robin, and those that failed recently come last.
     """
 
     def __init__(
@@ -75,29 +75,30 @@ class RpcClient:
         encrypted: bool = False,
     ) -> None:
         self._encrypted = encrypted
-        self._providers, self._dial, self._timeout, self._clock = providers, dial, timeout, clock
+        self._providers = providers
+        self._dial = dial
+        self._timeout = timeout
+        self._clock = clock
         self._pool = ConnectionPool(dial, timeout, clock)
 
     def call(self, method: str, arguments: dict[str, Any], *, repeatable: bool, private: bool = False) -> Any:
-        """Call a method and return its value. Blocks for up to a few times the time limit of a call.
+        """Call a method on one server after another, until one replies. Blocks for up to a few times the timeout.
 
-        `repeatable`: whether the call can be repeated safely. If so, another provider is tried when an answer is lost.
-        `private`: whether it may carry a secret. Unless `encrypted`, providers on this machine are then preferred.
-        Raises the provider's error, Unavailable if no provider can be reached, or Unanswered.
+        If a reply is lost (Unanswered), the call may have run, so it is only sent again if it is `repeatable`.
+        A `private` call may carry a secret, so without TLS it prefers servers on this machine.
+        Raises the server's error, Unavailable if no server can be reached, or Unanswered.
         """
+        addresses = self._pool.rank_providers(self._providers(), prefer_local=private and not self._encrypted)
         last_error: Unavailable | None = None
-        for address in self._pool.rank_providers(self._providers(), prefer_local=private and not self._encrypted)[
-            :MAX_PROVIDERS_PER_CALL
-        ]:
+        for address in addresses[:MAX_PROVIDERS_PER_CALL]:
             try:
                 return self._pool.call(address, method, arguments)
-            except TryAnotherProvider as elsewhere:
-                if isinstance(elsewhere.error, Unanswered) and not repeatable:
-                    raise elsewhere.error from elsewhere
-                # An earlier provider may have run the call, so this stays Unanswered even if the next one is
-                # unavailable.
+            except TryAnotherProvider as failure:
+                if isinstance(failure.error, Unanswered) and not repeatable:
+                    raise failure.error from failure
+                # Keep an earlier Unanswered, because the caller must learn that the call may have run.
                 if not isinstance(last_error, Unanswered):
-                    last_error = elsewhere.error
+                    last_error = failure.error
         raise last_error or NoProvider
 
     def addresses(self) -> Sequence[str]:

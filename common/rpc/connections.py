@@ -4,7 +4,7 @@ import logging
 import ssl
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -17,8 +17,9 @@ from common.rpc.transport import ProtocolError, wrap_socket
 
 MAX_IDLE_CONNECTIONS = 64
 """How many idle connections to keep per provider."""
-MIN_BACKOFF, MAX_BACKOFF = 0.5, 15.0
-"""Seconds for which a failed provider is used last. Doubled each time it fails again."""
+MIN_BACKOFF = 0.5
+"""Seconds for which a failed provider is used last. Doubled each time it fails again, up to MAX_BACKOFF."""
+MAX_BACKOFF = 15.0
 
 log = logging.getLogger("dts.rpc")
 
@@ -52,7 +53,7 @@ class RpcConnection:
     ) -> None:
         self.address = address
         sock = dial(address, secret, service, tls)
-        self._private = is_private(sock, private_networks)
+        self._is_private = is_private(sock, private_networks)
         self._connection = wrap_socket(sock, io_timeout)
 
     @property
@@ -64,17 +65,16 @@ class RpcConnection:
             return False
 
     def call(self, method: str, arguments: dict[str, Any], timeout: float) -> Any:
-        """Call a method and return its value. `timeout` is the time limit in seconds.
+        """Call a method on the server and return its value.
 
-        Raises the provider's error, or Unanswered if there was no valid answer.
+        Raises the server's error, or Unanswered if no valid reply came within `timeout` seconds.
         """
-        if not self._private and "value" in arguments.get(SECRET_ARGUMENT, ()):
-            raise Rejected(
-                f"the value was not sent to the task-manager at {self.address}, because RPC has no TLS. "
-                "Set DTS_RPC_CA and DTS_RPC_CERTIFICATE, or DTS_PRIVATE_NETWORKS if nobody else can read that network; "
-                "`dts docs secrets` explains it"
-            )
-        body = encode_request({**arguments, EXPOSED_ARGUMENT: True} if caller.get().exposed else arguments)
+        if not self._is_private:
+            self._refuse_secret_value(arguments)
+        if caller.get().exposed:
+            # Tell the server that an earlier hop of this request could be read by others.
+            arguments = {**arguments, EXPOSED_ARGUMENT: True}
+        body = encode_request(arguments)
         try:
             response = self._connection.call(method, body, timeout)
         except TimeoutError as error:
@@ -88,6 +88,15 @@ class RpcConnection:
             raise Unanswered(f"{self.address} sent an invalid answer: {error!r}") from error
         return decode_response(response, self.address)
 
+    def _refuse_secret_value(self, arguments: dict[str, Any]) -> None:
+        """Raise Rejected if the arguments contain the value of a secret."""
+        if "value" in arguments.get(SECRET_ARGUMENT, ()):
+            raise Rejected(
+                f"the value was not sent to the task-manager at {self.address}, because RPC has no TLS. "
+                "Set DTS_RPC_CA and DTS_RPC_CERTIFICATE, or DTS_PRIVATE_NETWORKS if nobody else can read that network; "
+                "`dts docs secrets` explains it"
+            )
+
     def close(self) -> None:
         self._connection.close()
 
@@ -95,10 +104,9 @@ class RpcConnection:
 @dataclass(slots=True)
 class _Provider:
     idle: list[ProviderConnection] = field(default_factory=list)
-    busy: int = 0
-    """The number of running calls."""
-    doubted_until: float = 0.0
-    doubt: float = MIN_BACKOFF
+    calls_in_flight: int = 0
+    backoff_until: float = 0.0
+    backoff: float = MIN_BACKOFF
     answered_at: float = float("-inf")
 
 
@@ -113,7 +121,9 @@ class ConnectionPool:
     """Internal. Idle connections and recent failures of each provider. Thread-safe."""
 
     def __init__(self, dial: Callable[[str], ProviderConnection], timeout: float, clock: Clock) -> None:
-        self._dial, self._within, self._clock = dial, timeout, clock
+        self._dial = dial
+        self._timeout = timeout
+        self._clock = clock
         self._lock = threading.Lock()
         self._known: defaultdict[str, _Provider] = defaultdict(_Provider)
         self._rotation = 0
@@ -121,7 +131,8 @@ class ConnectionPool:
 
     def connect(self, address: str) -> None:
         """Make sure that a connection to this provider is open. Raises Unavailable."""
-        self._keep(self._borrow_connection(address))
+        connection = self._borrow_connection(address)
+        self._keep_idle_or_close(connection)
 
     def connected_first(self, addresses: Sequence[str]) -> list[str]:
         """Put providers with open connections first, because one that can't be reached takes seconds."""
@@ -129,103 +140,128 @@ class ConnectionPool:
             return sorted(addresses, key=lambda address: not self._known[address].idle)
 
     def rank_providers(self, addresses: Sequence[str], *, prefer_local: bool) -> list[str]:
-        """Sort providers by their running calls. Equal ones take turns, and those that failed recently come last."""
+        """Return the addresses in the order in which to try them. Equally good ones are used round-robin."""
         now = self._clock.monotonic()
         with self._lock:
-            self._rotation += 1
-            first = self._rotation % max(1, len(addresses))
-            known = {address: self._known[address] for address in [*addresses[first:], *addresses[:first]]}
-            # Forget providers that left the registry and have no running calls.
-            for address in [
-                address for address, provider in self._known.items() if address not in known and not provider.busy
-            ]:
-                for line in self._known.pop(address).idle:
-                    line.close()
-        far = {address for address in known if not is_on_this_machine(address)} if prefer_local else ()
-        return sorted(known, key=lambda one: (known[one].doubted_until > now, one in far, known[one].busy))
+            providers = {address: self._known[address] for address in self._rotate(addresses)}
+            self._forget_providers_except(providers)
+        remote = {address for address in providers if not is_on_this_machine(address)} if prefer_local else ()
+
+        def rank(address: str) -> tuple[bool, bool, int]:
+            provider = providers[address]
+            failed_recently = provider.backoff_until > now
+            return failed_recently, address in remote, provider.calls_in_flight
+
+        return sorted(providers, key=rank)
+
+    def _rotate(self, addresses: Sequence[str]) -> list[str]:
+        """Return the addresses, beginning one position later at each call. The caller holds the lock."""
+        self._rotation += 1
+        first = self._rotation % max(1, len(addresses))
+        return [*addresses[first:], *addresses[:first]]
+
+    def _forget_providers_except(self, registered: Container[str]) -> None:
+        """Forget the providers that left the registry and have no running calls. The caller holds the lock."""
+        for address, provider in list(self._known.items()):
+            if address not in registered and not provider.calls_in_flight:
+                del self._known[address]
+                for connection in provider.idle:
+                    connection.close()
 
     def close(self) -> None:
         """Close all connections. Those in use are closed after their calls."""
         with self._lock:
             self._closed = True
-            idle = [line for provider in self._known.values() for line in provider.idle]
+            idle = [connection for provider in self._known.values() for connection in provider.idle]
             self._known.clear()
-        for line in idle:
-            line.close()
+        for connection in idle:
+            connection.close()
 
     def call(self, address: str, method: str, arguments: dict[str, Any]) -> Any:
-        """Call one provider. Raises TryAnotherProvider if another provider should be tried."""
+        """Call a method on the provider at this address, over a pooled connection.
+
+        Raises TryAnotherProvider if another provider should be tried.
+        """
         with self._lock:
-            self._known[address].busy += 1
+            self._known[address].calls_in_flight += 1
         try:
             try:
-                line = self._borrow_connection(address)
+                connection = self._borrow_connection(address)
             except Unavailable as error:
                 self._mark_suspect(address, error)
                 raise TryAnotherProvider(error) from error
-            return self._call_provider(line, method, arguments)
+            return self._call_provider(connection, method, arguments)
         finally:
             with self._lock:
-                self._known[address].busy -= 1
+                self._known[address].calls_in_flight -= 1
 
-    def _call_provider(self, line: ProviderConnection, method: str, arguments: dict[str, Any]) -> Any:
+    def _call_provider(self, connection: ProviderConnection, method: str, arguments: dict[str, Any]) -> Any:
+        """Make one call. Then return the connection to the pool, or close it if the provider has failed."""
         healthy = False
         try:
-            value = line.call(method, arguments, self._within)
+            value = connection.call(method, arguments, self._timeout)
             healthy = True
             return value
         except ProviderStopping as error:
             raise TryAnotherProvider(error) from error
         except Unanswered as error:
             # The provider or its store did not answer, so another provider may know more.
-            self._mark_suspect(line.address, error)
+            self._mark_suspect(connection.address, error)
             raise TryAnotherProvider(error) from error
         except Exception:
             # The provider itself works: it returned this error.
             healthy = True
             raise
         finally:
-            self._release_connection(line) if healthy else line.close()
+            if healthy:
+                self._release_connection(connection)
+            else:
+                connection.close()
 
     def _borrow_connection(self, address: str) -> ProviderConnection:
+        """Take an idle connection that still works out of the pool, or open a new one."""
         while True:
             with self._lock:
                 idle = self._known[address].idle
-                line = idle.pop() if idle else None
-            if line is None:
+                connection = idle.pop() if idle else None
+            if connection is None:
                 return self._dial(address)
-            if line.usable:
-                return line
-            line.close()
+            if connection.usable:
+                return connection
+            connection.close()
 
-    def _release_connection(self, line: ProviderConnection) -> None:
+    def _release_connection(self, connection: ProviderConnection) -> None:
+        """Return a connection to the pool after its provider has replied, and reset that provider's backoff."""
         with self._lock:
-            provider = self._known[line.address]
-            provider.doubt, provider.doubted_until = MIN_BACKOFF, 0.0
+            provider = self._known[connection.address]
+            provider.backoff = MIN_BACKOFF
+            provider.backoff_until = 0.0
             provider.answered_at = self._clock.monotonic()
-        self._keep(line)
+        self._keep_idle_or_close(connection)
 
-    def _keep(self, line: ProviderConnection) -> None:
+    def _keep_idle_or_close(self, connection: ProviderConnection) -> None:
+        """Add a connection to the idle ones, or close it if the pool is full or closed."""
         with self._lock:
-            provider = self._known[line.address]
+            provider = self._known[connection.address]
             keep = not self._closed and len(provider.idle) < MAX_IDLE_CONNECTIONS
             if keep:
-                provider.idle.append(line)
+                provider.idle.append(connection)
         if not keep:
-            line.close()
+            connection.close()
 
     def _mark_suspect(self, address: str, error: Unavailable) -> None:
+        """Use a failed provider last for a while. If it has replied to no call lately, close its idle connections."""
         with self._lock:
             provider = self._known[address]
-            first = provider.doubt == MIN_BACKOFF
-            provider.doubted_until = self._clock.monotonic() + provider.doubt
-            provider.doubt = min(2 * provider.doubt, MAX_BACKOFF)
+            is_first_failure = provider.backoff == MIN_BACKOFF
+            provider.backoff_until = self._clock.monotonic() + provider.backoff
+            provider.backoff = min(2 * provider.backoff, MAX_BACKOFF)
             stale: list[ProviderConnection] = []
             # A provider that answers other calls is only slow, and new connections would add to its load.
-            if self._clock.monotonic() - provider.answered_at >= self._within:
+            if self._clock.monotonic() - provider.answered_at >= self._timeout:
                 stale = provider.idle
                 provider.idle = []
-        for line in stale:
-            line.close()
-        if first:
+        for connection in stale:
+            connection.close()
+        if is_first_failure:
             log.warning("%s; other providers are preferred for a while", error)

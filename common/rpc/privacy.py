@@ -16,11 +16,12 @@ def is_private(sock: socket.socket, networks: tuple[str, ...] = ()) -> bool:
     if isinstance(sock, ssl.SSLSocket) or sock.family == socket.AF_UNIX:
         return True
     try:
-        own, peer = sock.getsockname()[0], sock.getpeername()[0]
+        own_host = sock.getsockname()[0]
+        peer_host = sock.getpeername()[0]
     except OSError:
         return False
     # A connection to one of the machine's own addresses uses the loopback interface, too.
-    return own == peer or is_loopback(peer) or is_declared_private(peer, networks)
+    return own_host == peer_host or is_loopback(peer_host) or is_declared_private(peer_host, networks)
 
 
 @lru_cache(256)
@@ -58,7 +59,9 @@ def is_on_this_machine(address: str) -> bool:
     """Return whether "host:port" has an IP address of this machine. Sends nothing, and looks up no name."""
     host = address.rpartition(":")[0].strip("[]")
     try:
-        with socket.socket(socket.AF_INET6 if ip_address(host).version == 6 else socket.AF_INET) as probe:
+        family = socket.AF_INET6 if ip_address(host).version == 6 else socket.AF_INET
+        with socket.socket(family) as probe:
+            # A socket can only be bound to an address of its own machine.
             probe.bind((host, 0))
     except (ValueError, OSError):
         return host in ("localhost", socket.gethostname())

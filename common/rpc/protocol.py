@@ -6,7 +6,7 @@
     client → server    a call: a method's name and its arguments
     server → client    the value, or an error of dts by its name; and so on
 
-Each proof covers the random bytes of both sides, so it can't be replayed, and the secret is never sent. The calls are
+Each HMAC covers the random bytes of both sides, so it can't be replayed, and the secret is never sent. The calls are
 encrypted only if the connection uses TLS, which starts before all this. transport.py sends them with rpyc.
 """
 
@@ -47,24 +47,22 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.Rejected,
 )
 """Errors that can be sent; the first matching class is used. Others become Unanswered: the call may have run."""
-_BY_NAME = {kind.__name__: kind for kind in REMOTE_ERRORS}
+_ERRORS_BY_NAME = {kind.__name__: kind for kind in REMOTE_ERRORS}
 UNKNOWN_METHOD = "unknown method"
 """How the text of an UnknownMethod begins. It is sent as Rejected, because released versions know no other name."""
 
 REQUEST_ID_ARGUMENT = "request"
-"""The argument with the id of the request that caused the call."""
+"""The id of the HTTP request that caused the call. The following arguments describe that request, too."""
 ADDRESS_ARGUMENT = "address"
-"""The argument with the address where that request came from."""
 ADMIN_ARGUMENT = "callerIsAdmin"
-"""The argument that says that this request came from an admin."""
-RIGHTS_ARGUMENT, SCOPE_ARGUMENT = "callerRights", "callerScope"
-"""The arguments with the roles of a caller who has projects, and with the projects of this call."""
+RIGHTS_ARGUMENT = "callerRights"
+"""The roles of a caller who has projects."""
+SCOPE_ARGUMENT = "callerScope"
+"""The projects of this call."""
 TRACEPARENT_ARGUMENT = "traceparent"
-"""The argument with the trace to which it belongs."""
 TRACESTATE_ARGUMENT = "tracestate"
-"""The argument with the data of tracing vendors for that trace."""
 PHRASE_IDS_FIELD = "ids"
-"""The field of an answer with the ids of its messages (common.text.phrases)."""
+"""The field of a response with the translation ids of its texts (common.text.phrases)."""
 MAGIC = b"DTSRPC"
 VERSION = 1
 NONCE_BYTES = 32
@@ -77,38 +75,42 @@ class HandshakeFailed(Exception):
     """The other side does not know the secret, uses another version, or does not use this protocol."""
 
 
-class _Closed(HandshakeFailed):
+class _ClosedByPeer(HandshakeFailed):
     """The other side has closed the connection during the handshake."""
 
 
 def server_handshake(sock: socket.socket, secret: str, service: str) -> None:
-    """Authenticate a client. Raises HandshakeFailed, or OSError if the connection breaks."""
-    own = secrets.token_bytes(NONCE_BYTES)
+    """Check by challenge and response that the client knows the secret, then show that this server does.
+
+    Raises HandshakeFailed, or OSError if the connection breaks.
+    """
+    server_nonce = secrets.token_bytes(NONCE_BYTES)
     sock.settimeout(HANDSHAKE_TIMEOUT)
-    sock.sendall(_greeting(own))
-    theirs = _read_greeting(sock)
-    proof = _read(sock, HMAC_BYTES)
-    if not hmac.compare_digest(proof, _proof(secret, b"client", service, own, theirs)):
+    sock.sendall(_encode_greeting(server_nonce))
+    client_nonce = _read_greeting(sock)
+    signature = _read_exactly(sock, HMAC_BYTES)
+    if not hmac.compare_digest(signature, _sign_nonces(secret, b"client", service, server_nonce, client_nonce)):
         raise HandshakeFailed("it does not know the secret (DTS_RPC_SECRET)")
-    sock.sendall(_proof(secret, b"server", service, theirs, own))
+    sock.sendall(_sign_nonces(secret, b"server", service, client_nonce, server_nonce))
 
 
 def client_handshake(sock: socket.socket, secret: str, service: str) -> None:
-    """Authenticate at a server. Raises HandshakeFailed, or OSError if the connection breaks.
+    """Show by challenge and response that this client knows the secret, then check that the server does.
 
-    No call was sent in either case.
+    Raises HandshakeFailed, or OSError if the connection breaks. No call was sent in either case.
     """
     sock.settimeout(HANDSHAKE_TIMEOUT)
-    theirs = _read_greeting(sock)
-    own = secrets.token_bytes(NONCE_BYTES)
-    sock.sendall(_greeting(own) + _proof(secret, b"client", service, theirs, own))
+    server_nonce = _read_greeting(sock)
+    client_nonce = secrets.token_bytes(NONCE_BYTES)
+    client_signature = _sign_nonces(secret, b"client", service, server_nonce, client_nonce)
+    sock.sendall(_encode_greeting(client_nonce) + client_signature)
     try:
-        proof = _read(sock, HMAC_BYTES)
-    except _Closed as closed:
+        server_signature = _read_exactly(sock, HMAC_BYTES)
+    except _ClosedByPeer as closed:
         raise HandshakeFailed(
             "it closed the connection: another secret (DTS_RPC_SECRET), or another version"
         ) from closed
-    if not hmac.compare_digest(proof, _proof(secret, b"server", service, own, theirs)):
+    if not hmac.compare_digest(server_signature, _sign_nonces(secret, b"server", service, client_nonce, server_nonce)):
         raise HandshakeFailed("it does not know the secret (DTS_RPC_SECRET)")
 
 
@@ -139,7 +141,7 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
         # After its time limit, the server closes a connection just as it does for a wrong secret.
         if time.monotonic() - began >= HANDSHAKE_TIMEOUT:
             raise Unavailable(f"connecting to {service} at {address} took too long; a machine is overloaded") from error
-        if isinstance(error, _Closed | ConnectionError):
+        if isinstance(error, _ClosedByPeer | ConnectionError):
             raise Unavailable(f"can't reach {address}: {error}") from error
         raise Unavailable(f"{address} can't be trusted: {error}") from error
     except BaseException:
@@ -148,32 +150,35 @@ def dial(address: str, secret: str, service: str, tls: ssl.SSLContext | None = N
     return sock
 
 
-def _greeting(nonce: bytes) -> bytes:
+def _encode_greeting(nonce: bytes) -> bytes:
+    """Return a side's first message: the protocol's name and version, and a random challenge."""
     return MAGIC + VERSION.to_bytes(2, "big") + nonce
 
 
 def _read_greeting(sock: socket.socket) -> bytes:
-    magic = _read(sock, len(MAGIC))
+    """Read the other side's first message, check its protocol and version, and return its nonce."""
+    magic = _read_exactly(sock, len(MAGIC))
     if magic != MAGIC:
         raise HandshakeFailed("it does not use the RPC protocol of dts")
-    version = int.from_bytes(_read(sock, 2), "big")
+    version = int.from_bytes(_read_exactly(sock, 2), "big")
     if version != VERSION:
         raise HandshakeFailed(f"it uses version {version} of the RPC protocol; this version of dts uses {VERSION}")
-    return _read(sock, NONCE_BYTES)
+    return _read_exactly(sock, NONCE_BYTES)
 
 
-def _read(sock: socket.socket, count: int) -> bytes:
+def _read_exactly(sock: socket.socket, count: int) -> bytes:
     data = b""
     while len(data) < count:
         part = sock.recv(count - len(data))
         if not part:
-            raise _Closed("it closed the connection; it may be overloaded or stopping, or have another version")
+            raise _ClosedByPeer("it closed the connection; it may be overloaded or stopping, or have another version")
         data += part
     return data
 
 
-def _proof(secret: str, side: bytes, service: str, first: bytes, second: bytes) -> bytes:
-    return hmac.digest(secret.encode(), b"\0".join([side, service.encode(), first, second]), "sha256")
+def _sign_nonces(secret: str, side: bytes, service: str, peer_nonce: bytes, own_nonce: bytes) -> bytes:
+    """Return the HMAC with which one side, b"client" or b"server", shows that it knows the secret."""
+    return hmac.digest(secret.encode(), b"\0".join([side, service.encode(), peer_nonce, own_nonce]), "sha256")
 
 
 class ProviderStopping(Unavailable):
@@ -181,77 +186,88 @@ class ProviderStopping(Unavailable):
 
 
 class InvalidResponse(Unanswered):
-    """An invalid answer."""
+    """The response is not JSON, or has neither a value nor an error."""
 
 
 def encode_request(arguments: dict[str, Any]) -> bytes:
-    """Encode the arguments of a call, with the current request id, its address and its trace."""
-    who = caller.get()
-    about = {
+    """Encode a call's arguments as JSON, and add the current request's id, trace and caller."""
+    current_caller = caller.get()
+    if current_caller.rights:
+        arguments = {**arguments, RIGHTS_ARGUMENT: current_caller.rights.grants, SCOPE_ARGUMENT: current_caller.scope}
+    metadata = {
         REQUEST_ID_ARGUMENT: request.get(),
-        ADDRESS_ARGUMENT: who.address,
-        TRACEPARENT_ARGUMENT: who.traceparent,
-        TRACESTATE_ARGUMENT: who.tracestate,
+        ADDRESS_ARGUMENT: current_caller.address,
+        TRACEPARENT_ARGUMENT: current_caller.traceparent,
+        TRACESTATE_ARGUMENT: current_caller.tracestate,
+        ADMIN_ARGUMENT: current_caller.admin,
     }
-    if who.rights:
-        arguments = {**arguments, RIGHTS_ARGUMENT: who.rights.grants, SCOPE_ARGUMENT: who.scope}
-    return to_json(
-        {**arguments, **{name: value for name, value in {**about, ADMIN_ARGUMENT: who.admin}.items() if value}}
-    )
+    nonempty_metadata = {name: value for name, value in metadata.items() if value}
+    return to_json({**arguments, **nonempty_metadata})
 
 
 def decode_request(body: bytes) -> dict[str, Any]:
     """Decode the arguments of a call. Raises BadMessage."""
     try:
-        read = from_json(body)
+        arguments = from_json(body)
     except ValueError as error:
         raise errors.BadMessage(f"not JSON: {error}") from error
-    if not isinstance(read, dict):
+    if not isinstance(arguments, dict):
         raise errors.BadMessage("the arguments of a call are a JSON object")
-    return read
+    return arguments
 
 
 def encode_response(value: Any) -> bytes:
-    """Encode the value of an answer."""
+    """Encode a method's return value as a JSON response."""
     try:
-        return to_json(_with_ids({"value": value}), inf_nan_mode="constants")
+        return to_json(_with_phrase_ids({"value": value}), inf_nan_mode="constants")
     except PydanticSerializationError as error:
         raise TypeError(f"the answer can't be written as JSON: {error}") from error
 
 
 def encode_stopping() -> bytes:
-    """Encode the answer of a provider that is stopping."""
+    """Encode the response of a provider that is stopping."""
     return to_json({"error": ProviderStopping.__name__, "text": "it is stopping"})
 
 
 def encode_error(error: Exception) -> bytes:
-    """Encode an error as an answer."""
+    """Encode an error as a response. The text of an unexpected error is not sent."""
     for kind in REMOTE_ERRORS:
         if isinstance(error, kind):
-            return to_json(_with_ids({"error": kind.__name__, "text": str(error)}))
+            return to_json(_with_phrase_ids({"error": kind.__name__, "text": str(error)}))
     return to_json({"error": Unanswered.__name__, "text": "internal error; see its log"})
 
 
-def _with_ids(answer: dict[str, Any]) -> dict[str, Any]:
-    ids = encode_phrases(phrases_in(answer))
-    return answer | {PHRASE_IDS_FIELD: ids} if ids else answer
+def _with_phrase_ids(response: dict[str, Any]) -> dict[str, Any]:
+    """Add the ids of the response's translatable texts, so that the caller can show them in another language."""
+    phrase_ids = encode_phrases(phrases_in(response))
+    if not phrase_ids:
+        return response
+    return response | {PHRASE_IDS_FIELD: phrase_ids}
 
 
 def decode_response(body: bytes, address: str) -> Any:
     """Return the value of a response from `address`. Raises the error in it, ProviderStopping or InvalidResponse."""
     try:
-        read = from_json(body)
+        response = from_json(body)
     except ValueError as error:
         raise InvalidResponse(f"{address} sent an invalid answer: {error}") from error
-    if isinstance(read, dict) and PHRASE_IDS_FIELD in read:
-        read = with_phrases(read, decode_phrases(read[PHRASE_IDS_FIELD]))
-    if isinstance(read, dict) and "value" in read:
-        return read["value"]
-    if isinstance(read, dict) and isinstance(read.get("error"), str):
-        text = str(read.get("text", ""))
-        if read["error"] == ProviderStopping.__name__:
-            raise ProviderStopping(f"{address} is stopping")
-        if text.startswith(UNKNOWN_METHOD):
-            raise errors.UnknownMethod(text)
-        raise _BY_NAME.get(read["error"], Unanswered)(text)
+    if isinstance(response, dict):
+        if PHRASE_IDS_FIELD in response:
+            # Make the texts translatable again.
+            response = with_phrases(response, decode_phrases(response[PHRASE_IDS_FIELD]))
+        if "value" in response:
+            return response["value"]
+        if isinstance(response.get("error"), str):
+            raise _decode_error(response, address)
     raise InvalidResponse(f"{address} sent an invalid answer: neither a value nor an error")
+
+
+def _decode_error(response: dict[str, Any], address: str) -> DtsError:
+    """Return the exception that an error response describes."""
+    text = str(response.get("text", ""))
+    if response["error"] == ProviderStopping.__name__:
+        return ProviderStopping(f"{address} is stopping")
+    if text.startswith(UNKNOWN_METHOD):
+        return errors.UnknownMethod(text)
+    error_class = _ERRORS_BY_NAME.get(response["error"], Unanswered)
+    return error_class(text)

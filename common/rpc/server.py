@@ -42,11 +42,11 @@ ACCEPT_TIMEOUT = 30.0
 READ_TIMEOUT = 30.0
 """How long a client may pause in the middle of a message, in seconds."""
 MAX_CONNECTIONS = 2_000
-"""The most connections at once. Further ones are closed."""
+"""Further connections are closed."""
 SHUTDOWN_TIMEOUT = 5.0
 """How long a shutdown waits for running calls, in seconds."""
 SHUTDOWN_NOTICE_SECONDS = 0.2
-"""For how many seconds of a shutdown new calls are answered with `Leaving`, so that clients use another provider."""
+"""For how many seconds of a shutdown new calls get ProviderStopping, so that clients use another provider."""
 
 log = logging.getLogger("dts.rpc")
 
@@ -78,11 +78,14 @@ class RpcServer(Service):
                 "DTS_RPC_SECRET: is not set; task-managers, task-apis and agents need the same secret. "
                 "Make one: export DTS_RPC_SECRET=$(openssl rand -hex 32)"
             )
-        self._secret, self._service, self._methods, self._clock = secret, service, methods, clock
+        self._secret = secret
+        self._service = service
+        self._methods = methods
+        self._clock = clock
         self._tls = tls
         self._private_networks = private_networks
-        self._leaving = threading.Event()
-        self._calls = _Calls()
+        self._stopping = threading.Event()
+        self._running_calls = _RunningCalls()
         host, _, port = listen.rpartition(":")
         try:
             self._server = _Server(self, host.strip("[]") or "127.0.0.1", int(port))
@@ -97,9 +100,9 @@ class RpcServer(Service):
         return 0
 
     def close(self) -> None:
-        self._leaving.set()
+        self._stopping.set()
         self._clock.wait(threading.Event(), SHUTDOWN_NOTICE_SECONDS)
-        if not self._calls.none_within(SHUTDOWN_TIMEOUT):
+        if not self._running_calls.wait_until_none(SHUTDOWN_TIMEOUT):
             log.warning("stopped while calls were still running; their callers get no answer")
         self._server.close()
 
@@ -110,17 +113,18 @@ class RpcServer(Service):
         """Authenticate a connection, and answer its calls until it ends."""
         sock = accepted
         try:
-            # An idle client whose machine is gone would keep its thread, and one of MAX_CONNECTIONS connections, for ever.
+            # An idle client whose machine is gone would keep its thread and its connection for ever.
             detect_lost_link(accepted)
             if self._tls:
                 # A client without TLS waits for our greeting. It must give up first, because its error names TLS.
                 accepted.settimeout(3 * HANDSHAKE_TIMEOUT)
                 sock = self._tls.wrap_socket(accepted, server_side=True)
-                # At shutdown this one has to be closed.
+                # The server closes its `clients` at shutdown.
                 self._server.clients.add(sock)
             server_handshake(sock, self._secret, self._service)
             exposed = not is_private(sock, self._private_networks)
-            wrap_socket(sock, READ_TIMEOUT, partial(self.answer, exposed=exposed)).serve_all()
+            connection = wrap_socket(sock, READ_TIMEOUT, handler=partial(self.answer, exposed=exposed))
+            connection.serve_all()
         except HandshakeFailed as error:
             log.warning("a connection was refused: %s", error)
         except Exception as error:  # noqa: BLE001
@@ -132,12 +136,12 @@ class RpcServer(Service):
                 open_socket.close()
 
     def answer(self, method: str, body: bytes, *, exposed: bool = False) -> bytes:
-        """Run one call and return its encoded answer or error. `exposed`: whether others can read the connection."""
-        if self._leaving.is_set():
+        """Run one call and return its encoded value or error. `exposed`: whether others can read the connection."""
+        if self._stopping.is_set():
             return encode_stopping()
-        with self._calls:
+        with self._running_calls:
             try:
-                response = self._called(method, body, exposed=exposed)
+                response = self._run_call(method, body, exposed=exposed)
             except DtsError as error:
                 response = encode_error(error)
             except Exception as error:
@@ -146,30 +150,41 @@ class RpcServer(Service):
                 response = encode_error(error)
         return response
 
-    def _called(self, method: str, body: bytes, *, exposed: bool) -> bytes:
-        call = self._methods.get(method)
-        if call is None:
+    def _run_call(self, method: str, body: bytes, *, exposed: bool) -> bytes:
+        """Run the named method on behalf of the request's original caller, and return its encoded value."""
+        handler = self._methods.get(method)
+        if handler is None:
             raise UnknownMethod(f"{UNKNOWN_METHOD} {method!r}; the caller has another version of dts")
         arguments = decode_request(body)
-        exposed, admin = (
-            bool(arguments.pop(EXPOSED_ARGUMENT, False)) or exposed,
-            arguments.pop(ADMIN_ARGUMENT, False) is True,
-        )
-        who = Caller(str(arguments.pop(ADDRESS_ARGUMENT, "")), exposed=exposed, admin=admin).in_trace(
-            str(arguments.pop(TRACEPARENT_ARGUMENT, "")), str(arguments.pop(TRACESTATE_ARGUMENT, ""))
-        )
-        if RIGHTS_ARGUMENT in arguments:
-            rights, scope = Rights.of(arguments.pop(RIGHTS_ARGUMENT)), arguments.pop(SCOPE_ARGUMENT)
-            who = replace(who, rights=rights, scope=None if scope is None else frozenset(scope))
-        with request_context(str(arguments.pop(REQUEST_ID_ARGUMENT, "")), who):
-            return encode_response(call(arguments))
+        caller = _pop_caller(arguments, connection_exposed=exposed)
+        request_id = str(arguments.pop(REQUEST_ID_ARGUMENT, ""))
+        with request_context(request_id, caller):
+            return encode_response(handler(arguments))
 
 
-class _Calls:
-    """Counts running calls."""
+def _pop_caller(arguments: dict[str, Any], *, connection_exposed: bool) -> Caller:
+    """Remove the arguments that describe the original caller (address, trace, rights), and return that caller."""
+    earlier_hop_exposed = bool(arguments.pop(EXPOSED_ARGUMENT, False))
+    is_admin = arguments.pop(ADMIN_ARGUMENT, False) is True
+    address = str(arguments.pop(ADDRESS_ARGUMENT, ""))
+    traceparent = str(arguments.pop(TRACEPARENT_ARGUMENT, ""))
+    tracestate = str(arguments.pop(TRACESTATE_ARGUMENT, ""))
+    caller = Caller(address, exposed=earlier_hop_exposed or connection_exposed, admin=is_admin)
+    caller = caller.in_trace(traceparent, tracestate)
+    if RIGHTS_ARGUMENT not in arguments:
+        return caller
+    rights = Rights.of(arguments.pop(RIGHTS_ARGUMENT))
+    projects = arguments.pop(SCOPE_ARGUMENT)
+    scope = None if projects is None else frozenset(projects)
+    return replace(caller, rights=rights, scope=scope)
+
+
+class _RunningCalls:
+    """Counts the calls that are inside its `with` block."""
 
     def __init__(self) -> None:
-        self._count, self._changed = 0, threading.Condition()
+        self._count = 0
+        self._changed = threading.Condition()
 
     def __enter__(self) -> None:
         with self._changed:
@@ -180,7 +195,8 @@ class _Calls:
             self._count -= 1
             self._changed.notify_all()
 
-    def none_within(self, seconds: float) -> bool:
+    def wait_until_none(self, seconds: float) -> bool:
+        """Wait up to `seconds` until no call is running, and return whether none is."""
         with self._changed:
             return self._changed.wait_for(lambda: self._count == 0, seconds)
 
@@ -190,23 +206,24 @@ class _Server(ThreadPerConnection):
 
     def __init__(self, owner: RpcServer, host: str, port: int) -> None:
         super().__init__(owner.serve_connection, host, port)
-        self._interrupted, self._interrupter = socket.socketpair()
+        self._wakeup_reader, self._wakeup_writer = socket.socketpair()
 
     def interrupt(self) -> None:
         """End the wait of `accept`, now and from now on. Thread-safe."""
-        self._interrupter.close()
+        self._wakeup_writer.close()
 
     def close(self) -> None:
         super().close()
-        self._interrupter.close()
-        self._interrupted.close()
+        self._wakeup_writer.close()
+        self._wakeup_reader.close()
 
     def accept(self) -> None:
         """Accept a connection. Waits for up to ACCEPT_TIMEOUT."""
-        waiting = select.poll()
-        for source in (self.listener, self._interrupted):
-            waiting.register(source, select.POLLIN)
-        if self.listener.fileno() not in dict(waiting.poll(1000 * ACCEPT_TIMEOUT)):
+        poller = select.poll()
+        for source in (self.listener, self._wakeup_reader):
+            poller.register(source, select.POLLIN)
+        readable = dict(poller.poll(1000 * ACCEPT_TIMEOUT))
+        if self.listener.fileno() not in readable:
             return
         try:
             sock, _ = self.listener.accept()

@@ -12,6 +12,7 @@ import socket
 import ssl
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Any, TypeVar
 
 import rpyc
@@ -22,16 +23,16 @@ from rpyc.lib import Timeout
 from rpyc.utils.server import ThreadedServer
 
 CALL_REQUEST_TYPE = 64
-"""The number of the request. Those of rpyc are lower."""
+"""The request types of rpyc itself have lower numbers."""
 MAX_FRAME_BYTES = 128 * 1_048_576
-"""The largest message, in bytes. A thousand submissions of usual size take a thousandth of it."""
+"""A thousand submissions of usual size take a thousandth of it."""
 
 T = TypeVar("T")
 Handler = Callable[[str, bytes], bytes]
 
-_quiet = logging.getLogger("dts.rpc.connections")
+_rpyc_log = logging.getLogger("dts.rpc.connections")
 # rpyc logs each connection.
-_quiet.setLevel(logging.CRITICAL)
+_rpyc_log.setLevel(logging.CRITICAL)
 
 
 class ProtocolError(Exception):
@@ -42,7 +43,7 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
     """One side of the connection. One thread may use it at a time. Its root answers calls, or is None."""
 
     def call(self, method: str, body: bytes, timeout: float) -> bytes:
-        """Call the other side's `method`.
+        """Send one call to the other side, wait for its reply, and return the reply's bytes.
 
         Raises EOFError if the connection broke, TimeoutError after `timeout` seconds, and ProtocolError. Then the call
         may have run, and the connection must be closed.
@@ -51,9 +52,10 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
         # The result's own time limit would follow the wall clock, which can jump.
         if not self.serve(timeout):
             raise TimeoutError
-        if not (result.ready and isinstance(answer := result.value, bytes)):
+        reply = result.value if result.ready else None
+        if not isinstance(reply, bytes):
             raise ProtocolError("the message is not a valid answer to this call")
-        return answer
+        return reply
 
     def has_input(self) -> bool:
         """Return whether data has arrived, or the other side has closed. Raises EOFError if this side is closed."""
@@ -66,27 +68,33 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
 
     @classmethod
     def _request_handlers(cls) -> dict[int, Callable[..., Any]]:
-        return {CALL_REQUEST_TYPE: cls._answer}
+        """Replace rpyc's table of request types, so that a plain call is the only one."""
+        return {CALL_REQUEST_TYPE: cls._serve_call}
 
-    def _answer(self, method: Any, body: Any) -> bytes:
+    def _serve_call(self, method: Any, body: Any) -> bytes:
+        """Pass an incoming call to this side's CallHandler, and return its encoded reply."""
         if not (isinstance(method, str) and isinstance(body, bytes) and self._local_root):
             raise ProtocolError("a call must have a method and bytes")
-        answer: bytes = self._local_root.answer(method, body)
-        return answer
+        reply: bytes = self._local_root.answer(method, body)
+        return reply
 
     def _box(self, obj: Any) -> Any:
+        """Pack an object for sending: always by value, where rpyc might send a reference to it."""
         return consts.LABEL_VALUE, obj
 
     def _unbox(self, package: Any) -> Any:
+        """Unpack a received value. Refuses references to remote objects, which rpyc would accept."""
         label, value = package
         if label != consts.LABEL_VALUE:
             raise ProtocolError("only plain values are accepted")
         return value
 
     def _box_exc(self, typ: Any, val: Any, tb: Any) -> Any:
+        """Pack an exception for sending, without its class, text or traceback."""
         return "refused"
 
     def _unbox_exc(self, raw: Any) -> Any:
+        """Return a ProtocolError for any received exception, where rpyc would recreate its class."""
         return ProtocolError("the other side refused the request")
 
 
@@ -101,20 +109,26 @@ class CallHandler:
 
 
 def wrap_socket(sock: socket.socket, io_timeout: float, handler: Handler | None = None) -> ValueConnection:
-    """Create a connection from a socket. It is closed if a message is interrupted for `io_timeout` seconds."""
+    """Return an RPC connection over a socket. Incoming calls go to `handler`; without one, they are refused.
+
+    The connection is closed if a message is interrupted for `io_timeout` seconds.
+    """
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    root = CallHandler(handler or _refuse)
+    root = CallHandler(handler or _refuse_call)
     # With `bind_threads`, which the variable RPYC_BIND_THREADS would switch on, messages have another format.
     config = {"logger": None, "bind_threads": False}
-    return ValueConnection(root, _BoundedChannel(_TimeoutStream(sock, io_timeout)), config)
+    channel = _BoundedChannel(_TimeoutStream(sock, io_timeout))
+    return ValueConnection(root, channel, config)
 
 
-def _refuse(_: str, __: bytes) -> bytes:
+def _refuse_call(_: str, __: bytes) -> bytes:
     raise ProtocolError("this end of the connection serves no RPC methods")
 
 
-_WANTS: dict[type[Exception], int] = {ssl.SSLWantReadError: select.POLLIN, ssl.SSLWantWriteError: select.POLLOUT}
-"""Errors by which TLS asks to wait for the socket."""
+_EVENT_BY_TLS_ERROR: dict[type[Exception], int] = {
+    ssl.SSLWantReadError: select.POLLIN,
+    ssl.SSLWantWriteError: select.POLLOUT,
+}
 
 
 class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
@@ -128,47 +142,66 @@ class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
         super().__init__(sock)
         sock.setblocking(False)
         self._timeout = io_timeout
-        self._ahead = b""
+        self._buffer = b""
         """Data that was read together with the previous message."""
 
     def poll(self, timeout: float | Timeout | None) -> bool:
+        """Wait up to `timeout` until there is data to read, and return whether there is."""
+        if self._buffer:
+            return True
         # TLS may have decrypted more than was read. The socket itself has no data then.
-        here = self._ahead or (isinstance(self.sock, ssl.SSLSocket) and self.sock.pending())
-        return bool(here) or self._wait(select.POLLIN, timeout.timeleft() if isinstance(timeout, Timeout) else timeout)
+        if isinstance(self.sock, ssl.SSLSocket) and self.sock.pending():
+            return True
+        seconds = timeout.timeleft() if isinstance(timeout, Timeout) else timeout
+        return self._wait_for_event(select.POLLIN, seconds)
 
-    def _wait(self, ready: int, seconds: float | None) -> bool:
-        if (descriptor := self.sock.fileno()) < 0:
+    def _wait_for_event(self, event: int, seconds: float | None) -> bool:
+        """Wait up to `seconds` (None: for ever) for POLLIN or POLLOUT, and return whether it has occurred."""
+        descriptor = self.sock.fileno()
+        if descriptor < 0:
             raise EOFError("the connection is closed")
-        there = select.poll()
-        there.register(descriptor, ready)
-        return bool(there.poll(None if seconds is None else max(0.0, seconds) * 1000))
+        poller = select.poll()
+        poller.register(descriptor, event)
+        milliseconds = None if seconds is None else max(0.0, seconds) * 1000
+        return bool(poller.poll(milliseconds))
 
     def read(self, count: int) -> bytes:
-        until, parts, got = time.monotonic() + self._timeout, [self._ahead], len(self._ahead)
-        while got < count:
-            more = self._call_when_ready(lambda: self.sock.recv(self.MAX_IO_CHUNK), select.POLLIN, until)
-            if not more:
+        """Return exactly `count` bytes, and keep any further received bytes for the next read."""
+        deadline = time.monotonic() + self._timeout
+        chunks = [self._buffer]
+        received = len(self._buffer)
+        while received < count:
+            chunk = self._call_when_ready(lambda: self.sock.recv(self.MAX_IO_CHUNK), select.POLLIN, deadline)
+            if not chunk:
                 self.close()
                 raise EOFError("the other side closed the connection")
-            parts.append(more)
-            got += len(more)
-        data = b"".join(parts)
-        self._ahead = data[count:]
+            chunks.append(chunk)
+            received += len(chunk)
+        data = b"".join(chunks)
+        self._buffer = data[count:]
         return data[:count]
 
     def write(self, data: bytes) -> None:
-        rest = memoryview(data)
-        while rest:
-            piece, until = rest[: self.MAX_IO_CHUNK], time.monotonic() + self._timeout
-            rest = rest[self._call_when_ready(lambda piece=piece: self.sock.send(piece), select.POLLOUT, until) :]  # type: ignore[misc]
+        """Send all of the data. The time limit applies to each chunk."""
+        unsent = memoryview(data)
+        while unsent:
+            chunk = unsent[: self.MAX_IO_CHUNK]
+            deadline = time.monotonic() + self._timeout
+            sent = self._call_when_ready(partial(self.sock.send, chunk), select.POLLOUT, deadline)
+            unsent = unsent[sent:]
 
-    def _call_when_ready(self, act: Callable[[], T], ready: int, until: float) -> T:
-        """Call `act` as soon as the socket is `ready`. Raises EOFError if that takes too long."""
+    def _call_when_ready(self, socket_call: Callable[[], T], event: int, deadline: float) -> T:
+        """Return the result of a non-blocking socket call. While it would block, wait for `event` and try again.
+
+        Closes the stream and raises EOFError if the call fails, or if the monotonic `deadline` passes.
+        """
         while True:
             try:
-                return act()
+                return socket_call()
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
-                if self._wait(_WANTS.get(type(error), ready), until - time.monotonic()):
+                # TLS may need to write in order to read, and the reverse.
+                needed_event = _EVENT_BY_TLS_ERROR.get(type(error), event)
+                if self._wait_for_event(needed_event, deadline - time.monotonic()):
                     continue
                 reason = "the rest of a message did not arrive, or was not accepted, in time"
             except OSError as error:
@@ -184,10 +217,12 @@ class _BoundedChannel(Channel):  # type: ignore[misc]  # rpyc has no types
         super().__init__(stream, compress=False)
 
     def recv(self) -> bytes:
-        length, packed = self.FRAME_HEADER.unpack(self.stream.read(self.FRAME_HEADER.size))
-        if packed or length > MAX_FRAME_BYTES:
+        """Read one message: a header with its length, then its bytes. Refuses a large or compressed one."""
+        length, compressed = self.FRAME_HEADER.unpack(self.stream.read(self.FRAME_HEADER.size))
+        if compressed or length > MAX_FRAME_BYTES:
             self.close()
-            raise EOFError(f"refused a message of {length} bytes{', compressed' if packed else ''}")
+            raise EOFError(f"refused a message of {length} bytes{', compressed' if compressed else ''}")
+        # rpyc ends each message with FLUSHER, a newline.
         data: bytes = self.stream.read(length + len(self.FLUSHER))
         return data[: -len(self.FLUSHER)]
 
@@ -197,13 +232,15 @@ class ThreadPerConnection(ThreadedServer):  # type: ignore[misc]  # rpyc has no 
 
     def __init__(self, serve: Callable[[socket.socket], None], host: str, port: int) -> None:
         self._authenticate_and_serve_client = serve
-        super().__init__(CallHandler(_refuse), host, ipv6=":" in host, port=port, auto_register=False, logger=_quiet)
+        super().__init__(
+            CallHandler(_refuse_call), host, ipv6=":" in host, port=port, auto_register=False, logger=_rpyc_log
+        )
 
     def open(self) -> None:
         """Start to accept connections."""
         self._listen()
 
     def start_thread(self, accepted: socket.socket) -> None:
-        """Start to serve a connection."""
+        """Serve an accepted connection in a new thread."""
         self.clients.add(accepted)
         self._accept_method(accepted)
