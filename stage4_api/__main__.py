@@ -58,17 +58,15 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     control_messages = resources.bus.orders()
     leader = Leader(resources, control_messages)
 
-    def duties(term: Term) -> Sequence[Service]:
-        live = leader.create_live_agents()
+    def leader_services(term: Term) -> Sequence[Service]:
+        """Create the services that this scheduler runs for one term as the leader."""
+        live_agents = leader.create_live_agents()
         heartbeats = HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
-        return [
-            *bus_services(leader, control_messages, term, live, heartbeats),
-            leader.sleep_when_idle(
-                RebalanceScan(leader.store, term, agents=live.agents, pause_prefetch=leader.pause_prefetch)
-            ),
-        ]
+        services = bus_services(leader, control_messages, term, live_agents, heartbeats)
+        rebalance = RebalanceScan(leader.store, term, agents=live_agents.agents, pause_prefetch=leader.pause_prefetch)
+        return [*services, leader.sleep_when_idle(rebalance)]
 
-    return scheduler_process(resources, duties)
+    return scheduler_process(resources, leader_services)
 
 
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:

@@ -42,7 +42,7 @@ class GateCheck:
         if tried and in_grace_period:
             # The task-managers may just have died, and still be registered.
             return ""
-        registered = self._registered()
+        registered = self._registered_addresses()
         if not registered:
             return ""
         if registered.difference(tried):
@@ -50,7 +50,7 @@ class GateCheck:
             return None
         return phrase("no-manager", "can't connect to a task-manager: {}", str(error))
 
-    def _registered(self) -> set[str]:
+    def _registered_addresses(self) -> set[str]:
         try:
             providers = self._registry.members(provider_group(TASK_MANAGER))
             return set(provider_addresses(providers))

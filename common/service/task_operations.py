@@ -34,7 +34,7 @@ from dts_client.status import Submitted
 log = logging.getLogger("dts.manager")
 
 TASK_PATH = "/api/v1/tasks/{taskId}"
-_SUBMITS = Audited(
+_AUDIT_SUBMIT = Audited(
     "task.submit",
     changed=lambda _, submitted: [task.task_id for task in submitted if is_new(task)],
     attempted=lambda submissions: [task.task_id for task in submissions if task.task_id],
@@ -44,6 +44,7 @@ _SUBMITS = Audited(
 def in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submission]:
     """Give the caller's project to the new tasks that name none. Raises NeedsProject. Internal."""
     if scope() is None:
+        # The caller is not limited to any projects.
         return submissions
     with_projects = []
     for submission in submissions:
@@ -63,11 +64,12 @@ def _audit_each_task(verb: str) -> Audited:
     return Audited(verb, changed=changed_ids, attempted=list)
 
 
-def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
+def _check_new_tasks(store: TaskStore, submissions: Sequence[Submission], _actor: str) -> None:
+    """Raise an error if the server does not accept one of these tasks from this caller."""
     admit_new_tasks(store, in_callers_project(submissions))
 
 
-def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
+def _check_retry(store: TaskStore, task_ids: Sequence[str], _actor: str) -> None:
     # In a bulk retry, one task that is not admitted must not stop the others. The start gate fails that task later.
     if len(task_ids) == 1:
         admit_retry(store, task_ids)
@@ -75,7 +77,8 @@ def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
         admit_retry(store, task_ids, Way.RETRY_MANY)
 
 
-def _have_ids(arguments: Document) -> bool:
+def _all_have_ids(arguments: Document) -> bool:
+    """Return whether each submitted task has an id, so that repeating the call creates no duplicates."""
     return all(task.get("taskId") or task.get("requestId") for task in arguments["tasks"])
 
 
@@ -85,12 +88,12 @@ class StoreTaskOperations(Operations):
     _ids: IdGenerator
 
     @changes(
-        _SUBMITS,
+        _AUDIT_SUBMIT,
         Role.OPERATOR,
         "POST /api/v1/tasks",
         project=From.WORK,
-        repeatable=_have_ids,
-        check=_admit,
+        repeatable=_all_have_ids,
+        check=_check_new_tasks,
         rpc="submit",
         first="tasks",
         forms={"tasks": many(codecs.SUBMISSION)},
@@ -104,10 +107,14 @@ class StoreTaskOperations(Operations):
         submissions = in_callers_project(submissions)
         submitted = self._store.submit(submissions, by, self._ids)
         if len(submitted) == 1 and submitted[0].answer is Answer.CONFLICT:
+            # CONFLICT can also mean that the id has another project's prefix. That gets its own error.
             refused = submissions[0]
-            if why := why_id_is_foreign(self._store, refused.task_id or "", refused.project):
+            why = why_id_is_foreign(self._store, refused.task_id or "", refused.project)
+            if why:
                 raise InvalidTask(why)
-        log_by_outcome(log, f"submitted by {by}", [(task.answer, task.task_id, 0) for task in submitted])
+        # The attempt number is 0, because new tasks have no attempt yet.
+        outcomes = [(task.answer, task.task_id, 0) for task in submitted]
+        log_by_outcome(log, f"submitted by {by}", outcomes)
         return submitted
 
     @reads(Role.VIEWER, project=From.TASK, rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.TASK)
@@ -116,6 +123,7 @@ class StoreTaskOperations(Operations):
         task = self._store.get(task_id)
         if task is None or not task.result or task.result.whole:
             return task
+        # The stored result has only an excerpt of the output, so read all of it from the attempt's log.
         output = full_output(lambda offset: self._store.read_log(task_id, task.attempt, offset, LARGEST_RESULT))
         if output is None:
             return task
@@ -133,7 +141,7 @@ class StoreTaskOperations(Operations):
         result=codecs.ONE,
     )
     def document(self, task_id: str) -> TaskDocument | None:
-        """Return the task that `get` returns, as `task_document` does."""
+        """Return the task as a JSON document for the REST API; None if it does not exist."""
         task = self.get(task_id)
         return task_document(task) if task else None
 
@@ -171,10 +179,10 @@ class StoreTaskOperations(Operations):
             return None
         decision = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
         if task.status is Status.PENDING:
-            holders = stage5.SLOT_HOLDERS.target(self._store, task_id)
-            if holders:
-                decision["heldBy"] = holders
-        if task.unreachable_since and self._store.leases([task.agent])[task.agent].get("boot", task.boot) != task.boot:
+            slot_holders = stage5.SLOT_HOLDERS.target(self._store, task_id)
+            if slot_holders:
+                decision["heldBy"] = slot_holders
+        if task.unreachable_since and _agent_has_restarted(self._store, task):
             decision["because"] = phrase(
                 "unproved",
                 "its agent has started again, and can neither stop the command nor prove that it has ended. No other "
@@ -212,7 +220,7 @@ class StoreTaskOperations(Operations):
         f"POST {TASK_PATH}/retry",
         project=From.TASK,
         repeatable=False,
-        check=_admit_retry,
+        check=_check_retry,
         first="tasks",
         result=many(codecs.ANSWER),
     )
@@ -227,10 +235,10 @@ class StoreTaskOperations(Operations):
 
     @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT), private=lambda _: True)
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
-        """Ask the start gate whether this boot of an agent may run attempts; see TaskStore.grants.
+        """Mark attempts as RUNNING if they are still assigned to this agent and `boot` (the id of its process).
 
-        OK and SAME come with the fields of the task's hash. Repeating a call gives the same answers. Raises Unavailable
-        and Unanswered.
+        The agent may run those that get OK or SAME; these come with the task's fields. Repeating a call gives the same
+        answers. Raises Unavailable and Unanswered. See TaskStore.request_grants.
         """
         grants = self._store.request_grants(attempts, agent, boot)
         outcomes = [
@@ -251,12 +259,15 @@ class StoreTaskOperations(Operations):
 
     @reads(Role.VIEWER, project=From.SERVER, result=codecs.PROGRESS)
     def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
-        """Ask for a hint when the task ends or changes, and return its progress; see TaskStore.watch."""
+        """Subscribe `watcher` to one notification (a hint) about the task, and return the task's current progress.
+
+        `kind` says whether it is sent when the task ends, or when it changes. `hints` receives it.
+        """
         return self._store.watch(task_id, kind, watcher)
 
     @reads(Role.VIEWER, project=From.SERVER)
     def hints(self, watcher: str, wait: float) -> list[str]:
-        """Take the hints that `watch` has asked for; see TaskStore.hints."""
+        """Take the notifications that `watcher` has subscribed to with `watch`. Waits up to `wait` seconds for one."""
         return self._store.hints(watcher, wait)
 
     @reads(Role.VIEWER, "GET /api/v1/counts", project=From.SCOPE, fresh=1.0, result=codecs.COUNTS)
@@ -268,6 +279,12 @@ class StoreTaskOperations(Operations):
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
         return self._store.count(self._store.scoped(query, scope()))
+
+
+def _agent_has_restarted(store: TaskStore, task: Task) -> bool:
+    """Return whether the task's agent holds its lease under another boot id than the one that got the task."""
+    lease = store.leases([task.agent])[task.agent]
+    return lease.get("boot", task.boot) != task.boot
 
 
 def _log_answers(event: str, task_ids: Sequence[str], answers: list[Answer]) -> None:

@@ -18,15 +18,13 @@ from common.process.settings import Settings
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 from stage4_api.manager.poller import Poller
 
-# The name of the election in which the schedulers choose their leader.
 SCHEDULER_ELECTION = "scheduler"
 GROUPS_BY_ROLE = {"schedulers": "live-schedulers", "managers": "live-managers", "apis": "live-apis"}
 MAX_AGE = 2.0
 """How many seconds old the result of `vitals` may be."""
 MAX_DEAD_LETTERS = 100
-"""How many dead letters to show."""
 MAX_DEAD_LETTER_CHARS = 2000
-"""How many characters of each dead letter to show."""
+_HEARTBEAT_POLL_TIMEOUT = 0.2
 
 
 @dataclass(frozen=True)
@@ -57,11 +55,11 @@ class ClusterState:
 
     def __init__(self, sources: Sources, clock: Clock) -> None:
         self._sources = sources
-        self._beats: Beats | None = None
+        self._heartbeats: Beats | None = None
         self._registry = Poller("registry", self._read_members, clock)
         self._bus = Poller("bus", self._read_traffic, clock)
         self._loads = Poller("heartbeats", self._read_heartbeats, clock)
-        self._letters = Poller("letters", self._read_dead_letters, clock, 2.0)
+        self._letters = Poller("letters", self._read_dead_letters, clock, interval=2.0)
 
     @property
     def pollers(self) -> Sequence[Service]:
@@ -82,14 +80,14 @@ class ClusterState:
         return self._state(MAX_AGE, with_bus=bool(self._sources.settings.kafka))
 
     def _state(self, max_age: float, *, with_bus: bool) -> Cluster:
-        found, registry_health = self._registry.latest(max_age)
+        leader_and_members, registry_health = self._registry.latest(max_age)
         servers = [registry_health]
         traffic = None
         if with_bus:
             traffic, bus_health = self._bus.latest(max_age)
             servers.append(bus_health)
         loads, _ = self._loads.latest(max_age)
-        leader, members = found or (None, {})
+        leader, members = leader_and_members or (None, {})
         return {
             "leader": leader,
             "schedulers": members.get("schedulers"),
@@ -108,7 +106,7 @@ class ClusterState:
         for role, group in GROUPS_BY_ROLE.items():
             registered = sorted(registry.members(group).items())
             members[role] = [_member_document(name, info) for name, info in registered]
-        addresses = _addresses(registry.members(provider_group(TASK_MANAGER)))
+        addresses = _addresses_by_manager(registry.members(provider_group(TASK_MANAGER)))
         for manager in members["managers"]:
             manager["address"] = addresses.get(manager["name"])
         if not leader:
@@ -120,10 +118,10 @@ class ClusterState:
         return [{"name": queue.name, "waiting": queue.waiting, "sent": queue.sent} for queue in destinations]
 
     def _read_heartbeats(self) -> dict[str, Load]:
-        if self._beats is None:
-            self._beats = self._sources.bus.beats()
-        beats = {**self._beats.look(0.2), **self._sources.more_heartbeats()}
-        return {agent: _load(beat, age) for agent, (beat, age) in beats.items()}
+        if self._heartbeats is None:
+            self._heartbeats = self._sources.bus.beats()
+        heartbeats = {**self._heartbeats.look(_HEARTBEAT_POLL_TIMEOUT), **self._sources.more_heartbeats()}
+        return {agent: _load_document(heartbeat, age) for agent, (heartbeat, age) in heartbeats.items()}
 
     def _read_dead_letters(self) -> list[Letter]:
         letters: list[DeadLetter] = []
@@ -137,7 +135,7 @@ class ClusterState:
         return [_letter_document(letter) for letter in letters]
 
 
-def _addresses(members: Mapping[str, Info]) -> dict[str, str]:
+def _addresses_by_manager(members: Mapping[str, Info]) -> dict[str, str]:
     """Return the RPC address of each task-manager, by its id."""
     addresses = {}
     for name, info in members.items():
@@ -150,18 +148,18 @@ def _member_document(name: str, info: Mapping[str, Any]) -> Member:
     return Member(name=name, boot=info.get("boot"), host=info.get("host"), pid=info.get("pid"), url=info.get("url"))
 
 
-def _load(beat: Heartbeat, age: float) -> Load:
+def _load_document(heartbeat: Heartbeat, age: float) -> Load:
     return {
-        "running": beat.running,
-        "free": beat.free,
-        "cpu": beat.cpu,
-        "own": beat.own,
-        "memory": beat.memory,
-        "idle": beat.idle,
-        "draining": beat.draining,
-        "disk": list(beat.disk) if beat.disk else None,
-        "diskPath": beat.disk_path,
-        "waiting": len(beat.waiting),
+        "running": heartbeat.running,
+        "free": heartbeat.free,
+        "cpu": heartbeat.cpu,
+        "own": heartbeat.own,
+        "memory": heartbeat.memory,
+        "idle": heartbeat.idle,
+        "draining": heartbeat.draining,
+        "disk": list(heartbeat.disk) if heartbeat.disk else None,
+        "diskPath": heartbeat.disk_path,
+        "waiting": len(heartbeat.waiting),
         "age": round(age, 2),
     }
 

@@ -14,7 +14,7 @@ T = TypeVar("T")
 FIRST_READ_TIMEOUT = 1.0
 """How many seconds the first caller waits for a value."""
 DEMAND_CHECK_INTERVAL = SLEEP_UNTIL_WOKEN
-"""How long to rest while nobody asks for the value, in seconds. The next caller ends that rest."""
+"""How long to sleep while nobody asks for the value, in seconds. The next caller wakes the poller."""
 POLL_INTERVAL = 0.5
 """Seconds between two reads."""
 
@@ -30,37 +30,36 @@ class Poller(Service, Generic[T]):
         interval: float = POLL_INTERVAL,
         first_read_timeout: float = FIRST_READ_TIMEOUT,
     ) -> None:
-        """`interval`: seconds between two reads. `first_read_timeout`: how many seconds the first caller waits for a value."""
         self.name = f"poller-{name}"
         self._source = name
         self._read = read
         self._clock = clock
-        self._every = interval
-        self._first = first_read_timeout
-        self._wanted = threading.Event()
+        self._interval = interval
+        self._first_read_timeout = first_read_timeout
+        self._value_wanted = threading.Event()
         # Whether the poller has stopped reading, because nobody has asked for the value since the last read.
         self._sleeping = False
         self.wakeup: threading.Event = threading.Event()
         self._changed = threading.Condition()
         self._value: T | None = None
-        self._why: str | None = None
+        self._error: str | None = None
         """Why the last read has failed; '' if it has succeeded, and None until the first read has ended."""
         self._ended_at = 0.0
         """When the last read ended, by the monotonic clock."""
         self._began_at = 0.0
         """When the newest read began. While it runs, this is later than `_ended_at`."""
-        self._took = 0.0
+        self._read_duration = 0.0
 
     def step(self) -> float:
-        # Set this before checking `_wanted`. Then either a caller sees `_sleeping` and wakes the service, or this step
-        # sees the caller's request.
+        # Set this before checking `_value_wanted`. Then either a caller sees `_sleeping` and wakes the service, or
+        # this step sees the caller's request.
         self._sleeping = True
-        if not self._wanted.is_set():
+        if not self._value_wanted.is_set():
             return DEMAND_CHECK_INTERVAL
         self._sleeping = False
-        self._wanted.clear()
-        begun = self._clock.monotonic()
-        self._began_at = begun
+        self._value_wanted.clear()
+        began_at = self._clock.monotonic()
+        self._began_at = began_at
         try:
             value = self._read()
             why = ""
@@ -70,37 +69,39 @@ class Poller(Service, Generic[T]):
         with self._changed:
             now = self._clock.monotonic()
             self._value = value
-            self._why = why
+            self._error = why
             self._ended_at = now
-            self._took = now - begun
+            self._read_duration = now - began_at
             self._changed.notify_all()
-        return self._every
+        return self._interval
 
     def latest(self, max_age: float = inf) -> tuple[T | None, Health]:
         """Return the latest value, or None if it can't be read, together with the source's health.
 
-        Blocks for up to `first_read_timeout` seconds if there is no value yet, or if the poller was resting and its value is older
-        than `max_age` seconds.
+        Blocks for up to `first_read_timeout` seconds if there is no value yet, or if the poller was sleeping and
+        its value is older than `max_age` seconds.
         """
         # If the value is too old, this is the time at which its read ended, which identifies that read.
         outdated_read = None
         if self._sleeping and self._clock.monotonic() - self._ended_at > max_age:
             outdated_read = self._ended_at
-        self._wanted.set()
+        self._value_wanted.set()
         if self._sleeping:
             self.wakeup.set()
         with self._changed:
-            # Wait until a read has ended (`_why` is None before that), and it is not the outdated one.
-            self._changed.wait_for(lambda: self._why is not None and self._ended_at != outdated_read, self._first)
-            if self._why is None:
+            # Wait until a read has ended (`_error` is None before that), and it is not the outdated one.
+            self._changed.wait_for(
+                lambda: self._error is not None and self._ended_at != outdated_read, self._first_read_timeout
+            )
+            if self._error is None:
                 return None, {"name": self._source, "ok": False, "why": "no answer", "age": None, "took": None}
             now = self._clock.monotonic()
             # If a read hangs, the value may be long out of date.
             is_reading = self._began_at > self._ended_at
             hangs = is_reading and now - self._began_at > 2 * FIRST_READ_TIMEOUT
-            why = self._why
+            why = self._error
             if hangs and not why:
                 why = "no answer"
             age = round(now - self._ended_at, 3)
-            took = round(self._took, 4)
+            took = round(self._read_duration, 4)
             return self._value, {"name": self._source, "ok": not why, "why": why, "age": age, "took": took}

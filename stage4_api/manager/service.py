@@ -39,29 +39,29 @@ class ManagerClient(RpcClient):
     def __init__(self, settings: Settings, registry: Registry, clock: Clock) -> None:
         if not settings.rpc_secret:
             raise BadSetting("DTS_RPC_SECRET: is not set; use the same secret as the task-managers")
-        self._found = Providers(registry, TASK_MANAGER)
-        within = settings.rpc_timeout
-        files = settings.tls("rpc")
-        tls = files.client() if files else None
+        self._provider_watch = Providers(registry, TASK_MANAGER)
+        timeout = settings.rpc_timeout
+        tls_files = settings.tls("rpc")
+        tls = tls_files.client() if tls_files else None
         dial = partial(
             RpcConnection,
             secret=settings.rpc_secret,
             service=TASK_MANAGER,
-            io_timeout=within,
+            io_timeout=timeout,
             tls=tls,
             private_networks=settings.private_networks,
         )
-        super().__init__(self._found, dial, within, clock, encrypted=tls is not None)
+        super().__init__(self._provider_watch, dial, timeout, clock, encrypted=tls is not None)
 
     def sibling(self) -> RpcClient:
         """Return a client with its own connections, which shares this client's watch on the registry.
 
         Close the new client before this one.
         """
-        return RpcClient(self._found, self._dial, self._timeout, self._clock, encrypted=self._encrypted)
+        return RpcClient(self._provider_watch, self._dial, self._timeout, self._clock, encrypted=self._encrypted)
 
     def close(self) -> None:
-        self._found.close()
+        self._provider_watch.close()
         super().close()
 
 
@@ -69,22 +69,24 @@ def rpc_methods(service: TaskService) -> Methods:
     """Return the RPC methods that a task-manager serves, by name."""
 
     def serve(method: Callable[..., Any], call: CallSpec, parameters: Parameters, payload: Mapping[str, Any]) -> Any:
+        """Decode the arguments of one RPC call, run the service's method, and return its encoded result."""
         # An older caller leaves out the last arguments, which have defaults. Any other gap is an error.
-        count = sum(name in payload for name, _ in parameters)
-        arguments = [codec.read(payload[name]) for name, codec in parameters[:count]]
+        sent_count = sum(name in payload for name, _ in parameters)
+        arguments = [codec.read(payload[name]) for name, codec in parameters[:sent_count]]
         result = call.result.write(method(*arguments))
         if call.changes:
-            # Tests can crash the process here: the change is stored, but the caller has no answer yet.
+            # Tests can crash the process here: the change is stored, but the caller has no reply yet.
             failpoint("call-carried-out")
         if call.result is LOG:
+            # Older callers can read only some fields of a page of task output.
             return _fields_for_caller(result, payload)
         return result
 
-    served = {}
+    methods = {}
     for name, operation in all_operations().items():
         call = operation.call
-        served[call.name] = partial(serve, getattr(service, name), call, call.parameters)
-    return served
+        methods[call.name] = partial(serve, getattr(service, name), call, call.parameters)
+    return methods
 
 
 def _fields_for_caller(log_page: list[Any], payload: Mapping[str, Any]) -> list[Any]:
@@ -103,30 +105,31 @@ class RemoteService(ServiceProxy):
     """
 
     def __init__(self, caller: RpcClient) -> None:
-        self._caller = caller
+        self._client = caller
 
     def _method(self, operation: Operation) -> Callable[..., Any]:
+        """Return a function that runs this operation on a task-manager."""
         call = operation.call
 
-        def ask(*given: Any, **named: Any) -> Any:
-            payload = operation.payload(operation.values(given, named))
-            # Whether the client may send the call again, to another task-manager, if its answer is lost.
-            again = call.repeatable(payload)
-            if call.result is LOG:
-                # The result is a LogPage. These flags tell the task-manager that this caller can read all its fields;
-                # without them, it sends only those that version 0.1.0 knew.
+        def call_manager(*args: Any, **kwargs: Any) -> Any:
+            """Encode the arguments, send them to any task-manager, and decode its result."""
+            payload = operation.payload(operation.values(args, kwargs))
+            repeatable = call.repeatable(payload)
+            returns_log_page = call.result is LOG
+            if returns_log_page:
+                # Without these flags, the task-manager sends only the fields that version 0.1.0 knew.
                 payload |= {READS_EXACT_LOG: True, READS_LOG_TAIL: True}
             options = {}
             if call.private and call.private(payload):
                 # The call may carry a secret, so without TLS the client prefers a task-manager on this machine.
                 options["private"] = True
             try:
-                result = self._caller.call(call.name, payload, repeatable=again, **options)
+                result = self._client.call(call.name, payload, repeatable=repeatable, **options)
                 return call.result.read(result)
             except UnknownMethod as error:
-                if call.result is not LOG:
+                if not returns_log_page:
                     raise
                 # Clients that follow a log must survive an upgrade, during which only some task-managers are new.
                 raise Unready("an older task-manager can't read the newest output; try again, or upgrade it") from error
 
-        return ask
+        return call_manager

@@ -20,8 +20,8 @@ RECORD_INTERVAL = 10.0
 def rpc_services(resources: Resources, methods: Methods) -> Sequence[Service]:
     """Return the RPC server, and the service that registers its address. Raises BadSetting."""
     settings = resources.settings
-    files = resources.settings.tls("rpc")
-    tls = files.server() if files else None
+    tls_files = resources.settings.tls("rpc")
+    tls = tls_files.server() if tls_files else None
     server = RpcServer(
         settings.rpc_listen,
         settings.rpc_secret,
