@@ -38,7 +38,7 @@ from stage4_api.api.problems import (
 from stage4_api.api.routes import Context
 
 BYTE_ORDER_MARK = codecs.BOM_UTF8.decode("latin-1")
-"""A byte-order mark in a header. Clients send it if they read their token from a file that Windows wrote."""
+"""Clients send it in a header if they read their token from a file that Windows wrote."""
 MAX_CALLERS = 10_000
 """How many callers to remember for the rate limit."""
 
@@ -114,14 +114,14 @@ class AccessControl:
         attempts: _Attempts | None = None,
     ) -> None:
         """`on_refusal` is called with the code of each refusal, and the name of the token if it is known."""
-        self._refused = on_refusal
-        self._stored = stored
-        self._required = settings.api_require_token
+        self._on_refusal = on_refusal
+        self._stored_tokens = stored
+        self._token_required = settings.api_require_token
         self._runners = runners
         self.logins = logins
         self._attempts = attempts
-        self._tokens = Tokens(settings.api_tokens, settings.api_token, clock)
-        self._rates = RateLimiter(settings.api_rate, clock)
+        self._file_tokens = Tokens(settings.api_tokens, settings.api_token, clock)
+        self._rate_limiter = RateLimiter(settings.api_rate, clock)
         self._origins = frozenset(settings.api_origins)
         self._clock = clock
 
@@ -131,25 +131,25 @@ class AccessControl:
 
         Only the settings decide that. Tokens in the store never make an open API require tokens.
         """
-        return not (self._required or self._tokens.asked_for or self.logins)
+        return not (self._token_required or self._file_tokens.asked_for or self.logins)
 
     def why_token_file_is_unreadable(self) -> str:
         """Return why the file of tokens can't be read, or '' if it can. While it can't, all requests are refused."""
-        why = self._tokens.unread()
+        why = self._file_tokens.unread()
         if not why:
             return ""
         return phrase("access.unread", "the API can't read its file of tokens: {}. Its log names the file", why)
 
     def configured_roles(self) -> set[Role]:
         """Return the roles of the valid tokens in the file, and of the groups that can log in."""
-        roles = self._tokens.roles()
+        roles = self._file_tokens.roles()
         if self.logins:
             roles = roles | self.logins.roles()
         return roles
 
     def configured_grants(self) -> dict[tuple[str, str], Grant]:
         """Internal. Return the grants of those tokens and groups, by "token" or "group" and their name."""
-        grants = {("token", token.name): Grant(token.role) for token in self._tokens.valid()}
+        grants = {("token", token.name): Grant(token.role) for token in self._file_tokens.valid()}
         if self.logins:
             for name, grant in self.logins.groups().items():
                 grants["group", name] = grant
@@ -179,20 +179,21 @@ class AccessControl:
         return token.name if token else ""
 
     def check_request(self, headers: Headers, role: Role, address: str, route: str = "") -> Token | None:
-        """Return the token of a request to this route, or None if the API needs no tokens.
+        """Authenticate and authorize a request. Returns its token, or None if the API needs no tokens.
 
-        Raises Problem if the token is missing or invalid, or if `authorize` refuses the request.
+        Raises Problem if the token is missing or invalid, lacks the role, or exceeds its rate limit.
         """
         secret = bearer_token(headers)
-        # Also in an open API, because the token decides what the new tasks inherit.
+        # A running task can have its own token, to submit further tasks. It is checked even if the API needs no tokens,
+        # because it decides what the new tasks inherit.
         if self._attempts and secret.startswith(ATTEMPT_PREFIX):
-            return self._of_attempt(self._attempts, secret, route)
+            return self._authenticate_attempt(self._attempts, secret, route)
         if self.open:
-            self._count_request(address, "")
+            self._count_request(address, token_name="")
             return None
         if not secret:
             raise self._refusal(UNAUTHENTICATED, "send the header `Authorization: Bearer <token>`")
-        token = self._whose(secret)
+        token = self._authenticate(secret)
         self.authorize(token, role, route)
         return token
 
@@ -205,14 +206,14 @@ class AccessControl:
 
     def authenticate_typed_secret(self, secret: str) -> Token:
         """Return the token with this secret, which somebody typed. Raises Problem if it is unknown or has expired."""
-        return self._whose(trimmed(secret.removeprefix(BYTE_ORDER_MARK)))
+        return self._authenticate(trimmed(secret.removeprefix(BYTE_ORDER_MARK)))
 
     def token_named(self, name: str) -> Token:
         """Return the token with this name. Raises Problem if it is unknown or has expired.
 
         No secret is checked, so use this only for a caller that has already sent the token's secret.
         """
-        return self._require_valid(self._tokens.named(name))
+        return self._require_valid(self._file_tokens.named(name))
 
     def stored_token_named(self, name: str, matches: Callable[[Token], bool]) -> Token:
         """Like `token_named`, but for a token in the store, which `matches` must accept."""
@@ -221,21 +222,21 @@ class AccessControl:
 
     def admin_named(self, name: str) -> Token:
         """Like `token_named`, but for a token with the role admin, in the file or in the store."""
-        token = self._tokens.named(name)
+        token = self._file_tokens.named(name)
         if token and token.role is Role.ADMIN and not token.expired(self._clock.time()):
             return token
         return self.stored_token_named(name, lambda stored: stored.role is Role.ADMIN)
 
     def authorize(self, token: Token, role: Role, route: str = "") -> None:
-        """Count a request with this token. Raises Problem if the token exceeds its rate limit or lacks the role."""
+        """Raise Problem if the token exceeds its rate limit or lacks the role. Also records that it was used."""
         # Count stored tokens by their digest, because a token in the file can have the same name.
         rate_key = token.digest if token.stored else token.name
         self._count_request(rate_key, token.name)
-        if token.stored and self._stored:
-            self._stored.record_use(token)
+        if token.stored and self._stored_tokens:
+            self._stored_tokens.record_use(token)
         is_runner = token.role is Role.RUNNER or any(grant.role is Role.RUNNER for grant in token.grants)
         if is_runner and self._runners and self._runners.allows(route):
-            # The handler gets a confined service, which has only the runner's jobs; see `context_for`.
+            # A runner may only run certain jobs. `context_for` limits its handler to those, so no role is checked here.
             return
         if not token.role.covers(role):
             who = _describe_caller(token)
@@ -254,16 +255,16 @@ class AccessControl:
         host_and_port = re.sub("^https?://", "", origin)
         return is_local(_host_of(host_and_port))
 
-    def _whose(self, secret: str) -> Token:
-        """Look for the secret in the token file, then among the sessions or the stored tokens."""
-        token = self._tokens.whose(secret)
+    def _authenticate(self, secret: str) -> Token:
+        """Return the valid token with this secret, from the token file, the sessions or the store. Raises Problem."""
+        token = self._file_tokens.whose(secret)
         if token is None:
             if self.logins and self.logins.is_session(secret):
-                return self._person(self.logins, secret)
+                return self._authenticate_session(self.logins, secret)
             token = self._from_store(lambda stored: stored.whose(secret))
         return self._require_valid(token)
 
-    def _of_attempt(self, attempts: _Attempts, secret: str, route: str) -> Token:
+    def _authenticate_attempt(self, attempts: _Attempts, secret: str, route: str) -> Token:
         """Return the token of a running attempt. Raises Problem if it is invalid, or may not use this route."""
         # `_from_store` is used only to turn Unavailable into a Problem; the stored tokens are not needed.
         token = self._from_store(lambda _: attempts.of_attempt(secret))
@@ -275,7 +276,8 @@ class AccessControl:
             raise self._refusal(FORBIDDEN, ONLY_DESCENDANTS, token.name, advised=True)
         return token
 
-    def _person(self, logins: Logins, secret: str) -> Token:
+    def _authenticate_session(self, logins: Logins, secret: str) -> Token:
+        """Return the token that stands for a login session. Raises Problem if the session has ended."""
         try:
             token = logins.whose(secret)
         except Unavailable as error:
@@ -285,10 +287,11 @@ class AccessControl:
         return token
 
     def _from_store(self, find: Callable[[StoredTokens], Token | None]) -> Token | None:
-        if not self._stored:
+        """Look up a token in the store with `find`. Raises Problem if the store is unavailable."""
+        if not self._stored_tokens:
             return None
         try:
-            return find(self._stored)
+            return find(self._stored_tokens)
         except Unavailable as error:
             raise Problem(
                 UNAVAILABLE,
@@ -299,8 +302,9 @@ class AccessControl:
         """Return the token. Raises Problem if there is none, or if it has expired."""
         if token is None:
             # The token may be in the file that can't be read, so it must not be called unknown.
-            if unread := self.why_token_file_is_unreadable():
-                raise Problem(NOT_READY, unread)
+            file_error = self.why_token_file_is_unreadable()
+            if file_error:
+                raise Problem(NOT_READY, file_error)
             raise self._refusal(UNAUTHENTICATED, phrase("access.unknown", "unknown token"))
         if token.expired(self._clock.time()):
             raise self._refusal(
@@ -308,30 +312,30 @@ class AccessControl:
             )
         return token
 
-    def _count_request(self, caller: str, token: str) -> None:
-        """Count a request against the rate limit of `caller`. `token` is the name under which a refusal is logged."""
+    def _count_request(self, rate_key: str, token_name: str) -> None:
+        """Count a request against the rate limit of `rate_key`. Above the limit, report the refusal and raise it."""
         try:
-            self._rates.count_request(caller)
+            self._rate_limiter.count_request(rate_key)
         except Problem:
-            self._refused(RATE_LIMITED.code, token)
+            self._on_refusal(RATE_LIMITED.code, token_name)
             raise
 
     def _refusal(self, kind: ProblemType, detail: str, token: str = "", **more: Any) -> Problem:
-        """Report a refusal to `on_refusal`, and return its Problem. `more` are further fields of the problem document."""
-        self._refused(kind.code, token)
+        """Report a refusal to `on_refusal`, and return its Problem, which gets `more` as further fields."""
+        self._on_refusal(kind.code, token)
         return Problem(kind, detail, **more)
 
 
-_Refused = Callable[[str, str], object]
+_RefusalCallback = Callable[[str, str], object]
 _STORED_TOKENS = Hook[Callable[[TaskService, Clock], StoredTokens]]("stage5_ops.access.tokens.access:TokenCache")
-_LOGINS = Hook[Callable[[Path, TaskService, Settings, Clock, _Refused], Logins]](
+_LOGINS = Hook[Callable[[Path, TaskService, Settings, Clock, _RefusalCallback], Logins]](
     "stage5_ops.access.login.access:create_logins"
 )
 _RUNNER_RULES = Hook[Callable[[TaskService], _Rules]]("stage5_ops.system.confinement.access:Rules")
 
 
 def create_access_control(
-    service: TaskService, settings: Settings, clock: Clock, on_refusal: _Refused
+    service: TaskService, settings: Settings, clock: Clock, on_refusal: _RefusalCallback
 ) -> AccessControl:
     """Create the AccessControl, with the stored tokens, runner rules and logins of stage 5. Raises BadSetting."""
     config = settings.oidc_config
@@ -358,28 +362,28 @@ class RateLimiter:
         """A token bucket for each caller: how many requests it has left, and when that was counted."""
 
     def count_request(self, caller: str) -> None:
-        """Count a request of this caller. Raises Problem if it exceeds the limit."""
+        """Take one request out of the caller's token bucket. Raises Problem if the bucket is empty."""
         if not self._rate:
             return
         now = self._clock.monotonic()
         with self._lock:
             # The caller is removed and added again, so the first entry is always the one that was idle longest.
-            left, counted_at = self._buckets.pop(caller, (self._burst, now))
+            requests_left, counted_at = self._buckets.pop(caller, (self._burst, now))
             refill = (now - counted_at) * self._rate
-            left = min(self._burst, left + refill)
-            allowed = left >= 1
+            requests_left = min(self._burst, requests_left + refill)
+            allowed = requests_left >= 1
             if allowed:
-                left -= 1
-            self._buckets[caller] = (left, now)
+                requests_left -= 1
+            self._buckets[caller] = (requests_left, now)
             if len(self._buckets) > MAX_CALLERS:
                 idlest = next(iter(self._buckets))
                 del self._buckets[idlest]
         if not allowed:
-            wait = (1 - left) / self._rate
+            retry_after = (1 - requests_left) / self._rate
             raise Problem(
                 RATE_LIMITED,
                 phrase("access.rate", "the limit is {} requests per second", f"{self._rate:g}"),
-                retry_after=wait,
+                retry_after=retry_after,
             )
 
 

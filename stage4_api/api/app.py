@@ -145,8 +145,8 @@ class Api(Flask):
     def stop(self) -> None:
         """Answer all waiting requests, and let no further request wait. Returns when the polling threads have ended."""
         self.context.stopping.set()
-        for follower in self.watchers:
-            follower.stop()
+        for watcher in self.watchers:
+            watcher.stop()
 
 
 def create_app(
@@ -177,7 +177,7 @@ def create_app(
         ids=ids,
         ready=lambda: access.why_token_file_is_unreadable() or ready(),
         worker_slots=threading.BoundedSemaphore(settings.api_threads),
-        waiting_slots=threading.BoundedSemaphore(_most_waiting(settings)),
+        waiting_slots=threading.BoundedSemaphore(_max_waiting_requests(settings)),
         # The OpenAPI document is created on first use, because that takes longer than the rest of the start.
         openapi_document=cache(partial(openapi, routes, tokens=not access.open)),
     )
@@ -191,7 +191,7 @@ def create_app(
     return app
 
 
-def _most_waiting(settings: Settings) -> int:
+def _max_waiting_requests(settings: Settings) -> int:
     """Return how many requests may wait at the same time.
 
     Waiting requests may use at most a quarter of the process's limit of open files. If that limit is too low, this
@@ -211,38 +211,38 @@ def _most_waiting(settings: Settings) -> int:
 
 
 def _add_route(app: Api, route: Route, routes: Sequence[Route], access: AccessControl, settings: Settings) -> None:
-    largest = _largest_body(route, settings)
+    max_body_bytes = _max_body_bytes(route, settings)
     endpoint = f"{route.method} {route.path}"
     # Only a parameter named `path` can have slashes.
     rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))
 
     def view(**path: str) -> Response:
-        sent = flask.request
+        http_request = flask.request
         token = None
         if route.role:
             # Raises unless the token has the role that this route needs.
-            token = access.check_request(sent.headers, route.role, sent.remote_addr or "", endpoint)
+            token = access.check_request(http_request.headers, route.role, http_request.remote_addr or "", endpoint)
         admin = _set_caller(token, route, access)
-        query = parse_query(route.query, sent.args) if route.reads_query else None
-        project = chosen_project(sent.args) if route.role else ""
-        raw = read_body(sent, largest, route.body)
-        ids = parse_path(path, route.ids)
+        query = parse_query(route.query, http_request.args) if route.reads_query else None
+        project = chosen_project(http_request.args) if route.role else ""
+        raw_body = read_body(http_request, max_body_bytes, route.body)
+        path_values = parse_path(path, route.ids)
         # Raises if the body doesn't match the route's model, for example because of an unknown field.
-        body = parse_body(route.body, raw)
-        request = _build_request(ids, query, body, token, settings.api, admin=admin)
+        body = parse_body(route.body, raw_body)
+        request = _build_request(path_values, query, body, token, settings.api, admin=admin)
         context = access.context_for(token, app.context, project)
         # Health checks need no role, and are answered even if the API is busy.
         with context.hold_worker_slot() if route.role else nullcontext():
             check_preconditions(context, route, request, routes)
-            answer = _handle(app, route, request, context, token)
-        if not isinstance(answer, Response):
-            return make_response(answer)
-        return output.end_with_session(answer, access.logins, bearer_token(sent.headers))
+            reply = _handle(app, route, request, context, token)
+        if not isinstance(reply, Response):
+            return make_response(reply)
+        return output.end_with_session(reply, access.logins, bearer_token(http_request.headers))
 
     app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
 
 
-def _largest_body(route: Route, settings: Settings) -> int:
+def _max_body_bytes(route: Route, settings: Settings) -> int:
     """Return how many bytes of a request's body to read."""
     if not route.body:
         # Enough for an empty JSON object, which some clients always send.
@@ -253,16 +253,18 @@ def _largest_body(route: Route, settings: Settings) -> int:
 
 
 def _build_request(
-    ids: Mapping[str, str], query: Any, body: Any, token: Token | None, api: str, *, admin: bool
+    path_values: Mapping[str, str], query: Any, body: Any, token: Token | None, api: str, *, admin: bool
 ) -> Request:
     """Return what the handler gets: the validated parts of the current request, and who has sent it."""
     headers = flask.request.headers
     if not token:
-        return Request(ids, query, body, headers, actor=api, admin=admin)
-    by = f"{api}/{token.name}" if token.name else api
+        return Request(path_values, query, body, headers, actor=api, admin=admin)
+    actor = f"{api}/{token.name}" if token.name else api
     # Only a runner's token has job patterns. None means that the caller is not limited to some jobs.
     jobs = token.jobs or None
-    return Request(ids, query, body, headers, actor=by, token=token.name, jobs=jobs, admin=admin, rights=token.rights)
+    return Request(
+        path_values, query, body, headers, actor=actor, token=token.name, jobs=jobs, admin=admin, rights=token.rights
+    )
 
 
 def _set_caller(token: Token | None, route: Route, access: AccessControl) -> bool:
@@ -314,13 +316,13 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
     """
 
     @app.before_request
-    def begin() -> Response | None:
+    def begin_request() -> Response | None:
         g.request_id = _choose_request_id(ids)
         request_id.set(g.request_id)
         header = request.headers.get
         # The token is not checked yet. `_set_caller` corrects `admin` afterwards.
-        who = Caller(request.remote_addr or "", admin=False)
-        caller.set(who.in_trace(header("traceparent", ""), header("tracestate", "")))
+        unauthenticated = Caller(request.remote_addr or "", admin=False)
+        caller.set(unauthenticated.in_trace(header("traceparent", ""), header("tracestate", "")))
         g.begun = time.perf_counter()
         if access.open:
             access.check_caller(request.headers)
@@ -335,17 +337,17 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
         return None
 
     @app.after_request
-    def end(response: Response) -> Response:
+    def end_request(response: Response) -> Response:
         _add_default_headers(response)
-        _keep_caller(response)
+        _bind_caller_to_stream(response)
         if log.isEnabledFor(logging.DEBUG):
-            spent = 1000 * (time.perf_counter() - g.begun)
-            log.debug("%s %s %d %.1f ms", request.method, request.path, response.status_code, spent)
+            milliseconds = 1000 * (time.perf_counter() - g.begun)
+            log.debug("%s %s %d %.1f ms", request.method, request.path, response.status_code, milliseconds)
         return response
 
     @app.teardown_request
-    def forget(_: BaseException | None) -> None:
-        # Reset the context variables, because this thread will handle other requests.
+    def reset_context_variables(_: BaseException | None) -> None:
+        # This thread will handle other requests.
         request_id.set("")
         caller.set(None)
         hides_urls.set(False)
@@ -371,7 +373,7 @@ def _add_default_headers(response: Response) -> None:
     headers.add("X-Request-Id", g.request_id)
 
 
-def _keep_caller(response: Response) -> None:
+def _bind_caller_to_stream(response: Response) -> None:
     """Let a stream act for the caller of its request. The server reads it after the request has ended."""
     if response.direct_passthrough or not response.is_streamed:
         return

@@ -37,23 +37,18 @@ from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_i
 
 def submit_batch(context: Context, request: Request) -> Reply:
     """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
-    items = [_parse_item(text, context, _key_of_item(request, at)) for at, text in enumerate(request.body.tasks)]
-    items = [_check_args(context, request, item) for item in items]
-    warnings = [_warnings_of(item, context) for item in items]
-    with collect_submitted_documents(enabled=_wants_task(request)) as documents:
+    items = [
+        _parse_item(text, context, _item_idempotency_key(request, position))
+        for position, text in enumerate(request.body.tasks)
+    ]
+    items = [_refuse_unused_args(context, request, item) for item in items]
+    warnings = [_warnings_of_item(item, context) for item in items]
+    with collect_submitted_documents(enabled=_wants_task_in_reply(request)) as documents:
         submitted = _submit_valid(context, request, items)
     log_outcomes("submitted", request, [(outcome.answer, outcome.task_id) for outcome in submitted])
-    # Only the valid items have an outcome.
-    outcomes = iter(submitted)
-    results = []
-    for item, its_warnings in zip(items, warnings, strict=True):
-        if isinstance(item, Problem):
-            results.append(_failed(item, None))
-        else:
-            outcome = next(outcomes)
-            results.append(_submit_result(context, item, outcome, its_warnings))
+    results = _results_in_order(context, items, submitted, warnings)
     is_single_success = len(results) == 1 and not results[0]["problem"]
-    if is_single_success and _wants_task(request):
+    if is_single_success and _wants_task_in_reply(request):
         task_id = submitted[0].task_id
         # The task is stored, so a failed read must not fail the request.
         with suppress(DtsError, Problem):
@@ -70,9 +65,9 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
         still_running = _cancelled_but_running(context, ids, answers)
         # If a task was cancelled before and still runs, answer REQUESTED again, as for the first cancel.
         corrected = list(answers)
-        for at, task_id in enumerate(ids):
+        for position, task_id in enumerate(ids):
             if task_id in still_running:
-                corrected[at] = Answer.REQUESTED
+                corrected[position] = Answer.REQUESTED
         return corrected
 
     return _apply_to_chosen(context, request, cancel, _cancel_result)
@@ -116,18 +111,18 @@ def retry_tasks(context: Context, request: Request) -> Reply:
 
 
 def _submit_valid(context: Context, request: Request, items: Sequence[Submission | Problem]) -> list[Submitted]:
-    """Submit the valid items of a batch, and return the outcome of each. Raises Problem if the answer is lost."""
+    """Submit the valid items of a batch, and return the outcome of each. Raises Problem if the RPC reply is lost."""
     valid = [item for item in items if isinstance(item, Submission)]
     if not valid:
         return []
     try:
         return retry_once(lambda: context.service.submit_all(valid, request.actor))
     except Unanswered as error:
-        ids = [item.task_id if isinstance(item, Submission) else None for item in items]
+        task_ids = [item.task_id if isinstance(item, Submission) else None for item in items]
         detail = f"{error}. The tasks may exist: submit them again with the same requestIds and these taskIds, in order"
         if idempotency_key(request):
             detail = f"{error}. The tasks may exist: send the same request again, with the same Idempotency-Key"
-        raise Problem(UNANSWERED, detail, taskIds=ids) from error
+        raise Problem(UNANSWERED, detail, taskIds=task_ids) from error
 
 
 def _cancelled_but_running(context: Context, ids: Sequence[str], answers: Sequence[Answer]) -> set[str]:
@@ -175,25 +170,32 @@ def _find_chosen(context: Context, chosen: requests.Chosen) -> tuple[Sequence[st
     return [task.task_id for task in page.tasks], page.next_cursor
 
 
-def _wants_task(request: Request) -> bool:
+def _wants_task_in_reply(request: Request) -> bool:
+    """Return whether the header Prefer asks for the submitted task's document in the response."""
     preferences = request.headers.get("Prefer", "").split(",")
     return WITH_TASK in map(str.strip, preferences)
 
 
-def _key_of_item(request: Request, position: int) -> str:
+def _item_idempotency_key(request: Request, position: int) -> str:
+    """Return the key for one task of a batch: the request's Idempotency-Key and its position; '' without a key."""
     key = idempotency_key(request)
     return f"{key}#{position}" if key else ""
 
 
 def _parse_item(item: str, context: Context, key: str) -> Submission | Problem:
+    """Parse one task of a batch and give it an id. If it is invalid, return the Problem instead of raising it."""
     try:
         return with_task_id(with_idempotency_key(Submission.parse(item), key), context)
     except InvalidTask as error:
         return problem_from_error(error)
 
 
-def _check_args(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
-    """Send a task with refused `args` alone, so that it can't fail the batch. Only a repeated request passes."""
+def _refuse_unused_args(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
+    """Return a Problem for a task whose command would ignore its `args`; otherwise return the item unchanged.
+
+    Such a task is accepted only if an older version has stored it already. To find that out it is submitted alone,
+    because its refusal would fail the whole batch.
+    """
     if isinstance(item, Submission) and why_args_are_refused(item):
         try:
             retry_once(lambda: context.service.submit_all([item], request.actor))
@@ -202,17 +204,36 @@ def _check_args(context: Context, request: Request, item: Submission | Problem) 
     return item
 
 
-def _warnings_of(item: Submission | Problem, context: Context) -> list[str]:
+def _warnings_of_item(item: Submission | Problem, context: Context) -> list[str]:
+    """Return warnings about likely mistakes in one task of a batch; none if the task is invalid."""
     if isinstance(item, Problem):
         return []
     return as_warnings(mistakes_of_task(item, around=context.inherited))
 
 
+def _results_in_order(
+    context: Context,
+    items: Sequence[Submission | Problem],
+    submitted: Sequence[Submitted],
+    warnings: Sequence[Sequence[str]],
+) -> list[BulkResult]:
+    """Return one result for each item of a batch. `submitted` has outcomes only for the valid items."""
+    outcomes = iter(submitted)
+    results = []
+    for item, item_warnings in zip(items, warnings, strict=True):
+        if isinstance(item, Problem):
+            results.append(_failed(item, None))
+        else:
+            results.append(_submit_result(context, item, next(outcomes), item_warnings))
+    return results
+
+
 def _submit_result(context: Context, task: Submission, outcome: Submitted, warnings: Sequence[str]) -> BulkResult:
+    """Return a batch's entry for one task: 201 if it is new, 200 if it was submitted before, or its refusal."""
     if outcome.answer is Answer.OK:
-        return _done(201, outcome.task_id) | cast(BulkResult, context.warning_fields(task, warnings))
+        return _succeeded(201, outcome.task_id) | cast(BulkResult, context.warning_fields(task, warnings))
     if outcome.answer is Answer.SAME:
-        return _done(200, outcome.task_id)
+        return _succeeded(200, outcome.task_id)
     problem = REFUSED["submit", outcome.answer].problem(outcome.reason)
     return _failed(problem, outcome.task_id)
 
@@ -223,8 +244,8 @@ def _cancel_result(task_id: str, answer: Answer) -> BulkResult:
     if answer is Answer.TERMINAL:
         return _failed(REFUSED["cancel", answer].problem(), task_id)
     if answer is Answer.REQUESTED:
-        return _done(202, task_id)
-    return _done(200, task_id)
+        return _succeeded(202, task_id)
+    return _succeeded(200, task_id)
 
 
 def _retry_result(task_id: str, answer: Answer) -> BulkResult:
@@ -233,10 +254,11 @@ def _retry_result(task_id: str, answer: Answer) -> BulkResult:
         retry_response(task_id, answer)
     except Problem as problem:
         return _failed(problem, task_id)
-    return _done(200, task_id)
+    return _succeeded(200, task_id)
 
 
-def _done(status: int, task_id: str) -> BulkResult:
+def _succeeded(status: int, task_id: str) -> BulkResult:
+    """Return a bulk response's entry for a task whose request has succeeded with this HTTP status."""
     return {"status": status, "taskId": task_id, "problem": None}
 
 

@@ -1,7 +1,7 @@
 """The header Idempotency-Key. Internal.
 
 A submission turns the key into the id that makes it repeatable, so the script that stores the work also finds a repeat.
-Requests without such an id, like a retry, store a receipt before they act, and their answer in it afterwards.
+Requests without such an id, like a retry, store a receipt before they act, and their reply in it afterwards.
 """
 
 import hashlib
@@ -19,15 +19,15 @@ from stage4_api.api.problems import Problem, problem_from_error
 from stage4_api.api.routes import Context, Reply, Request, Route, encode_json, retry_once
 
 IDEMPOTENCY_KEY = {"Idempotency-Key": "a unique text, like a UUID; a request that repeats it is not carried out again"}
-_PLAIN_KEY = re.compile(r"[A-Za-z0-9._:-]{1,190}")
+_VALID_REQUEST_ID = re.compile(r"[A-Za-z0-9._:-]{1,190}")
 """A key that can be a requestId, also with the position of a task in a batch."""
 
 
 def idempotency_key(request: Request) -> str:
-    """Return the request's key as a valid requestId; '' if it has none."""
+    """Return the header Idempotency-Key, or '' without it. A key that is not a valid requestId is hashed."""
     # The standard writes the key in quotes, and most clients don't.
     key = request.headers.get("Idempotency-Key", "").strip('" ')
-    if not key or _PLAIN_KEY.fullmatch(key):
+    if not key or _VALID_REQUEST_ID.fullmatch(key):
         return key
     return _digest(key)
 

@@ -12,18 +12,15 @@ from common.features.queries.reader import Progress
 from stage4_api.api.routes import Context, Request, encode_json, is_not_modified
 
 MAX_WAIT_SECONDS = 60
-"""The longest time that a request can wait, in seconds."""
 LATE_OUTPUT_TIMEOUT = 2.0
 """How many seconds a request that waited for a task's end also waits for the rest of its output."""
+_LATE_OUTPUT_POLL_INTERVAL = 0.05
 
 
 def wait_for_task(
     context: Context, request: Request, task: TaskDocument, seconds: int, reread_task: Callable[[], TaskDocument]
 ) -> TaskDocument:
-    """Internal. Wait up to `seconds` until the task has ended or changed, and return the task.
-
-    `reread_task` is a function that reads the task again.
-    """
+    """Internal. Wait up to `seconds` until the task has ended or changed, and return the task."""
     deadline = context.clock.monotonic() + seconds
     while not _wait_is_over(request, task):
         waited = _wait_for_change(context, request, task, deadline)
@@ -39,14 +36,14 @@ def preferred_wait(request: Request) -> int:
 
 
 def wait_in_headers(headers: Headers) -> int:
-    """Like `preferred_wait`, for code that has only the headers of a request. Internal."""
+    """Return N of the header `Prefer: wait=N`, up to MAX_WAIT_SECONDS; 0 if it is missing or invalid. Internal."""
     if "Prefer" not in headers:
         return 0
     header = ",".join(headers.getlist("Prefer"))
-    found = re.search(r'(?:^|[,;]\s*)wait\s*=\s*"?(\d{1,9})"?\s*(?:$|[,;])', header)
-    if not found:
+    match = re.search(r'(?:^|[,;]\s*)wait\s*=\s*"?(\d{1,9})"?\s*(?:$|[,;])', header)
+    if not match:
         return 0
-    return min(int(found[1]), MAX_WAIT_SECONDS)
+    return min(int(match[1]), MAX_WAIT_SECONDS)
 
 
 def _output_is_late(task: TaskDocument) -> bool:
@@ -54,8 +51,8 @@ def _output_is_late(task: TaskDocument) -> bool:
     if "result" not in task["truncated"]:
         return False
     # Output above this size is always shortened, so waiting would not complete it.
-    largest_whole = min(LARGEST_RESULT, task["outputLimit"])
-    return (task["outputBytes"] or 0) <= largest_whole
+    max_complete_bytes = min(LARGEST_RESULT, task["outputLimit"])
+    return (task["outputBytes"] or 0) <= max_complete_bytes
 
 
 def _wait_for_late_output(
@@ -66,7 +63,7 @@ def _wait_for_late_output(
     while Status(task["status"]).final and _output_is_late(task):
         if context.clock.monotonic() >= deadline:
             break
-        is_stopping = context.clock.wait(context.stopping, 0.05)
+        is_stopping = context.clock.wait(context.stopping, _LATE_OUTPUT_POLL_INTERVAL)
         if is_stopping:
             break
         task = reread_task()
@@ -80,13 +77,13 @@ def _wait_for_change(context: Context, request: Request, task: TaskDocument, dea
     """
     if "If-None-Match" not in request.headers:
         return context.wait_for_end(task["taskId"], deadline)
-    left = deadline - context.clock.monotonic()
-    if left <= 0 or context.stopping.is_set():
+    seconds_left = deadline - context.clock.monotonic()
+    if seconds_left <= 0 or context.stopping.is_set():
         return False
     with context.hold_waiting_slot() as may_wait:
         if may_wait:
-            progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
-            context.watcher.wait(task["taskId"], progress, min(left, context.max_poll_interval))
+            known_progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
+            context.watcher.wait(task["taskId"], known_progress, min(seconds_left, context.max_poll_interval))
         return may_wait
 
 

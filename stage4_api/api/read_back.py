@@ -1,4 +1,4 @@
-"""Lets a service bring back the document of a task that it stores, which saves the handler a call. Internal."""
+"""Lets a service return the document of a task that it stores, which saves the handler a call. Internal."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,7 +12,10 @@ wanted_documents = ContextVar[dict[str, TaskDocument] | None]("wanted_documents"
 
 @contextmanager
 def collect_submitted_documents(*, enabled: bool) -> Iterator[dict[str, TaskDocument]]:
-    """Yield the documents that the submissions in the block bring back."""
+    """Yield a dict to which `submit_all` may add the documents of the tasks that it stores in this block, by id.
+
+    That saves the caller a read. The dict stays empty unless `enabled`.
+    """
     documents: dict[str, TaskDocument] = {}
     token = wanted_documents.set(documents if enabled else None)
     try:

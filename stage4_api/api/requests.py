@@ -156,7 +156,7 @@ def _unknown_parameter(name: str, known: Iterable[str]) -> Problem:
 
 
 def _check_media_type(request: flask.Request, body: Body) -> None:
-    """Raise a Problem unless the body is JSON or, for a route that needs the exact bytes, uncompressed."""
+    """Raise a Problem unless the body is JSON. A route that takes raw bytes only refuses a compressed body."""
     if body.raw:
         if request.headers.get("Content-Encoding", "identity").lower() != "identity":
             raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the body uncompressed")
@@ -174,12 +174,12 @@ def _decompressed(raw: bytes, encoding: str, max_bytes: int) -> bytes:
         raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, detail)
     reader = zlib.decompressobj(GZIP_WBITS)
     try:
-        found = reader.decompress(raw, max_bytes + 1)
+        decompressed = reader.decompress(raw, max_bytes + 1)
     except zlib.error:
         raise Problem(problems.BAD_REQUEST, "Content-Encoding is gzip, but the body is not") from None
-    if len(found) <= max_bytes and not reader.eof:
+    if len(decompressed) <= max_bytes and not reader.eof:
         raise Problem(problems.BAD_REQUEST, "the compressed body is incomplete")
-    return found
+    return decompressed
 
 
 def _too_large(max_bytes: int) -> Problem:
@@ -371,8 +371,18 @@ class Batch(ApiModel):
 
         Each task stays JSON text, so that it can be parsed like the body of a single submission.
         """
-        # Both validations only check the shape of the body, because `split_json` needs valid JSON. Their results are
-        # dropped, because they hold the tasks as parsed values, and not as text.
+        # `split_json` needs valid JSON. It returns the texts of the keys and values, alternating.
+        cls._validate_shape(raw)
+        keys_and_values = split_json(raw.decode())
+        fields = zip(keys_and_values[::2], keys_and_values[1::2], strict=True)
+        task_lists = [value for key, value in fields if load_json(key) == "tasks"]
+        if len(task_lists) > 1:
+            raise Problem(problems.INVALID_BODY, "the key 'tasks' occurs twice; put all tasks into one list")
+        return cls(tasks=split_json(task_lists[0]))
+
+    @classmethod
+    def _validate_shape(cls, raw: bytes) -> None:
+        """Raise an error unless the body is a JSON object with a list of tasks. The tasks are not validated."""
         try:
             cls.model_validate_json(raw)
         except ValidationError:
@@ -381,12 +391,6 @@ class Batch(ApiModel):
             if isinstance(values, dict):
                 values = {key: value for key, value in values.items() if not key.startswith(EXTENSION)}
             validate_json(cls, values)
-        keys_and_values = split_json(raw.decode())
-        fields = zip(keys_and_values[::2], keys_and_values[1::2], strict=True)
-        lists = [value for key, value in fields if load_json(key) == "tasks"]
-        if len(lists) > 1:
-            raise Problem(problems.INVALID_BODY, "the key 'tasks' occurs twice; put all tasks into one list")
-        return cls(tasks=split_json(lists[0]))
 
 
 def _only(given: str, missing: str) -> JsonDict:

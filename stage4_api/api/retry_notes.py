@@ -17,27 +17,35 @@ class RetryNotes:
     def __init__(self, context: Context, ids: Sequence[str], *, workflows: bool = False) -> None:
         self._context = context
         self._workflows = workflows
-        self._warnings = {check["id"]: check["warnings"] for check in _checks(context, ids, workflows=workflows)}
+        self._warnings = {
+            check["id"]: check["warnings"] for check in _read_retry_checks(context, ids, workflows=workflows)
+        }
 
     def after_retry(self, ids: Sequence[str]) -> dict[str, dict[str, Any]]:
         """Return the fields for the answer about each run: why it waits (`warning`), and its `warnings`."""
         notes: dict[str, dict[str, Any]] = {run_id: with_warnings({}, self._warnings.get(run_id, [])) for run_id in ids}
-        for check in _checks(self._context, ids, workflows=self._workflows):
+        for check in _read_retry_checks(self._context, ids, workflows=self._workflows):
             obstacle = {"warning": check["obstacle"]} if check["obstacle"] else {}
             notes[check["id"]] = with_warnings(obstacle, self._warnings.get(check["id"]) or check["warnings"])
         return notes
 
 
 def with_done_by(context: Context, run: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return a task or workflow with `job.doneBy`, if it has failed and another run has done its work."""
-    if run["status"] == Status.FAILED and run.get("job"):
-        for check in _checks(context, [run.get("workflowId") or run["taskId"]], workflows="workflowId" in run):
-            if check["doneBy"]:
-                return {**run, "job": {**run["job"], "doneBy": check["doneBy"]}}
+    """Return the document of a task or workflow, with a link to another run that has done its work, if there is one.
+
+    Only a failed run of a job can get this link, which is the field `job.doneBy`.
+    """
+    is_failed_job_run = run["status"] == Status.FAILED and run.get("job")
+    if not is_failed_job_run:
+        return run
+    run_id = run.get("workflowId") or run["taskId"]
+    for check in _read_retry_checks(context, [run_id], workflows="workflowId" in run):
+        if check["doneBy"]:
+            return {**run, "job": {**run["job"], "doneBy": check["doneBy"]}}
     return run
 
 
-def _checks(context: Context, ids: Sequence[str], *, workflows: bool) -> list[RetryCheck]:
+def _read_retry_checks(context: Context, ids: Sequence[str], *, workflows: bool) -> list[RetryCheck]:
     if not ids:
         return []
     operations = stage5.operations(context.service)

@@ -55,9 +55,9 @@ PATH_PARAMETERS = {
 }
 """Parameters in paths: their pattern, and the type of object that they identify."""
 WORKER_SLOT_TIMEOUT = 10.0
-"""How many seconds a request waits for its turn before it is refused."""
+"""How many seconds a request waits for a worker slot before it is refused."""
 SHORT_WAIT_SECONDS = 1.0
-"""A request that has waited so many seconds for its turn counts against the limit of waiting requests."""
+"""A request that has waited so many seconds for a worker slot counts against the limit of waiting requests."""
 BUSY_MESSAGE = phrase("access.busy", "the server is handling too many requests; try again in a moment")
 
 
@@ -77,7 +77,6 @@ class Context:
     waiting_slots: threading.BoundedSemaphore
     """Limits how many requests keep their connection open and wait."""
     openapi_document: Callable[[], dict[str, Any]]
-    """Returns the OpenAPI document."""
     leaving: threading.Event = field(default_factory=threading.Event)
     """Set when the process will stop soon. Clients should then use another task-api."""
     # Set when the process stops. Requests must not wait any longer.
@@ -87,7 +86,7 @@ class Context:
     max_poll_interval: float = field(default=float("inf"), kw_only=True)
     """Internal. A request that waits reads its task again after at most so many seconds."""
     record_wait: Callable[[float], None] = field(default=lambda _: None, kw_only=True)
-    """Internal. Is called with the seconds that a request has waited for `worker_slots`."""
+    """Internal. Is called with the seconds that a request has waited for a worker slot."""
     inherited: tuple[When, ...] = field(default=(), kw_only=True)
     """Internal. The conditions of variables that a submitting task may fulfil for its children."""
     shared_placement_check: PlacementCheck | None = field(default=None, kw_only=True)
@@ -107,27 +106,31 @@ class Context:
 
     def placement_warning(self, task: TaskSpec) -> str | None:
         """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
-        return self._warning_of(self.placement_check, task)
+        return self._why_no_agent_can_run(self.placement_check, task)
 
-    def _warning_of(self, placing: PlacementCheck, task: TaskSpec) -> str | None:
+    def _why_no_agent_can_run(self, placement_check: PlacementCheck, task: TaskSpec) -> str | None:
+        """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
         # TaskSpec has no field `project`; only its subclass Submission has one.
         project = vars(task).get("project") or self.project or DEFAULT_PROJECT
         if self.project not in ("", project):
             # The service lists only the machines of the chosen project.
             return None
         try:
-            return placing.warning(task, project) or None
+            return placement_check.warning(task, project) or None
         except DtsError:
             # The task is stored already, so the request succeeds without the warning.
             return None
 
     def warning_fields(self, task: TaskSpec, mistakes: Sequence[str]) -> dict[str, Any]:
-        """Return `placement_warning` and `warnings` for the answer to a submitted task, if it has any. Internal."""
-        warning = self._warning_of(self.shared_placement_check or self.placement_check, task)
+        """Return the JSON fields that warn about a submitted task, if there is anything to warn of. Internal.
+
+        `warning` says why the task can't start now, and `warnings` lists its likely `mistakes`.
+        """
+        warning = self._why_no_agent_can_run(self.shared_placement_check or self.placement_check, task)
         if warning and self.shared_placement_check:
-            # The shared list of agents may be from before the right one joined.
+            # The shared check caches the list of agents, and a suitable agent may have joined since.
             warning = self.placement_warning(task)
-        # Older clients read only `placement_warning`.
+        # A misspelt strategy also goes into `warning`, because older clients read only that field.
         warning = warning or strategy_warning(task)
         fields: dict[str, Any] = {}
         if warning:
@@ -147,11 +150,14 @@ class Context:
 
     @contextmanager
     def hold_worker_slot(self) -> Iterator[None]:
-        """Hold `worker_slots` for this request. Raises Problem if that takes too long, or the client has left. Internal."""
+        """Hold one of the slots that limit how many requests are handled at once. Internal.
+
+        Raises Problem if no slot becomes free in time, or if the client disconnects during a long wait for one.
+        """
         began = self.clock.monotonic()
         acquired = self.worker_slots.acquire(timeout=SHORT_WAIT_SECONDS)
         if not acquired:
-            acquired = self._wait_longer()
+            acquired = self._wait_longer_for_worker_slot()
         waited = self.clock.monotonic() - began
         self.record_wait(waited)
         if not acquired:
@@ -163,8 +169,8 @@ class Context:
         finally:
             self.worker_slots.release()
 
-    def _wait_longer(self) -> bool:
-        """Keep waiting for `worker_slots`, and return whether it was acquired. This uses a slot for waiting requests."""
+    def _wait_longer_for_worker_slot(self) -> bool:
+        """Keep waiting for a worker slot, and return whether it was acquired. A waiting slot is held meanwhile."""
         if not self.waiting_slots.acquire(blocking=False):
             return False
         try:
@@ -174,7 +180,10 @@ class Context:
 
     @contextmanager
     def hold_waiting_slot(self) -> Iterator[bool]:
-        """Let other requests be handled while this one waits. Yields False if too many requests wait already."""
+        """Exchange this request's worker slot for a waiting slot, so that others are handled while it waits.
+
+        Yields False, and keeps the worker slot, if too many requests wait already.
+        """
         if not self.waiting_slots.acquire(blocking=False):
             yield False
             return
@@ -190,12 +199,12 @@ class Context:
 
         Returns False without waiting if the deadline has passed, the API is stopping, or too many requests wait.
         """
-        left = deadline - self.clock.monotonic()
-        if left <= 0 or self.stopping.is_set():
+        seconds_left = deadline - self.clock.monotonic()
+        if seconds_left <= 0 or self.stopping.is_set():
             return False
         with self.hold_waiting_slot() as may_wait:
             if may_wait:
-                self.watcher.wait_for_end(task_id, min(left, self.max_poll_interval))
+                self.watcher.wait_for_end(task_id, min(seconds_left, self.max_poll_interval))
             return may_wait
 
 
@@ -253,7 +262,7 @@ class Body:
     model: type[BaseModel]
     parse: Callable[[bytes], Any]
     max_bytes: int | None = None
-    """The largest size in bytes; None for DTS_API_BODY."""
+    """None for DTS_API_BODY."""
     optional: bool = False
     """Whether the body can be left out. A missing body then counts as an empty object."""
     raw: bool = False

@@ -138,10 +138,10 @@ class Listener(socket.socket):
         self._open: WeakSet[Connection] = WeakSet()
 
     def accept(self) -> tuple[socket.socket, Any]:
-        given, address = super().accept()
-        if given.family != socket.AF_UNIX:
-            given.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection = Connection(given.family, given.type, given.proto, given.detach())
+        accepted, address = super().accept()
+        if accepted.family != socket.AF_UNIX:
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connection = Connection(accepted.family, accepted.type, accepted.proto, accepted.detach())
         # Call the method of the base class, because Connection.setblocking does not change the socket itself.
         socket.socket.setblocking(connection, False)
         self._open.add(connection)
@@ -200,11 +200,11 @@ class Connection(socket.socket):
                 raise TimeoutError("timed out")
 
     def sendall(self, data: Any, flags: int = 0, /) -> None:
-        rest = memoryview(data)
-        while rest:
+        unsent = memoryview(data)
+        while unsent:
             try:
-                sent = super().send(rest, flags)
-                rest = rest[sent:]
+                sent = super().send(unsent, flags)
+                unsent = unsent[sent:]
             except BlockingIOError:
                 if self._timeout == 0.0 or not _is_ready(self, select.POLLOUT, SEND_TIMEOUT):
                     raise _client_too_slow() from None
@@ -260,9 +260,9 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         config.set("umask", _umask())
         config.set("graceful_timeout", int(shutdown_timeout))
         # The zeros are the worker's age and timeout, which only matter under gunicorn's master process.
-        super().__init__(0, os.getppid(), [listener], _Served(app), 0, config, _Logger(config))
-        # Set while `accept` fails, so that this is logged only once.
-        self._refused = threading.Event()
+        super().__init__(0, os.getppid(), [listener], _WsgiAdapter(app), 0, config, _Logger(config))
+        # Lets a lasting failure be logged only once.
+        self._accept_is_failing = threading.Event()
         self._ended = threading.Event()
 
     def run(self) -> None:
@@ -270,9 +270,9 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             super().run()
         finally:
             self._ended.set()
-            self._close_what_is_left()
+            self._close_remaining_connections()
 
-    def _close_what_is_left(self) -> None:
+    def _close_remaining_connections(self) -> None:
         callbacks: Any = self.method_queue
         self.method_queue: Any = _NoLoop()
         with contextlib.suppress(queue.Empty):
@@ -311,12 +311,12 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
     def accept(self, listener: Any) -> None:
         try:
             super().accept(listener)
-            self._refused.clear()
+            self._accept_is_failing.clear()
         except OSError as error:
             # Probably there are no free file handles. Clients wait until some are closed.
-            if not self._refused.is_set():
+            if not self._accept_is_failing.is_set():
                 log.warning("can't accept connections now: %s", error.strerror)
-            self._refused.set()
+            self._accept_is_failing.set()
             self._ended.wait(ACCEPT_RETRY_DELAY)
 
     def handle(self, conn: Any) -> Any:
@@ -326,7 +326,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
                 keep_alive = self._handle_https(conn)
             else:
                 keep_alive = super().handle(conn)
-            if keep_alive is not True or not self._sends_more(conn):
+            if keep_alive is not True or not self._wait_for_next_request(conn):
                 break
         if keep_alive is not _DEFER and not keep_alive:
             # Close it in this thread, and not in the loop that all connections share, because the client can take long
@@ -334,7 +334,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             util.close_graceful(conn.sock)
         return keep_alive
 
-    def _sends_more(self, conn: Any) -> bool:
+    def _wait_for_next_request(self, conn: Any) -> bool:
         """Wait a moment for the connection's next request, and return whether it has come.
 
         Returns False at once if another connection may need this thread.
@@ -406,7 +406,7 @@ class _NoLoop:
             connection.close()
 
 
-class _Served:
+class _WsgiAdapter:
     """The application in the form that gunicorn's worker expects. It sends small responses in one system call."""
 
     def __init__(self, app: Flask) -> None:
@@ -456,10 +456,11 @@ class _Body:
         self._body = body
 
     def read(self, size: int = -1) -> bytes:
+        """Read up to `size` bytes of the request's body. Raises ValueError if it is malformed."""
         try:
             return bytes(self._body.read(size))
         except ParseException as error:
-            # Frameworks read this as an incomplete body.
+            # Flask treats a ValueError as an incomplete body.
             raise ValueError(str(error)) from error
 
 

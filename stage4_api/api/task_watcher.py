@@ -24,11 +24,10 @@ T = TypeVar("T")
 log = logging.getLogger("dts.api")
 
 POLL_INTERVAL = 0.1
-"""Seconds between two checks without hints."""
+"""Seconds between two polls without hints."""
 RETRY_DELAY = 1.0
-"""Seconds to wait after a check has failed."""
+"""Seconds to wait after a poll has failed."""
 POLL_INTERVAL_WITH_HINTS = 1.0
-"""Seconds between two checks while hints work."""
 BATCH_SIZE = 1000
 """The most tasks in one call."""
 
@@ -39,7 +38,10 @@ class Waiter(Generic[T]):
     """
 
     def __init__(self, known: T, should_wake: Callable[[T], bool] | None = None) -> None:
-        """`should_wake` returns whether a progress wakes the thread. By default, any progress other than `known` does."""
+        """`known` is the task's progress as the waiting thread last saw it.
+
+        `should_wake` is called with each newly read progress. By default, any other than `known` wakes the thread.
+        """
         self.known = known
         self.newest = known
         self.should_wake = should_wake or (lambda progress: progress != self.known)
@@ -52,10 +54,10 @@ class TaskWatcher(Generic[T]):
     def __init__(
         self, read: Callable[[Sequence[str]], list[T]], clock: Clock, poll_interval: float = POLL_INTERVAL
     ) -> None:
-        """`read` returns the progress of each given task. `poll_interval` is the pause between two checks, in seconds."""
-        self._read = read
+        """`read` returns the progress of each given task. `poll_interval` is in seconds."""
+        self._read_progress = read
         self._clock = clock
-        self._every = poll_interval
+        self._poll_interval = poll_interval
         self._changed = threading.Condition()
         self._waiting: dict[str, set[Waiter[T]]] = {}
         self._stopped = threading.Event()
@@ -67,7 +69,7 @@ class TaskWatcher(Generic[T]):
         Returns the newest progress that the poll has read, which can be older than `known`. So read the task
         afterwards, and wait again if it has not changed.
         """
-        with self._polling(task_id, Waiter(known)) as waiter:
+        with self._register_waiter(task_id, Waiter(known)) as waiter:
             waiter.wakeup.wait(seconds)
         return waiter.newest
 
@@ -84,7 +86,8 @@ class TaskWatcher(Generic[T]):
             thread.join()
 
     @contextmanager
-    def _polling(self, task_id: str, waiter: Waiter[T]) -> Iterator[Waiter[T]]:
+    def _register_waiter(self, task_id: str, waiter: Waiter[T]) -> Iterator[Waiter[T]]:
+        """Let the background thread poll this task for the waiter, until the block ends."""
         with self._changed:
             self._waiting.setdefault(task_id, set()).add(waiter)
             self._changed.notify()
@@ -92,7 +95,9 @@ class TaskWatcher(Generic[T]):
                 waiter.wakeup.set()
             elif self._thread is None:
                 # Start the thread only now, because a process that forks after its start would lose the thread.
-                self._thread = threading.Thread(target=as_server(self._run), name="follower", daemon=True)
+                self._thread = threading.Thread(
+                    target=as_server(self._poll_until_stopped), name="follower", daemon=True
+                )
                 self._thread.start()
         try:
             yield waiter
@@ -103,47 +108,49 @@ class TaskWatcher(Generic[T]):
                     del self._waiting[task_id]
 
     def _interval(self) -> float:
-        """Return the seconds between two checks. The polling thread also calls this during a pause, to end it early."""
-        return self._every
+        """Return the seconds between two polls. The polling thread also calls this while it sleeps, to wake early."""
+        return self._poll_interval
 
-    def _run(self) -> None:
+    def _poll_until_stopped(self) -> None:
+        """Poll the tasks that threads wait for, and sleep while there are none. This is the background thread."""
         while not self._stopped.is_set():
             with self._changed:
                 self._changed.wait_for(lambda: self._waiting or self._stopped.is_set())
-            # A waiter has just read its task, so the first check comes after a pause, too.
-            self._pause()
+            # A waiter has just read its task, so sleep before the first poll, too.
+            self._sleep_until_next_poll()
             if self._stopped.is_set():
                 return
-            succeeded = self._check()
+            succeeded = self._poll_tasks()
             if not succeeded:
                 self._clock.wait(self._stopped, RETRY_DELAY)
 
-    def _pause(self) -> None:
-        """Wait until the next check is due. It waits in short steps, because the interval can shrink meanwhile."""
+    def _sleep_until_next_poll(self) -> None:
+        """Sleep for the poll interval, or until `stop`. It sleeps in short steps, because the interval can shrink."""
         waited = 0.0
         while waited < self._interval():
-            stopped = self._clock.wait(self._stopped, self._every)
+            stopped = self._clock.wait(self._stopped, self._poll_interval)
             if stopped:
                 return
-            waited += self._every
+            waited += self._poll_interval
 
-    def _check(self) -> bool:
+    def _poll_tasks(self) -> bool:
         """Read all awaited tasks, and wake the waiters of those that have changed. Returns False after an error."""
         with self._changed:
             task_ids = list(self._waiting)
         try:
             for batch in batches(task_ids, BATCH_SIZE):
-                self._check_batch(batch)
+                self._poll_batch(batch)
         except DtsError as error:
             # Waiting requests read their task themselves when their time is over.
             log.debug("can't check the tasks that requests wait for: %s", error)
             return False
         return True
 
-    def _check_batch(self, task_ids: Sequence[str]) -> None:
-        found = self._read(task_ids)
+    def _poll_batch(self, task_ids: Sequence[str]) -> None:
+        """Read the progress of these tasks with one call, and wake each waiter whose condition it meets."""
+        progress_of_tasks = self._read_progress(task_ids)
         with self._changed:
-            for task_id, progress in zip(task_ids, found, strict=True):
+            for task_id, progress in zip(task_ids, progress_of_tasks, strict=True):
                 for waiter in self._waiting.get(task_id, ()):
                     waiter.newest = progress
                     if waiter.should_wake(progress):
@@ -158,30 +165,39 @@ class HintedWatcher(TaskWatcher[Progress | None]):
         self.hints = HintListener(service, clock)
 
     def wait(self, task_id: str, known: Progress | None, seconds: float) -> Progress | None:
-        return self._wait(task_id, CHANGE, Waiter(known), seconds)
+        return self._wait_for_hint_or_poll(task_id, CHANGE, Waiter(known), seconds)
 
     def wait_for_end(self, task_id: str, seconds: float) -> None:
         """Block until the task has probably ended or is gone, until `seconds` have passed, or until `stop`."""
-        self._wait(task_id, END, Waiter(None, _is_gone_or_final), seconds)
+        waiter: Waiter[Progress | None] = Waiter(known=None, should_wake=_is_gone_or_final)
+        self._wait_for_hint_or_poll(task_id, END, waiter, seconds)
 
     @contextmanager
     def following(self, task_id: str) -> Iterator["OutputWatch"]:
         """Yield a watch for the task's changes and its output."""
         waiter: Waiter[Progress | None] = Waiter(None)
-        with self._polling(task_id, waiter), self.hints.listening(task_id, CHANGE, waiter.wakeup):
+        with self._register_waiter(task_id, waiter), self.hints.listening(task_id, CHANGE, waiter.wakeup):
             yield OutputWatch(task_id, waiter, self.hints, self._stopped)
 
-    def _wait(self, task_id: str, kind: str, waiter: Waiter[Progress | None], seconds: float) -> Progress | None:
-        with self._polling(task_id, waiter), self.hints.listening(task_id, kind, waiter.wakeup):
-            # The task may have changed since the caller read it, and no hint would come for that change.
+    def _wait_for_hint_or_poll(
+        self, task_id: str, kind: str, waiter: Waiter[Progress | None], seconds: float
+    ) -> Progress | None:
+        """Block up to `seconds`, until a notification from the store (a hint) or the poll wakes the waiter.
+
+        `kind` is END or CHANGE: the event that the store reports. Returns the task's newest known progress.
+        """
+        with self._register_waiter(task_id, waiter), self.hints.listening(task_id, kind, waiter.wakeup):
+            # This subscribes to the hint, and returns the current progress.
             progress = self.hints.watch(task_id, kind)
+            # The task may have changed since the caller read it, and no hint would come for that change.
             if progress and waiter.should_wake(progress):
                 return progress
             waiter.wakeup.wait(seconds)
         return waiter.newest
 
     def _interval(self) -> float:
-        return POLL_INTERVAL_WITH_HINTS if self.hints.working else self._every
+        """Return the seconds between two polls: more while the store's change notifications (hints) work."""
+        return POLL_INTERVAL_WITH_HINTS if self.hints.working else self._poll_interval
 
 
 def _is_gone_or_final(progress: Progress | None) -> bool:

@@ -75,12 +75,12 @@ def get_task(context: Context, request: Request) -> Reply:
     """Get a task: its fields, status and result. With `Prefer: wait=N` the answer waits up to N seconds until the task
     has ended or, with If-None-Match, until it has changed.
     """
-    read = partial(read_task, context, request.path["taskId"], request.query.logs)
-    task = read()
+    read_current = partial(read_task, context, request.path["taskId"], log_bytes=request.query.logs)
+    task = read_current()
     seconds = preferred_wait(request)
     if not seconds:
         return Reply(with_done_by(context, task))
-    task = wait_for_task(context, request, task, seconds, read)
+    task = wait_for_task(context, request, task, seconds, read_current)
     return Reply(with_done_by(context, task), headers={"Preference-Applied": f"wait={seconds}"})
 
 
@@ -124,14 +124,14 @@ def with_idempotency_key(submission: Submission, key: str) -> Submission:
 
 
 def with_task_id(submission: Submission, context: Context) -> Submission:
-    """Return the submission with an id, so that it can be repeated if its answer is lost."""
+    """Return the submission with an id, so that sending it again after a lost reply creates no second task."""
     if submission.task_id:
         return submission
     return submission.model_copy(update={"task_id": context.ids.new()})
 
 
 def _unanswered(error: Unanswered, submission: Submission, request: Request) -> Problem:
-    """Return the problem for a submission whose answer was lost. It says how to repeat the request safely."""
+    """Return the problem for a submission whose reply was lost. It says how to repeat the request safely."""
     task_id = str(submission.task_id)
     if submission.request_id:
         field = "requestId" if request.body.request_id else "Idempotency-Key"
@@ -177,7 +177,10 @@ def log_outcomes(action: str, request: Request, answers: Iterable[tuple[Answer, 
 
 
 def read_task(context: Context, task_id: str, log_bytes: int = 0, *, known: TaskDocument | None = None) -> TaskDocument:
-    """Return the task's document, with the addresses of its output. Raises Problem if it does not exist."""
+    """Return the task's JSON document, with links to its output and the last `log_bytes` bytes of it.
+
+    `known` is the document, if the caller has it already. Raises Problem if the task does not exist.
+    """
     task = known or context.service.document(task_id)
     if task is None:
         raise task_not_found(task_id)
@@ -185,16 +188,22 @@ def read_task(context: Context, task_id: str, log_bytes: int = 0, *, known: Task
     logs: dict[str, Any] = {"href": href, "stream": f"{href}/stream", "attempt": task["attempt"]}
     logs |= dict.fromkeys(("text", "offset", "nextOffset"))
     if log_bytes and task["attempt"]:
-        # A negative offset counts from the end of the stored log.
-        page = context.service.read_log(task_id, task["attempt"], -log_bytes, log_bytes)
-        logs |= {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
-        if page.tail and page.tail > page.next_offset:
-            # The running attempt has printed more than the stored log holds. Its newest bytes are read separately.
-            position = max(page.next_offset, page.tail - log_bytes)
-            newest = context.service.read_tail(task_id, task["attempt"], position, log_bytes)
-            logs["newest"] = newest.read_as().text
-    first: Any = dict.fromkeys(("taskId", "status", "result", "error"))  # Only sets the order of the keys.
-    return {**first, "logs": logs, **task}
+        logs |= _read_end_of_log(context, task_id, task["attempt"], log_bytes)
+    key_order: Any = dict.fromkeys(("taskId", "status", "result", "error"))
+    return {**key_order, "logs": logs, **task}
+
+
+def _read_end_of_log(context: Context, task_id: str, attempt: int, max_bytes: int) -> dict[str, Any]:
+    """Return the JSON fields with the last `max_bytes` bytes of an attempt's output."""
+    # A negative offset counts from the end of the stored log.
+    page = context.service.read_log(task_id, attempt, -max_bytes, max_bytes)
+    fields: dict[str, Any] = {"text": page.text, "offset": page.offset, "nextOffset": page.next_offset}
+    if page.tail and page.tail > page.next_offset:
+        # The running attempt has printed more than the stored log holds. Its newest bytes are read separately.
+        position = max(page.next_offset, page.tail - max_bytes)
+        newest = context.service.read_tail(task_id, attempt, position, max_bytes)
+        fields["newest"] = newest.read_as().text
+    return fields
 
 
 ROUTES = [
