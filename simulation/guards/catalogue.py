@@ -72,14 +72,16 @@ GUARDS: Mapping[str, Guard] = {
     "epoch": Guard(
         stage=2,
         prevents="I12",
-        edits=[Edit(SCRIPTS, "if asked < newest then", "if false then")],
+        edits=[Edit(SCRIPTS, "if callers_epoch < newest then", "if false then")],
         tasks=[TaskKind(0.5, failures=1)],
         faults=[Fault(at, "freeze", seconds=3.5, point="agent-chosen") for at in (0.0, 2.5)],
     ),
     "status": Guard(
         stage=2,
         prevents="I7",
-        edits=[Edit(SCRIPTS, "elseif status ~= seen.status or task.boot ~= seen.boot then", "elseif false then")],
+        edits=[
+            Edit(SCRIPTS, "elseif status ~= expected.status or task.boot ~= expected.boot then", "elseif false then")
+        ],
         tasks=[TaskKind(1.5), TaskKind(0.1)],
         faults=[Fault(0.5, "slow", seconds=5.0)],
         slots=1,
@@ -87,7 +89,7 @@ GUARDS: Mapping[str, Guard] = {
     "limit": Guard(
         stage=2,
         prevents="I18",
-        edits=[Edit(SCRIPTS, "if redis.call('SCARD', limit) >= (tonumber(most) or 1) and", "if false and")],
+        edits=[Edit(SCRIPTS, "if redis.call('SCARD', limit) >= (tonumber(slots) or 1) and", "if false and")],
         tasks=[TaskKind(0.5, limit=1)],
     ),
     "cancel": Guard(
@@ -108,7 +110,9 @@ GUARDS: Mapping[str, Guard] = {
         stage=4,
         prevents="I5",
         edits=[
-            Edit(SCRIPTS, "local mine = task.attempt == result.attempt and task.agent", "local mine = task.agent"),
+            Edit(
+                SCRIPTS, "is_own_attempt = task.attempt == result.attempt and task.agent", "is_own_attempt = task.agent"
+            ),
             Edit(SCRIPTS, "elseif task.attempt ~= result.attempt then", "elseif false then"),
         ],
         tasks=[TaskKind(0.2, failures=2)],
@@ -121,7 +125,7 @@ GUARDS: Mapping[str, Guard] = {
         edits=[
             Edit(
                 SCRIPTS,
-                "elseif task.agent ~= agent.name or task.boot ~= agent.boot or not leased then",
+                "elseif task.agent ~= agent.name or task.boot ~= agent.boot or not has_lease then",
                 "elseif false then",
             ),
             Edit("stage3_kafka/agent", "if message.body.boot == self._assigned.boot:", "if True:"),

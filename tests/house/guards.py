@@ -11,7 +11,7 @@ AUTOMATION = "stage5_ops/automation"
 GUARDS = (
     *tested_by(
         "stage5/hosting/backup/test_hold.py::test_the_start_gate_refuses_an_assigned_task_until_the_resume",
-        ("start gate: nothing starts on hold", f"{STORE}/start.lua", "elseif stopped or not", "elseif not"),
+        ("start gate: nothing starts on hold", f"{STORE}/start.lua", "elseif is_on_hold or not", "elseif not"),
     ),
     *tested_by(
         "common/store/test_verbs.py::test_a_verb_answers_and_changes_as_the_table_says",
@@ -49,8 +49,8 @@ GUARDS = (
         (
             "epoch: an old leader takes back no stuck task",
             f"{STORE}/requeue.lua",
-            "if stale_term then",
-            "if stale_term and reason == 'AGENT_LOST' then",
+            "if is_stale_leader then",
+            "if is_stale_leader and reason == 'AGENT_LOST' then",
         ),
     ),
     *tested_by(
@@ -58,7 +58,7 @@ GUARDS = (
         (
             "scheduler: a batch counts against the agent's limit",
             f"{STORE}/assign.lua",
-            "agent.holds = agent.holds + Attempts.add_in_flight(in_flight, task.id)",
+            "agent.task_count = agent.task_count + Attempts.add_in_flight(in_flight, task.id)",
             "Attempts.add_in_flight(in_flight, task.id)",
         ),
     ),

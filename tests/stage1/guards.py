@@ -91,11 +91,11 @@ GUARDS = (
         "a result is stored once",
         "common/store/scripts/report.lua",
         (
-            ("elseif task.reported == result.attempt and mine then", "elseif false then"),
+            ("elseif task.reported == result.attempt and is_own_attempt then", "elseif false then"),
             ("elseif Status.final[task.status] then", "elseif false then"),
             (
-                "elseif task.status ~= 'RUNNING' and (result.began_ago == '' or not Status.startable[task.status]) then",
-                "elseif false then",
+                "task.status ~= 'RUNNING' and (result.ms_since_start == '' or not Status.startable[task.status])",
+                "false",
             ),
         ),
         _crashing("kill-end-reported", "lose-end-reported"),
@@ -105,7 +105,7 @@ GUARDS = (
         "common/store/scripts/report.lua",
         (
             ("elseif task.attempt ~= result.attempt then", "elseif false then"),
-            ("elseif not mine then", "elseif false then"),
+            ("elseif not is_own_attempt then", "elseif false then"),
         ),
         (
             "tests/stage1/test_killed.py::test_a_frozen_agent_is_replaced_and_ends_itself_when_it_resumes",
@@ -127,7 +127,7 @@ GUARDS = (
     Guard(
         "the fence ends a killed agent's tasks",
         "stage1_mvp/agent/safety/fence.py",
-        (("proof = kill_descendants(known_children)", "proof = TerminationProof(BY, certain=True)"),),
+        (("proof = kill_descendants(known_children)", "proof = TerminationProof(TERMINATION_MEANS, certain=True)"),),
         _crashing("kill-output-read"),
     ),
     Guard(

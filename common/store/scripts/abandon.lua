@@ -16,10 +16,10 @@ local function request(n)
   return task, history, id, agent
 end
 
-local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
+local is_stale_leader = Leader.reject_if_stale(newest_epoch, epoch)
 
 local function abandon(task, history, id, agent)
-  if stale_term then
+  if is_stale_leader then
     return 'FENCED'
   end
   local status, attempt, linked, watches = hmget(task, 'status', 'attempt', 'linked', 'watches')

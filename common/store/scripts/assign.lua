@@ -3,7 +3,7 @@
 --         OK           assigned
 --         SAME         it is assigned to this boot already
 --         FENCED       the epoch is old, or another boot has the lease
---         FULL         there is no room for another running task
+--         FULL         the limit of tasks in flight is reached
 --         SHUT         the agent is drained, in quarantine or not for this task, or the system is on hold
 --         STALE_STATE  the task is not ready any more, waits for a limit, or is held back
 --         TERMINAL     the task has ended, or has just missed its start deadline
@@ -25,51 +25,51 @@ local newest_epoch, pending, drained, quarantined, known_agents = unpack(KEYS, 8
 local epoch = ARGV[3]
 local FIELDS = { 'status', 'attempt', 'taskId', 'expiresAt', 'waiting', 'limits', 'watches', 'parkedIn',
   unpack(Hooks.fields.assign) }
-local PACED = Hooks.fields.paced
+local RATE_LIMIT_FIELD = Hooks.fields.paced
 local count = (#ARGV - 3) / 6
 local function request(n)
-  -- `held` is the agent's list of tasks, and `most` how many it may have. `why` and `why_id` are JSON or ''.
+  -- `why` and `why_id` explain the choice of the agent. They are JSON or ''.
   local key, history, lease, in_flight = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
-  local id, agent, boot, most, why, why_id = unpack(ARGV, 6 * n - 2, 6 * n + 3)
-  return Status.read(id, key, history, FIELDS), agent, lease, in_flight, boot, tonumber(most), why, why_id
+  local id, agent, boot, max_in_flight, why, why_id = unpack(ARGV, 6 * n - 2, 6 * n + 3)
+  return Status.read(id, key, history, FIELDS), agent, lease, in_flight, boot, tonumber(max_in_flight), why, why_id
 end
 
-local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
-local stopped = Agents.on_hold()
+local is_stale_leader = Leader.reject_if_stale(newest_epoch, epoch)
+local is_on_hold = Agents.on_hold()
 
 -- Reads an agent's state once for all its tasks, because only this script changes it meanwhile.
 local agents = {}
-local function look_at(name, lease, in_flight)
+local function read_agent(name, lease, in_flight)
   agents[name] = agents[name] or {
     name = name,
     lease = lease,
     boot = redis.call('HGET', lease, 'boot'),
-    is_cordoned = stopped or redis.call('SISMEMBER', drained, name) == 1 or Agents.quarantined(quarantined, name),
-    holds = redis.call('ZCARD', in_flight),
+    is_cordoned = is_on_hold or redis.call('SISMEMBER', drained, name) == 1 or Agents.quarantined(quarantined, name),
+    task_count = redis.call('ZCARD', in_flight),
   }
   return agents[name]
 end
 
 -- Returns why the task can't go to this boot of the agent, or nil.
-local function refusal(task, agent, boot, most)
+local function refusal(task, agent, boot, max_in_flight)
   if task.status ~= 'PENDING' then
     -- The queue is only a hint. Wrong entries are removed, or they would be returned again and again.
     redis.call('ZREM', pending, task.id)
-    local its_agent, its_boot = hmget(task.key, 'agent', 'boot')
-    local same = task.status == 'SCHEDULED' and its_agent == agent.name and its_boot == boot
-    return Status.final[task.status] and 'TERMINAL' or same and 'SAME' or 'STALE_STATE'
+    local assigned_agent, assigned_boot = hmget(task.key, 'agent', 'boot')
+    local is_same = task.status == 'SCHEDULED' and assigned_agent == agent.name and assigned_boot == boot
+    return Status.final[task.status] and 'TERMINAL' or is_same and 'SAME' or 'STALE_STATE'
   elseif agent.boot ~= boot then
     return 'FENCED'
   elseif agent.is_cordoned then
     return 'SHUT'
   end
-  return Hooks.refuse.assignment(task, agent) or agent.holds >= most and 'FULL'
+  return Hooks.refuse.assignment(task, agent) or agent.task_count >= max_in_flight and 'FULL'
 end
 
--- Takes the task out of the queue. Returns why it can't run now after all, or nil.
-local function take(task)
-  local is_paced = task[PACED]
-  local score = (task.limits or is_paced) and redis.call('ZSCORE', pending, task.id)
+-- Takes the task out of the queue, and takes the slots of its limits. Returns why it can't run now after all, or nil.
+local function dequeue(task)
+  local is_rate_limited = task[RATE_LIMIT_FIELD]
+  local score = (task.limits or is_rate_limited) and redis.call('ZSCORE', pending, task.id)
   if redis.call('ZREM', pending, task.id) == 0 then
     return 'STALE_STATE'
   elseif task.parkedIn then
@@ -80,30 +80,30 @@ local function take(task)
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Ending.expire(task.id, task.key, task.history, 'PENDING', task.attempt, task.expiresAt)
     return 'TERMINAL'
-  elseif is_paced and not Hooks.pass_or_hold.paced_task(task, score) then
+  elseif is_rate_limited and not Hooks.pass_or_hold.paced_task(task, score) then
     return 'STALE_STATE'
   elseif task.limits and not Limits.take_slots(task.key, task.id, task.limits, score) then
     return 'STALE_STATE'
-  elseif is_paced then
+  elseif is_rate_limited then
     Hooks.moved.paced_task(task)
   end
 end
 
-local function assign(task, name, lease, in_flight, boot, most, why, why_id)
-  if stale_term then
+local function assign(task, name, lease, in_flight, boot, max_in_flight, why, why_id)
+  if is_stale_leader then
     return { 'FENCED', 0 }
   elseif not Attempts.last_attempt(task.id, task.taskId, task.attempt) then
     Queue.forget_id(pending, task.id)
     return { 'NOT_FOUND', 0 }
   end
-  local agent = look_at(name, lease, in_flight)
-  local refused = refusal(task, agent, boot, most) or take(task)
+  local agent = read_agent(name, lease, in_flight)
+  local refused = refusal(task, agent, boot, max_in_flight) or dequeue(task)
   if refused then
     return { refused, tonumber(task.attempt) }
   end
   local attempt = Attempts.next_attempt(task.attempt)
   Status.move(task.id, task.key, 'PENDING', 'SCHEDULED', 'attempt', attempt, 'agent', name, 'boot', boot, 'epoch', epoch)
-  agent.holds = agent.holds + Attempts.add_in_flight(in_flight, task.id)
+  agent.task_count = agent.task_count + Attempts.add_in_flight(in_flight, task.id)
   if task.watches then
     Watches.wake(task.id, task.key, task.watches)
   end

@@ -17,7 +17,7 @@ local function request(n)
   return Status.read(id, key, history, FIELDS), attempt, agent, boot, ms_ago
 end
 
-local function note(task, attempt, agent, boot, ms_ago)
+local function record_attempt_start(task, attempt, agent, boot, ms_ago)
   if not task.status then
     return 'NOT_FOUND'
   elseif Status.final[task.status] then
@@ -45,6 +45,6 @@ end
 
 local answers = {}
 for n = 1, count do
-  answers[n] = note(request(n))
+  answers[n] = record_attempt_start(request(n))
 end
 return answers

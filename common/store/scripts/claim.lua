@@ -16,7 +16,7 @@ local Watches = require 'lib.watches'
 local pending, lease, in_flight, task_prefix, known_agents = unpack(KEYS, 8, 12)
 local agent, boot, limit = ARGV[3], ARGV[4], tonumber(ARGV[5])
 local FIELDS = { 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits', 'watches', unpack(Hooks.fields.claim) }
-local PARKED_AT_MOST = 200
+local MAX_PARKED_PER_CALL = 200
 
 if redis.call('HGET', lease, 'boot') ~= boot then
   return { 'FENCED' }
@@ -36,17 +36,20 @@ local function start(task, last_attempt)
   if task.watches then
     Watches.wake(task.id, task.key, task.watches)
   end
-  redis.call('RPUSH', task.history, History.entry('assign', 'PENDING', 'SCHEDULED', attempt, History.agent_json(agent, boot)),
+  redis.call('RPUSH', task.history,
+    History.entry('assign', 'PENDING', 'SCHEDULED', attempt, History.agent_json(agent, boot)),
     History.start_entry('SCHEDULED', attempt, agent, boot))
   return redis.call('HGETALL', task.key)
 end
 
-local granted, parked = { 'OK' }, 0
-while #granted <= limit and parked < PARKED_AT_MOST do
+local granted = { 'OK' }
+local parked_count = 0
+while #granted <= limit and parked_count < MAX_PARKED_PER_CALL do
   local wanted = limit + 1 - #granted
   local popped = redis.call('ZPOPMIN', pending, string.format('%d', wanted))
   for at = 1, #popped, 2 do
-    local id, score = popped[at], popped[at + 1]
+    local id = popped[at]
+    local score = popped[at + 1]
     local key = task_prefix .. id
     local task = Status.read(id, key, key .. ':history', FIELDS)
     local attempt = Attempts.last_attempt(id, task.taskId, task.attempt)
@@ -58,9 +61,9 @@ while #granted <= limit and parked < PARKED_AT_MOST do
         Ending.expire(id, key, task.history, 'PENDING', attempt, task.expiresAt)
       elseif not Hooks.pass_or_hold.claim(task) then
         redis.call('ZADD', space .. 'queue:delayed', Time.now + Queue.RECHECK_MS, id)
-        parked = parked + 1
+        parked_count = parked_count + 1
       elseif task.limits and not Limits.take_slots(key, id, task.limits, score) then
-        parked = parked + 1
+        parked_count = parked_count + 1
       else
         granted[#granted + 1] = start(task, attempt)
       end
@@ -70,7 +73,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
     break
   end
 end
-if parked == PARKED_AT_MOST then
+if parked_count == MAX_PARKED_PER_CALL then
   -- More ready tasks may wait behind the parked ones.
   redis.call('LPUSH', space .. 'bell:pending', 1)
 end

@@ -1,4 +1,4 @@
--- dispatched: stores that the order for a task was sent to its agent. SCHEDULED -> DISPATCHED, unless it has started.
+-- dispatched: stores that a task was sent to its agent. SCHEDULED -> DISPATCHED, unless it has started.
 -- Returns per task OK; SAME; FENCED: the epoch is old; STALE_ATTEMPT; STALE_STATE; TERMINAL; NOT_FOUND
 local History = require 'lib.history'
 local Leader = require 'lib.leader'
@@ -12,18 +12,18 @@ local function request(n)
   return key, history, id, attempt
 end
 
-local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
+local is_stale_leader = Leader.reject_if_stale(newest_epoch, epoch)
 
-local function dispatched(key, history, id, attempt)
-  if stale_term then
+local function mark_dispatched(key, history, id, attempt)
+  if is_stale_leader then
     return 'FENCED'
   end
-  local status, its_attempt, watches = hmget(key, 'status', 'attempt', 'watches')
+  local status, current_attempt, watches = hmget(key, 'status', 'attempt', 'watches')
   if not status then
     return 'NOT_FOUND'
   elseif Status.final[status] then
     return 'TERMINAL'
-  elseif its_attempt ~= attempt then
+  elseif current_attempt ~= attempt then
     return 'STALE_ATTEMPT'
   elseif status == 'DISPATCHED' then
     return 'SAME'
@@ -40,6 +40,6 @@ end
 
 local answers = {}
 for n = 1, count do
-  answers[n] = dispatched(request(n))
+  answers[n] = mark_dispatched(request(n))
 end
 return answers

@@ -50,7 +50,7 @@ end
 local KEPT = 1000
 local MOST_WAITING = 2000
 local AFTER_TROUBLE = 10000
-local stale_term = epoch ~= '' and Leader.reject_if_stale(keys.epoch, epoch)
+local is_stale_leader = epoch ~= '' and Leader.reject_if_stale(keys.epoch, epoch)
 local stopped = epoch ~= '' and Agents.on_hold()
 local room = bounds.waiting - redis.call('ZCARD', Status.index.PENDING)
 
@@ -241,7 +241,7 @@ end
 
 local function fire(change)
   local stored = Status.read(change.id, change.key, change.history, FIELDS)
-  local refusal = stale_term and 'FENCED'
+  local refusal = is_stale_leader and 'FENCED'
     or stopped and 'SHUT'
     or not stored.revision and 'NOT_FOUND'
     or Hooks.read.revision(stored) ~= change.revision and 'STALE_STATE'

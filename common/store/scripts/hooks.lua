@@ -195,7 +195,7 @@ function Hooks.reserve.archived_needs(task, needs)
   return Used.has_archive() and Archived.fetch_needs(task.id, needs, task.workflow)
 end
 
--- Returns the score in the queue of a task whose turn is `at`. The first task of a project reserves a range of scores.
+-- Returns the score in the queue of a task that is ready since `at`. The first task of a project reserves a range of scores.
 function Hooks.reserve.score(id, at)
   local may_have_lane = Used.has_project_indexes() or string.find(id, '.', 1, true) or Used.family_paths[id]
   return may_have_lane and Lanes.in_lane(id, at) or at
@@ -478,7 +478,7 @@ function Hooks.started.task(task, agent_name)
   end
 end
 
--- May add to the hash that the agent gets. Returns how many bytes of the answer's room it takes.
+-- May add to the hash that the agent gets. Returns how many bytes of the reply it takes.
 function Hooks.started.grant(task, agent, hash)
   local owners = Used.owners_of(agent.name)
   if (owners or task.project) and Machines.is_guest(owners, task.project) then

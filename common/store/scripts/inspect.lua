@@ -5,7 +5,7 @@ local Hooks = require 'hooks'
 local Parking = require 'lib.parking'
 local Status = require 'lib.status'
 
--- The task's hash has its agent, so the script builds the key of the agent's list of tasks.
+-- The task's hash has its agent, so the script builds the key of the agent's tasks in flight.
 local all, pending, delayed, agent_prefix = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
 local cancelling, expiring = KEYS[12], KEYS[13]
 local count = #ARGV - 2

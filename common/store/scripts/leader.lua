@@ -1,5 +1,5 @@
--- leader: returns the current holder of an office.
--- Returns {candidate, epoch}; {'', 0} if nobody holds it
+-- leader: returns the current leader of an election.
+-- Returns {candidate, epoch}; {'', 0} if nobody leads
 local Time = require 'lib.time'
 
 local election = KEYS[8]

@@ -9,7 +9,8 @@ local Time = require 'lib.time'
 -- values of a new lease. `reserved_names` is optional.
 local lease, known_agents, evicted, last_seen, reserved_names = KEYS[8], KEYS[9], KEYS[10], KEYS[11], KEYS[12]
 local boot, ttl_ms, mode = ARGV[3], tonumber(ARGV[4]), ARGV[5]
-local details_at, details = 6, { unpack(ARGV, 6) }
+local details_at = 6
+local details = { unpack(ARGV, details_at) }
 
 local holder = redis.call('HGET', lease, 'boot')
 if redis.call('ZSCORE', evicted, boot) then

@@ -1,5 +1,5 @@
--- park: moves ready tasks that no agent can take from the queue to their lines (lib/parking.lua). They stay PENDING.
--- Returns per task {OK, its line}; {STALE_STATE}: it is not ready any more; {FENCED}: the epoch is old
+-- park: moves ready tasks that no agent can take from the queue to their wait queues (lib/parking.lua). They stay PENDING.
+-- Returns per task {OK, its wait queue}; {STALE_STATE}: it is not ready any more; {FENCED}: the epoch is old
 local Hooks = require 'hooks'
 local Leader = require 'lib.leader'
 local Parking = require 'lib.parking'
@@ -13,27 +13,27 @@ local function request(n)
   return KEYS[9 + n], id, digest, reason
 end
 
-local stale_term = Leader.reject_if_stale(newest_epoch, epoch)
+local is_stale_leader = Leader.reject_if_stale(newest_epoch, epoch)
 local has_reason = {}
 
 local function park(task, id, digest, reason)
-  if stale_term then
+  if is_stale_leader then
     return { 'FENCED' }
   end
-  local turn = redis.call('ZSCORE', pending, id)
+  local score = redis.call('ZSCORE', pending, id)
   redis.call('ZREM', pending, id)
-  if not turn or hmget(task, 'status') ~= 'PENDING' then
+  if not score or hmget(task, 'status') ~= 'PENDING' then
     return { 'STALE_STATE' }
   end
-  local line = 'agents:' .. digest .. ':' .. Hooks.turn.lane(turn)
+  local wait_queue = 'agents:' .. digest .. ':' .. Hooks.turn.lane(score)
   redis.call('HDEL', task, 'waiting', 'waitingIds')
   redis.call('ZREM', space .. 'tasks:unplaceable', id)
-  Parking.park(task, id, line, turn, 0)
-  if not has_reason[line] then
-    redis.call('HSET', Parking.reasons, line, reason)
-    has_reason[line] = true
+  Parking.park(task, id, wait_queue, score, 0)
+  if not has_reason[wait_queue] then
+    redis.call('HSET', Parking.reasons, wait_queue, reason)
+    has_reason[wait_queue] = true
   end
-  return { 'OK', line }
+  return { 'OK', wait_queue }
 end
 
 local answers = {}

@@ -1,4 +1,4 @@
--- prune_agent_tasks: removes from an agent's list the ids of tasks that are not assigned to that agent.
+-- prune_agent_tasks: removes from an agent's tasks in flight the ids of tasks that are not assigned to that agent.
 -- Returns how many were removed
 
 local in_flight, agent = KEYS[8], ARGV[3]

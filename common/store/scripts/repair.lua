@@ -9,7 +9,7 @@ local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
--- The task's hash has its agent, so the script builds the key of the agent's list of tasks.
+-- The task's hash has its agent, so the script builds the key of the agent's tasks in flight.
 -- `seen` is what the caller has read. Its `status` is '' if the task did not exist, and its times in ms are '' for now.
 -- If its `request_id` is '', `request_key` is the hash again.
 local all, pending, delayed, wakeup = KEYS[8], KEYS[9], KEYS[10], KEYS[11]

@@ -21,21 +21,21 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
-local epoch_key, pending, wakeup, dead, cancelling = unpack(KEYS, 8, 12)
--- The epoch is '' if the agent itself calls. `most_lost` is how many agents may be lost with one task.
-local epoch, most_lost = ARGV[3], tonumber(ARGV[4])
+local newest_epoch, pending, wakeup, dead_tasks, cancelling = unpack(KEYS, 8, 12)
+-- The epoch is '' if the agent itself calls. `max_lost` is how many agents may be lost with one task.
+local epoch, max_lost = ARGV[3], tonumber(ARGV[4])
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'linked', 'watches',
   unpack(Hooks.fields.requeue) }
 local count = (#ARGV - 4) / 5
 local function request(n)
-  -- Returns the task, and its attempt as the caller has seen it. `held` is the agent's list of tasks.
+  -- Returns the task, and its attempt as the caller has seen it.
   local key, history, lease, in_flight = unpack(KEYS, 9 + 4 * n, 12 + 4 * n)
   local id, attempt, status, boot, reason = unpack(ARGV, 5 * n, 5 * n + 4)
   return Status.read(id, key, history, FIELDS),
     { lease = lease, in_flight = in_flight, attempt = attempt, status = status, boot = boot, reason = reason }
 end
 
-local stale_term = epoch ~= '' and Leader.reject_if_stale(epoch_key, epoch)
+local is_stale_leader = epoch ~= '' and Leader.reject_if_stale(newest_epoch, epoch)
 
 -- Returns whether the boot of a task is lost, and how its processes ended, if the agent's next boot has stored that.
 local function is_lost(task, lease)
@@ -47,80 +47,81 @@ local function is_lost(task, lease)
 end
 
 -- Returns the next status, and the new number of lost attempts.
-local function outcome(task, reason, own_limit)
-  local charged = own_limit or reason == 'AGENT_LOST' and task.status == 'RUNNING'
-  local lost = (tonumber(task.lost) or 0) + (charged and 1 or 0)
+local function outcome(task, reason, own_max_lost)
+  local counts_as_lost = own_max_lost or reason == 'AGENT_LOST' and task.status == 'RUNNING'
+  local lost_count = (tonumber(task.lost) or 0) + (counts_as_lost and 1 or 0)
   if task.cancelRequested == '1' then
-    return 'CANCELLED', lost
-  elseif charged and (task.onAgentLost == 'fail' or lost >= (own_limit or most_lost)) then
-    return 'FAILED', lost
+    return 'CANCELLED', lost_count
+  elseif counts_as_lost and (task.onAgentLost == 'fail' or lost_count >= (own_max_lost or max_lost)) then
+    return 'FAILED', lost_count
   end
-  return 'PENDING', lost
+  return 'PENDING', lost_count
 end
 
 -- Returns the time (ms) since which a task has been ready, or nothing if an agent has started it before.
 local function ready_since(key)
-  local made, due, started = hmget(key, 'createdAt', 'dueAt', 'startedAt')
+  local created, due, started = hmget(key, 'createdAt', 'dueAt', 'startedAt')
   if (started or '') == '' then
-    return math.max(made and Time.instant(made) or 0, due and Time.instant(due) or 0)
+    return math.max(created and Time.instant(created) or 0, due and Time.instant(due) or 0)
   end
 end
 
-local function requeue(task, seen)
-  local id, key, status, reason = task.id, task.key, task.status, seen.reason
-  if stale_term then
+-- Ends the attempt, if it is still as the caller expects. The task returns to the queue, fails or is cancelled.
+local function requeue(task, expected)
+  local id, key, status, reason = task.id, task.key, task.status, expected.reason
+  if is_stale_leader then
     return { 'FENCED', '' }
   elseif not status then
     return { 'NOT_FOUND', '' }
   elseif Status.final[status] then
     return { 'TERMINAL', status }
-  elseif task.attempt ~= seen.attempt then
+  elseif task.attempt ~= expected.attempt then
     return { 'STALE_ATTEMPT', status }
   elseif status == 'PENDING' then
     return { 'SAME', status }
-  elseif status ~= seen.status or task.boot ~= seen.boot then
+  elseif status ~= expected.status or task.boot ~= expected.boot then
     return { 'STALE_STATE', status }
   end
   local is_confirmed, proof = true, nil
   if reason == 'AGENT_LOST' then
-    is_confirmed, proof = is_lost(task, seen.lease)
+    is_confirmed, proof = is_lost(task, expected.lease)
   end
-  local release = is_confirmed and Hooks.try_release.attempt(task, seen)
+  local release = is_confirmed and Hooks.try_release.attempt(task, expected)
   if not release then
     return { 'STALE_STATE', status }
   end
 
-  local after, lost = outcome(task, reason, release.most_lost)
-  if after == 'PENDING' then
-    Status.move(id, key, status, after, 'lost', lost)
+  local next_status, lost_count = outcome(task, reason, release.most_lost)
+  if next_status == 'PENDING' then
+    Status.move(id, key, status, next_status, 'lost', lost_count)
     Hooks.moved.back_to_queue(task)
-    local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'
-    Queue.add_ready(pending, wakeup, id, hmget(key, 'priority'), keeps_turn and ready_since(key) or nil)
-  elseif after == 'CANCELLED' then
-    Status.move(id, key, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
+    local keeps_position = reason == 'MOVED' or reason == 'HANDED_BACK'
+    Queue.add_ready(pending, wakeup, id, hmget(key, 'priority'), keeps_position and ready_since(key) or nil)
+  elseif next_status == 'CANCELLED' then
+    Status.move(id, key, status, next_status, 'lost', lost_count, 'reason', 'CANCELLED', 'finishedAt', Time.stamp)
   else
-    Status.move(id, key, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp, 'exitCode', '',
-      'error', 'its agent was lost ' .. lost .. ' time(s); see its history' .. release.advice)
-    Attempts.record_dead_task(dead, id, lost)
+    Status.move(id, key, status, next_status, 'lost', lost_count, 'reason', 'AGENT_LOST', 'finishedAt', Time.stamp,
+      'exitCode', '', 'error', 'its agent was lost ' .. lost_count .. ' time(s); see its history' .. release.advice)
+    Attempts.record_dead_task(dead_tasks, id, lost_count)
   end
   if status == 'RUNNING' then
-    LostOutput.keep_output(task, Status.final[after])
+    LostOutput.keep_output(task, Status.final[next_status])
   end
   -- Remove these entries only now. A full Redis checks only a script's first write, so that write must need memory.
-  Attempts.remove_in_flight(seen.in_flight, id)
+  Attempts.remove_in_flight(expected.in_flight, id)
   if task.cancelRequested == '1' then
     redis.call('ZREM', cancelling, id)
   end
   local detail = ',"reason":' .. cjson.encode(reason) .. History.agent_json(task.agent, task.boot)
     .. (epoch ~= '' and ',"epoch":' .. epoch or '') .. (proof and ',"proof":' .. proof or '') .. release.detail
-  redis.call('RPUSH', task.history, History.entry('requeue', status, after, task.attempt, detail))
+  redis.call('RPUSH', task.history, History.entry('requeue', status, next_status, task.attempt, detail))
   if task.linked then
-    Ending.release_and_notify(key, id, after)
+    Ending.release_and_notify(key, id, next_status)
   end
   if task.watches then
-    Watches.wake(id, key, task.watches, Status.final[after])
+    Watches.wake(id, key, task.watches, Status.final[next_status])
   end
-  return { 'OK', after }
+  return { 'OK', next_status }
 end
 
 local answers = {}

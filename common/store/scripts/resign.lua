@@ -1,8 +1,8 @@
--- resign: releases an office, if the caller holds it.
--- Returns OK; FENCED: somebody else holds it
+-- resign: ends the caller's term as the leader.
+-- Returns OK; FENCED: another candidate leads
 local Tools = require 'lib.tools'
 
--- `token` is the one with which the office was taken.
+-- `token` is the one with which the caller won the election.
 local election, token = KEYS[8], ARGV[3]
 
 if redis.call('HGET', election, 'token') ~= token then

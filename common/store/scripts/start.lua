@@ -7,7 +7,7 @@
 --         STALE_ATTEMPT  the task has another attempt by now
 --         STALE_STATE    it is not assigned any more, or is held back
 --         TERMINAL       it has ended, or has just missed its start deadline
---         FULL           this answer has no room for it, so ask again
+--         FULL           it does not fit into this reply, so ask again
 --         NOT_FOUND
 local Agents = require 'lib.agents'
 local Attempts = require 'lib.attempts'
@@ -19,9 +19,9 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
--- `held` is the agent's list of tasks. `room` limits the bytes of large values; without it, answers have no hashes.
+-- `bytes_left` limits the bytes of large values; without it, the reply has no hashes.
 local agent = { lease = KEYS[8], in_flight = KEYS[9], name = ARGV[3], boot = ARGV[4] }
-local room = tonumber(ARGV[5])
+local bytes_left = tonumber(ARGV[5])
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'expiresAt', 'watches', unpack(Hooks.fields.start) }
 local count = (#ARGV - 5) / 2
 local function request(n)
@@ -29,8 +29,8 @@ local function request(n)
   return Status.read(id, key, history, FIELDS), attempt
 end
 
-local leased = redis.call('HGET', agent.lease, 'boot') == agent.boot
-local stopped = Agents.on_hold()
+local has_lease = redis.call('HGET', agent.lease, 'boot') == agent.boot
+local is_on_hold = Agents.on_hold()
 
 local function start(task, attempt)
   if not task.status then
@@ -39,13 +39,13 @@ local function start(task, attempt)
     return 'TERMINAL'
   elseif task.attempt ~= attempt then
     return 'STALE_ATTEMPT'
-  elseif task.agent ~= agent.name or task.boot ~= agent.boot or not leased then
+  elseif task.agent ~= agent.name or task.boot ~= agent.boot or not has_lease then
     return 'FENCED'
-  elseif room and room <= 0 then
+  elseif bytes_left and bytes_left <= 0 then
     return 'FULL'
   elseif task.status == 'RUNNING' then
     return 'SAME'
-  elseif stopped or not Status.startable[task.status] or not Hooks.may_start.task(task) then
+  elseif is_on_hold or not Status.startable[task.status] or not Hooks.may_start.task(task) then
     return 'STALE_STATE'
   elseif task.expiresAt and Deadlines.too_late(hmget(task.key, 'startedAt'), task.expiresAt) then
     Attempts.remove_in_flight(agent.in_flight, task.id)
@@ -65,16 +65,19 @@ local function start(task, attempt)
   return 'OK'
 end
 
-local answers, any_started = {}, false
+local answers = {}
+local any_started = false
 for n = 1, count do
   local task, attempt = request(n)
-  local answer, hash = start(task, attempt), nil
+  local answer = start(task, attempt)
+  local hash = nil
   if answer == 'OK' or answer == 'SAME' then
     Hooks.started.task(task, agent.name)
-    hash = room and redis.call('HGETALL', task.key)
-    room = room and room - Hooks.started.grant(task, agent, hash)
+    hash = bytes_left and redis.call('HGETALL', task.key)
+    bytes_left = bytes_left and bytes_left - Hooks.started.grant(task, agent, hash)
   end
-  answers[n], any_started = { answer, hash or {} }, any_started or answer == 'OK'
+  answers[n] = { answer, hash or {} }
+  any_started = any_started or answer == 'OK'
 end
 if any_started then
   -- With this time, a problem is reported if an agent starts nothing while tasks wait for it.

@@ -12,7 +12,8 @@ local Status = require 'lib.status'
 
 -- lib/new_task.lua names the first keys, and explains `bounds`. A task without a requestId has '' as its `request_id`.
 local bounds = { waiting = tonumber(ARGV[3]), only_total = ARGV[4] ~= '1', budget = tonumber(ARGV[5]) }
-local count, next_argument = (#KEYS - 12) / 3, 6
+local count = (#KEYS - 12) / 3
+local next_argument = 6
 local function request(n)
   local task = { key = KEYS[10 + 3 * n], history = KEYS[11 + 3 * n], request_key = KEYS[12 + 3 * n],
     id = ARGV[next_argument], digest = ARGV[next_argument + 1], request_id = ARGV[next_argument + 2] }
@@ -20,13 +21,13 @@ local function request(n)
   return task
 end
 
-local room = bounds.waiting - redis.call('ZCARD', Status.index.PENDING)
+local capacity_left = bounds.waiting - redis.call('ZCARD', Status.index.PENDING)
 
 -- Returns the answer for a task that exists already, else nil.
-local function existing(task)
-  local known = task.request_id ~= '' and redis.call('GET', task.request_key)
-  if known then
-    local id, digest = string.match(known, '^(%S+) (%S+)$')
+local function duplicate_answer(task)
+  local earlier_request = task.request_id ~= '' and redis.call('GET', task.request_key)
+  if earlier_request then
+    local id, digest = string.match(earlier_request, '^(%S+) (%S+)$')
     if Hooks.may_see.work(task, space .. 'task:' .. id) then
       return { digest == task.digest and 'SAME' or 'CONFLICT', id }
     elseif not Hooks.try_release.request_id(space .. 'task:' .. id, task.request_key) then
@@ -36,13 +37,13 @@ local function existing(task)
   if redis.call('EXISTS', task.key) == 1 then
     local digest, request_id = hmget(task.key, 'digest', 'requestId')
     -- A task has only one requestId. A second one could not be stored.
-    local same = digest == task.digest and (task.request_id == '' or request_id == task.request_id)
-    return { same and Hooks.may_see.work(task, task.key) and 'SAME' or 'CONFLICT', task.id }
+    local is_same = digest == task.digest and (task.request_id == '' or request_id == task.request_id)
+    return { is_same and Hooks.may_see.work(task, task.key) and 'SAME' or 'CONFLICT', task.id }
   end
 end
 
 -- Returns the answer for a task that needs a task which does not exist, else nil.
-local function unknown_need(task)
+local function missing_need_answer(task)
   for _, need in ipairs(decoded(task.needs)) do
     local key = space .. 'task:' .. need
     if not hmget(key, 'status') or not Hooks.may_see.work(task, key) then
@@ -51,11 +52,12 @@ local function unknown_need(task)
   end
 end
 
+-- Creates the task, unless one of the checks has an answer that prevents it.
 local function submit(task)
-  local answer = existing(task)
-    or room <= 0 and { 'FULL', task.id }
+  local answer = duplicate_answer(task)
+    or capacity_left <= 0 and { 'FULL', task.id }
     or Hooks.refuse.new_task(task)
-    or task.needs and unknown_need(task)
+    or task.needs and missing_need_answer(task)
     or Hooks.reserve.capacity(bounds, task, 1)
   if answer then
     return answer
@@ -64,7 +66,7 @@ local function submit(task)
   if task.request_id ~= '' then
     redis.call('SET', task.request_key, task.id .. ' ' .. task.digest)
   end
-  room = room - 1
+  capacity_left = capacity_left - 1
   return { 'OK', task.id }
 end
 

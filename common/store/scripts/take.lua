@@ -1,4 +1,4 @@
--- take: moves messages from a queue to its consumer's taken messages (`held`), and gives each an id.
+-- take: moves messages from a queue to its consumer's messages in flight, and gives each an id.
 -- Returns id, body, ... oldest first. A message that a blocking move left in `moving` is the oldest.
 
 local queue, moving, in_flight = KEYS[8], KEYS[9], KEYS[10]

@@ -65,7 +65,7 @@ def test_a_stage_has_six_short_excerpts_of_each_version(stage: int) -> None:
     ("stage", "calls"),
     [
         (1, ["redis.call('RPOP'", "subprocess.Popen", "redis.call('PEXPIRE'", "kill_descendants("]),
-        (2, ["ephemeral=True", "sequence=True", "asked < newest"]),
+        (2, ["ephemeral=True", "sequence=True", "callers_epoch < newest"]),
         (3, ["producer.send(", "consumer.poll(", "consumer.commit("]),
         (4, ["flask.request", "app.add_url_rule(", "rpyc.Connection"]),
         (5, [".observe(", "trace_id", "alert: NoLeader", "PageRoute("]),

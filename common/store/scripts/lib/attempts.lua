@@ -13,13 +13,13 @@ local function next_attempt(attempt)
   return attempt == '0' and '1' or string.format('%d', attempt + 1)
 end
 
--- Adds a task to its agent's list. Returns 1 if it is new there, else 0. The list limits how many tasks an agent gets,
--- and says which ones to take back if the agent is lost.
+-- Adds a task to its agent's tasks in flight. Returns 1 if it is new there, else 0. That set limits how many tasks an agent
+-- gets, and says which ones to take back if the agent is lost.
 local function add_in_flight(in_flight, id)
-  return redis.call('ZADD', in_flight, string.find(id, '.', 1, true) and Order.by_number(id, Time.now) or Time.now_text, id)
+  local score = string.find(id, '.', 1, true) and Order.by_number(id, Time.now) or Time.now_text
+  return redis.call('ZADD', in_flight, score, id)
 end
 
--- Removes a task from its agent's list.
 local function remove_in_flight(in_flight, id)
   redis.call('ZREM', in_flight, id)
   Hooks.moved.from_agent(id)
@@ -44,17 +44,17 @@ local function append(log, offset, text)
   if length == 0 then
     return 0, 0
   end
-  local have = redis.call('STRLEN', log)
-  if have > offset then
-    text = string.sub(text, have - offset + 1)
+  local stored_length = redis.call('STRLEN', log)
+  if stored_length > offset then
+    text = string.sub(text, stored_length - offset + 1)
   end
   if text ~= '' then
-    have = redis.call('APPEND', log, text)
+    stored_length = redis.call('APPEND', log, text)
   end
-  return have, length
+  return stored_length, length
 end
 
 return {
-  last_attempt = last_attempt, next_attempt = next_attempt, add_in_flight = add_in_flight, remove_in_flight = remove_in_flight, forget_result = forget_result,
-  record_dead_task = record_dead_task, append = append,
+  last_attempt = last_attempt, next_attempt = next_attempt, add_in_flight = add_in_flight,
+  remove_in_flight = remove_in_flight, forget_result = forget_result, record_dead_task = record_dead_task, append = append,
 }

@@ -12,7 +12,8 @@ local Watches = require 'lib.watches'
 
 local seen_entry, quarantined, wake = Agents.seen_entry, Agents.quarantined, Watches.wake
 local last_attempt, next_attempt, append = Attempts.last_attempt, Attempts.next_attempt, Attempts.append
-local hold, let_go, forget_result, give_up = Attempts.add_in_flight, Attempts.remove_in_flight, Attempts.forget_result, Attempts.record_dead_task
+local hold, let_go = Attempts.add_in_flight, Attempts.remove_in_flight
+local forget_result, give_up = Attempts.forget_result, Attempts.record_dead_task
 local set_deadline, restart_deadline = Deadlines.set_deadline, Deadlines.restart_deadline
 local deadline, too_late = Deadlines.deadline, Deadlines.too_late
 local by_json, entry, where_of = cjson.encode(by), History.entry, History.agent_json

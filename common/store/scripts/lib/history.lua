@@ -25,7 +25,7 @@ local function start_entry(before, attempt, agent, boot)
   return entry('start', before, 'RUNNING', attempt, agent_json(agent, boot))
 end
 
--- Adds the start of an assigned attempt to its history. The start proves that the order was sent, even if the leader
+-- Adds the start of an assigned attempt to its history. The start proves that the dispatch was sent, even if the leader
 -- has not stored that yet.
 local function record_start(history, before, attempt, agent, boot)
   local started = start_entry('DISPATCHED', attempt, agent, boot)

@@ -21,11 +21,11 @@ local function reject_if_stale(key, epoch)
     stored = redis.call('GET', key)
   end
   local newest = tonumber(stored or 0)
-  local asked = tonumber(epoch) or 0
-  if asked < newest then
+  local callers_epoch = tonumber(epoch) or 0
+  if callers_epoch < newest then
     return true
   end
-  if asked > newest then
+  if callers_epoch > newest then
     redis.call('SET', key, epoch)
   end
   return false

@@ -5,51 +5,55 @@ local Queue = require 'lib.queue'
 local Time = require 'lib.time'
 
 local checks = space .. 'parking:limits'
-local WOKEN_BY_CHECK, CHECK_SOON = 500, 1000
+local MAX_WOKEN_PER_CHECK = 500
+local QUICK_CHECK_MS = 1000
 
--- All lines are checked at a common tick, so that they wake a resting leader together.
+-- All wait queues are checked at a common tick, so that they wake a sleeping leader together.
 local function next_tick()
   return string.format('%d', Time.now + Queue.RECHECK_MS - Time.now % Queue.RECHECK_MS)
 end
 
--- Parks a task. Tasks may give one key different numbers of slots, and each number has a line of its own.
+-- Parks a task. Tasks may give one key different numbers of slots, and each number has a wait queue of its own.
 -- limit:<key>:waiting has the order of them all.
-local function wait_for_place(task, id, key, most, score)
+local function wait_for_slot(task, id, key, slots, score)
   redis.call('HSET', task, 'limitedBy', key)
   redis.call('ZADD', space .. 'limit:' .. key .. ':waiting', score, id)
-  Parking.park(task, id, 'limits:' .. most .. ':' .. key, score, next_tick())
+  Parking.park(task, id, 'limits:' .. slots .. ':' .. key, score, next_tick())
 end
+
+local MIN_BACKLOG = 20
+local MAX_FOLLOWERS = 500
+local has_parked_followers = false
 
 -- Parks the next ready tasks with the limit that has just refused another task. The leader offers only as many
 -- tasks as there are free slots, so a backlog would hold up the queue for long. A script does this once.
-local BACKLOG, FOLLOWERS, has_parked_followers = 20, 500, false
-local function park_followers(key, most, from_turn)
-  if has_parked_followers or redis.call('ZCARD', space .. 'limit:' .. key .. ':waiting') < BACKLOG then
+local function park_followers(key, slots, from_score)
+  if has_parked_followers or redis.call('ZCARD', space .. 'limit:' .. key .. ':waiting') < MIN_BACKLOG then
     return
   end
   has_parked_followers = true
   local pending = space .. 'queue:pending'
-  local found = redis.call('ZRANGEBYSCORE', pending, from_turn, '+inf', 'WITHSCORES', 'LIMIT', 0, FOLLOWERS)
+  local found = redis.call('ZRANGEBYSCORE', pending, from_score, '+inf', 'WITHSCORES', 'LIMIT', 0, MAX_FOLLOWERS)
   for at = 1, #found, 2 do
     local id = found[at]
     local task = space .. 'task:' .. id
     local status, limits = hmget(task, 'status', 'limits')
-    if status == 'PENDING' and limits and decoded(limits)[key] == most then
+    if status == 'PENDING' and limits and decoded(limits)[key] == slots then
       redis.call('ZREM', pending, id)
-      wait_for_place(task, id, key, most, found[at + 1])
+      wait_for_slot(task, id, key, slots, found[at + 1])
     end
   end
 end
 
 -- Takes a slot of each limit of a task that is about to be given to an agent. If a limit has no free slot, the
--- task takes no slot and waits in that limit's queue, with its turn. Returns whether the task may be given out.
+-- task takes no slot and waits in that limit's queue, with its score. Returns whether the task may be given out.
 local function take_slots(task, id, limits, score)
   limits = decoded(limits)
-  for key, most in pairs(limits) do
+  for key, slots in pairs(limits) do
     local limit = space .. 'limit:' .. key
-    if redis.call('SCARD', limit) >= (tonumber(most) or 1) and redis.call('SISMEMBER', limit, id) == 0 then
-      wait_for_place(task, id, key, tonumber(most) or 1, score)
-      park_followers(key, tonumber(most) or 1, score)
+    if redis.call('SCARD', limit) >= (tonumber(slots) or 1) and redis.call('SISMEMBER', limit, id) == 0 then
+      wait_for_slot(task, id, key, tonumber(slots) or 1, score)
+      park_followers(key, tonumber(slots) or 1, score)
       return false
     end
   end
@@ -85,22 +89,22 @@ local function wake_next(limit)
   until not id or wake(limit, id, score)
 end
 
--- Checks up to `count` lines that are due. Normally a task that frees a slot wakes the next one. But that one may be
+-- Checks up to `count` wait queues that are due. Normally a task that frees a slot wakes the next one. But that one may be
 -- cancelled or find no agent, like many behind it. So the check at a tick wakes a task for each free slot. If none of
 -- them is parked again and a slot stays free, the next checks come soon, and wake whole batches.
--- Returns whether more lines may be due.
+-- Returns whether more wait queues may be due.
 local function check_wait_queues(count)
   local work = 0
-  for _, line in ipairs(redis.call('ZRANGEBYSCORE', checks, '-inf', Time.now_text, 'LIMIT', 0, count)) do
-    local most, key = string.match(line, '^limits:([^:]*):(.*)')
+  for _, wait_queue in ipairs(redis.call('ZRANGEBYSCORE', checks, '-inf', Time.now_text, 'LIMIT', 0, count)) do
+    local slots, key = string.match(wait_queue, '^limits:([^:]*):(.*)')
     local limit = space .. 'limit:' .. (key or '')
-    local free = (tonumber(most) or 1) - redis.call('SCARD', limit)
-    local is_at_tick = redis.call('ZSCORE', checks, line) % Queue.RECHECK_MS == 0
-    local wanted = is_at_tick and math.min(free, WOKEN_BY_CHECK) or WOKEN_BY_CHECK
-    redis.call('ZADD', checks, free > 0 and Time.now + CHECK_SOON or next_tick(), line)
-    for _, task in ipairs(free > 0 and Parking.front(line, wanted) or {}) do
+    local free = (tonumber(slots) or 1) - redis.call('SCARD', limit)
+    local is_at_tick = redis.call('ZSCORE', checks, wait_queue) % Queue.RECHECK_MS == 0
+    local wanted = is_at_tick and math.min(free, MAX_WOKEN_PER_CHECK) or MAX_WOKEN_PER_CHECK
+    redis.call('ZADD', checks, free > 0 and Time.now + QUICK_CHECK_MS or next_tick(), wait_queue)
+    for _, task in ipairs(free > 0 and Parking.front(wait_queue, wanted) or {}) do
       redis.call('ZREM', limit .. ':waiting', task.id)
-      stop_waiting(task.key, task.id, task.turn)
+      stop_waiting(task.key, task.id, task.score)
       work = work + 1
     end
     work = work + 1
@@ -112,11 +116,11 @@ end
 
 -- Parks a task that waits among the delayed tasks for a slot, or makes it ready. Older releases and repairs put it there.
 local function park_or_wake(task, id, key)
-  local limit, most = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
+  local limit, slots = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
   local score = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.reserve.score(id, Time.now)
-  if redis.call('SCARD', limit) >= most then
+  if redis.call('SCARD', limit) >= slots then
     redis.call('ZREM', space .. 'queue:delayed', id)
-    return wait_for_place(task, id, key, most, score)
+    return wait_for_slot(task, id, key, slots, score)
   end
   redis.call('ZREM', limit .. ':waiting', id)
   stop_waiting(task, id, score)

@@ -1,93 +1,96 @@
--- Parked tasks. Tasks that wait for the same thing form a line, parked:<line>, in which each keeps its turn. They have no
--- timers. Each line is in one index, from which it is checked as a whole:
+-- Parked tasks. Tasks that wait for the same thing form a wait queue, parked:<name>, in which each keeps its score.
+-- They have no timers. Each wait queue is in one index, from which it is checked as a whole:
 --   agents:<digest>:<lane>   in parking:agents, with its reason in parking:reasons. The leader checks it.
 --   limits:<slots>:<key>     in parking:limits, by the time of its next check (limits.lua).
 --   rates:<rate>:<key>       in parking:rates, in the same way (stage5/rate_lines.lua).
--- A task names its line in the field `parkedIn`. Lines are hints, like the queues: `enqueue` returns the tasks of a lost
--- line to the queue. The `enqueue` of a release without parking does that with all parked tasks.
+-- A task names its wait queue in the field `parkedIn`. Wait queues are only hints: `enqueue` returns the tasks of a lost
+-- one to the queue of ready tasks. The `enqueue` of a release without parking does that with all parked tasks.
 local Queue = require 'lib.queue'
 
-local pending, delayed, reasons = space .. 'queue:pending', space .. 'queue:delayed', space .. 'parking:reasons'
+local pending = space .. 'queue:pending'
+local delayed = space .. 'queue:delayed'
+local reasons = space .. 'parking:reasons'
 
-local function key_of(line)
-  return space .. 'parked:' .. line
+local function key_of(wait_queue)
+  return space .. 'parked:' .. wait_queue
 end
 
-local function index_of(line)
-  return space .. 'parking:' .. string.match(line, '^%l*')
+local function index_of(wait_queue)
+  return space .. 'parking:' .. string.match(wait_queue, '^%l*')
 end
 
-local function forget_if_empty(line)
-  if redis.call('EXISTS', key_of(line)) == 0 then
-    redis.call('ZREM', index_of(line), line)
-    redis.call('HDEL', reasons, line)
+local function forget_if_empty(wait_queue)
+  if redis.call('EXISTS', key_of(wait_queue)) == 0 then
+    redis.call('ZREM', index_of(wait_queue), wait_queue)
+    redis.call('HDEL', reasons, wait_queue)
   end
 end
 
--- Takes a task out of its line, if it has one.
+-- Takes a task out of its wait queue, if it has one.
 local function leave(task, id)
-  local line = hmget(task, 'parkedIn')
-  if line then
+  local wait_queue = hmget(task, 'parkedIn')
+  if wait_queue then
     redis.call('HDEL', task, 'parkedIn')
-    redis.call('ZREM', key_of(line), id)
-    forget_if_empty(line)
+    redis.call('ZREM', key_of(wait_queue), id)
+    forget_if_empty(wait_queue)
   end
 end
 
--- Like `leave`, for a task that ends. It keeps the reason of its line, which explains why it never started.
+-- Like `leave`, for a task that ends. It keeps the reason of its wait queue, which explains why it never started.
 local function leave_with_reason(task, id)
-  local line, own_reason = hmget(task, 'parkedIn', 'waiting')
-  if not line then
+  local wait_queue, own_reason = hmget(task, 'parkedIn', 'waiting')
+  if not wait_queue then
     return
   end
-  local reason = decoded(redis.call('HGET', reasons, line))
+  local reason = decoded(redis.call('HGET', reasons, wait_queue))
   if not own_reason and type(reason.waiting) == 'string' and type(reason.waitingIds) == 'string' then
     redis.call('HSET', task, 'waiting', reason.waiting, 'waitingIds', reason.waitingIds)
   end
   leave(task, id)
 end
 
--- Adds a task that is in no queue to a line. The line gets `score` in its index.
-local function park(task, id, line, turn, score)
+-- Adds a task that is in no queue to a wait queue. The wait queue gets `index_score` in its index.
+local function park(task, id, wait_queue, score, index_score)
   leave(task, id)
-  redis.call('HSET', task, 'parkedIn', line)
-  redis.call('ZADD', key_of(line), turn, id)
-  redis.call('ZADD', index_of(line), score, line)
+  redis.call('HSET', task, 'parkedIn', wait_queue)
+  redis.call('ZADD', key_of(wait_queue), score, id)
+  redis.call('ZADD', index_of(wait_queue), index_score, wait_queue)
 end
 
--- Returns the key of a task's line, if the task is in it and the line will be checked.
+-- Returns the key of a task's wait queue, if the task is in it and the wait queue will be checked.
 local function place_of(task, id)
-  local line = hmget(task, 'parkedIn')
-  return line and redis.call('ZSCORE', key_of(line), id) and redis.call('ZSCORE', index_of(line), line) and key_of(line)
+  local wait_queue = hmget(task, 'parkedIn')
+  return wait_queue and redis.call('ZSCORE', key_of(wait_queue), id)
+    and redis.call('ZSCORE', index_of(wait_queue), wait_queue) and key_of(wait_queue)
 end
 
--- Returns the `id`, `key` and `turn` of the first tasks of a line. It removes the entries of tasks that don't wait there
--- any more, which older releases leave behind. So it may return fewer than the line has.
-local function front(line, count)
+-- Returns the `id`, `key` and `score` of the first tasks of a wait queue. It removes the entries of tasks that don't wait
+-- there any more, which older releases leave behind. So it may return fewer than the wait queue has.
+local function front(wait_queue, count)
   local tasks = {}
-  local found = redis.call('ZRANGE', key_of(line), 0, count - 1, 'WITHSCORES')
+  local found = redis.call('ZRANGE', key_of(wait_queue), 0, count - 1, 'WITHSCORES')
   for at = 1, #found, 2 do
     local id = found[at]
     local key = space .. 'task:' .. id
-    local status, its_line = hmget(key, 'status', 'parkedIn')
-    if its_line ~= line then
-      redis.call('ZREM', key_of(line), id)
+    local status, parked_in = hmget(key, 'status', 'parkedIn')
+    if parked_in ~= wait_queue then
+      redis.call('ZREM', key_of(wait_queue), id)
     elseif status ~= 'PENDING' or redis.call('ZSCORE', delayed, id) then
       leave(key, id)
     else
-      tasks[#tasks + 1] = { id = id, key = key, turn = found[at + 1] }
+      tasks[#tasks + 1] = { id = id, key = key, score = found[at + 1] }
     end
   end
-  forget_if_empty(line)
+  forget_if_empty(wait_queue)
   return tasks
 end
 
--- Puts a task from `front` into the queue, with its turn. Returns false if it is there already.
+-- Puts a task from `front` into the queue, with its score. Returns false if it is there already.
 local function unpark(task)
   if redis.call('ZSCORE', pending, task.id) then
     return false
   end
-  Queue.add_ready_at(pending, space .. 'bell:pending', task.id, task.turn)
+  Queue.add_ready_at(pending, space .. 'bell:pending', task.id, task.score)
   return true
 end
 

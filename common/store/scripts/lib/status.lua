@@ -9,12 +9,11 @@ local index = { PENDING = KEYS[1], SCHEDULED = KEYS[2], DISPATCHED = KEYS[3], RU
 
 local final = { SUCCESS = true, FAILED = true, CANCELLED = true }
 
--- The statuses from which an attempt can start.
 local startable = { SCHEDULED = true, DISPATCHED = true }
 
 -- Returns a task as a table: its `id`, the `key` of its hash and of its `history`, and the fields with these names.
 local function read(id, key, history, names)
-  -- It has room for the usual fields, because a table is copied whenever it grows.
+  -- It is created with the usual fields, because a table is copied whenever it grows.
   local task = { id = id, key = key, history = history, status = false, attempt = false }
   local values = redis.pcall('HMGET', key, unpack(names))
   for at = 1, #values do

@@ -152,7 +152,7 @@ local function follow_present_rule(id)
 end
 
 -- Takes an assigned task back from its agent if it needs an approval that it did not need at its assignment. Returns
--- whether it does. `held` is the agent's list of tasks.
+-- whether it does.
 local function take_back_for_approval(id, in_flight)
   if not stricter_rule(id) then
     return false

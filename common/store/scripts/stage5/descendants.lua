@@ -97,7 +97,7 @@ local function refuse_descendant(new, count, bound, budget)
     .. 'Submit more when some tasks have run, or ask an admin to raise that limit', 'family.room', full)
 end
 
--- Adds a new or retried descendant to descendants:open. `settle` removes it. Items are reached through their steps.
+-- Adds a new or retried descendant to descendants:open. Its end removes it. Items are reached through their steps.
 local function open_descendant(id, parent)
   Used.family_paths[id] = path_of('task:' .. id)
   redis.call('HSET', space .. 'task:' .. id, 'linked', 1, 'submittedBy', parent)

@@ -5,7 +5,7 @@ local History = require 'lib.history'
 local Status = require 'lib.status'
 local Watches = require 'lib.watches'
 
--- Makes the task PENDING, which spends no retry. `held` is the agent's list of tasks, and `reason` is for the history.
+-- Makes the task PENDING, which spends no retry. `reason` is for the history.
 -- If it returns true, the caller must put the task into a queue.
 local function take_back(id, in_flight, reason)
   local task = space .. 'task:' .. id

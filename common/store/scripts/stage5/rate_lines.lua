@@ -152,7 +152,7 @@ local function wake_front(line, wanted)
   while wanted > 0 and read < most and redis.call('ZSCORE', checks, line) do
     read = read + 1
     for _, task in ipairs(Parking.front(line, 1)) do
-      local rank = task.turn
+      local rank = task.score
       local other_line = blocking_line(hmget(task.key, 'rates'), rank)
       if other_line then
         park(task.key, task.id, other_line, rank)

@@ -75,7 +75,8 @@ local function go_on(id, task)
   else
     redis.call('ZREM', space .. 'queue:delayed', id)
     Deadlines.restart_deadline(space .. 'tasks:expiring', task, id)
-    Queue.enqueue(space .. 'queue:delayed', space .. 'queue:pending', space .. 'bell:pending', id, Queue.due_and_priority(task))
+    Queue.enqueue(space .. 'queue:delayed', space .. 'queue:pending', space .. 'bell:pending', id,
+      Queue.due_and_priority(task))
   end
 end
 

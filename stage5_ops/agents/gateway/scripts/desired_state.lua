@@ -4,7 +4,6 @@
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 
--- `held` is the agent's list of tasks.
 local lease, in_flight, drained, task_prefix = unpack(KEYS, 8, 11)
 local boot = ARGV[3]
 

@@ -3,7 +3,7 @@
 --         BUSY: it has tasks; NO_PROJECT; OWNER: the guest owns it; FULL: it has too many loans
 local Machines = require 'stage5.machines'
 
--- `ownerships` is agents:projects, and `held` the agent's list of tasks.
+-- `ownerships` is agents:projects.
 local ownerships, projects, joined_agents, credentials, known_agents, in_flight = unpack(KEYS, 8, 13)
 -- `verb` is give, check (whether it can be given), offer, accept or end. `project` is the new owner, or the guest.
 local agent, verb, project, most_loans = unpack(ARGV, 3, 6)

@@ -178,10 +178,8 @@ class OutageGuard(Service):
     def _lose_lease(self) -> bool:
         """Begin or continue an outage. Returns False if the boot has no reason to go on without its lease."""
         if not self._outage:
-            if not any(
-                _waits(running) and running.cancelled.reason != Reason.FENCED
-                for running in self._process.running_attempts.in_flight()
-            ):
+            attempts = self._process.running_attempts.in_flight()
+            if not any(_waits(running) and running.cancelled.reason != Reason.FENCED for running in attempts):
                 return False
             self._outage = True
             log.error(

@@ -24,9 +24,21 @@ LEFT_OUT = {"3": {"no-broker": "kafka"}, "5": {"no-broker": "kafka", "no-registr
 """The only steps that a replay may leave out, with the servers that they stop."""
 BROKEN_GUARDS = [
     ("1", "long.lease", "common/store/scripts/lease.lua", "if holder and holder ~= boot or not", "if not"),
-    ("2", "stale-leader.refused", "common/store/scripts/lib/leader.lua", "if asked < newest then", "if false then"),
-    ("3", "forged.refused", "common/store/scripts/report.lua", "elseif not mine then", "elseif false then"),
-    ("4", "stale.refused", "common/store/scripts/start.lua", " or task.boot ~= agent.boot or not leased", " and false"),
+    (
+        "2",
+        "stale-leader.refused",
+        "common/store/scripts/lib/leader.lua",
+        "if callers_epoch < newest then",
+        "if false then",
+    ),
+    ("3", "forged.refused", "common/store/scripts/report.lua", "elseif not is_own_attempt then", "elseif false then"),
+    (
+        "4",
+        "stale.refused",
+        "common/store/scripts/start.lua",
+        " or task.boot ~= agent.boot or not has_lease",
+        " and false",
+    ),
     ("5", "count.counted", "stage5_ops/system/metrics/store.py", "self._whole.labels(status).observe(seconds)", "pass"),
 ]
 """For each stage: the claim that must fail, a file, its code, and what replaces that."""

@@ -13,7 +13,7 @@ local task, delayed = unpack(KEYS, 8, 9)
 -- The step's createdAt, unresolved, stepRound and stepWakes are given as the caller read them.
 local id, created_at, phase, round, wakes = unpack(ARGV, 3, 7)
 -- The outcome is 'run': an agent may get it; 'ready': it may be opened; a final status, with a reason and an error; or
--- when to look again: 'again' at once, 'soon' after LOOK_AGAIN, 'wait' after OPEN_AGAIN.
+-- when to look again: 'again' at once, 'soon' after RECHECK_MS, 'wait' after OPEN_AGAIN.
 local outcome, reason, error_text = unpack(ARGV, 8, 10)
 local new_fields = { unpack(ARGV, 11) } -- field, value, ...
 local OPEN_AGAIN = 30000

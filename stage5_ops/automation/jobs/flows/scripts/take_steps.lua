@@ -1,6 +1,6 @@
 -- take_steps: takes steps that a task-manager has to look at, and opens the server steps that may start. It also
 -- passes cancels on to items and child runs.
--- If the caller dies, `promote` brings them back after LOOK_AGAIN.
+-- If the caller dies, `promote` brings them back after RECHECK_MS.
 -- The ids come from the store, so the script builds the keys of the tasks.
 -- Returns {0 if there was nothing to do, the ids, 1 if a large run has had this turn while other work is active, else 0,
 --         the runs that wait for begin_run.lua}

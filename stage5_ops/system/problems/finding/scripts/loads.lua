@@ -1,7 +1,6 @@
 -- loads: reads how full agents are, and when they last started a task. It writes nothing.
 -- Returns per agent {the number of its tasks; its slots; the time of its last start (ms), or 0}
 
--- `held` is an agent's list of tasks.
 local count = (#KEYS - 7) / 2
 local function request(n)
   local lease, in_flight = KEYS[6 + 2 * n], KEYS[7 + 2 * n]
