@@ -56,9 +56,9 @@ class CourseBus:
     def __init__(self, address: str) -> None:
         self.address = address
         self.on_message: Callable[[str, str], None] = lambda *_: None
-        """Called when the check reads a report or an order, with the sender's name or role, and a summary."""
+        """Called when the check reads a report or a dispatch, with the sender's name or role, and a summary."""
         self.on_send: Callable[[str, str], None] = lambda *_: None
-        """Called before the check sends a report or an order, with the receiver's name or role, and a summary."""
+        """Called before the check sends a report or a dispatch, with the receiver's name or role, and a summary."""
         self.on_commit: Callable[[int], None] = lambda _: None
         """Called with the offset when `settled` first finds it committed."""
         self._committed = 0

@@ -46,7 +46,7 @@ class KeyKind(Enum):
 
 
 class Key(NamedTuple):
-    """A key, its kind, and the id of its task, request, agent, consumer, group or office."""
+    """A key, its kind, and the id of its task, request, agent, consumer, group or election."""
 
     name: str
     kind: KeyKind

@@ -123,7 +123,7 @@ class Recorder:
         return []
 
     def _queued(self, content: object, task: str) -> Iterator[dict[str, str]]:
-        """Describe the orders and results for a task among the words of a request to a queue, or of its answer."""
+        """Describe the dispatches and results for a task among the words of a request to a queue, or of its answer."""
         if isinstance(content, list | tuple):
             for part in content:
                 yield from self._queued(part, task)

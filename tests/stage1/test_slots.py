@@ -137,7 +137,7 @@ def test_hundreds_of_empty_tasks_succeed(queue_client: QueueClient, thread_agent
     queue_client.settled()
 
 
-def test_an_agent_with_more_slots_than_one_claim_fills_does_not_wait_for_the_bell(queue_client: QueueClient) -> None:
+def test_an_agent_with_more_slots_than_one_claim_fills_does_not_wait_for_a_wakeup(queue_client: QueueClient) -> None:
     store, clock = queue_client.store, SystemClock()
     store.submit([Submission(content="true")] * (SCRIPT_BATCH_SIZE + 1), "test", IdGenerator(clock))
     assert Leases(queue_client.redis, store.keys).take("agent-1", "boot-1", 60, {})

@@ -31,7 +31,7 @@ def test_ready_tasks_are_assigned_to_live_agents(harness: LeaderHarness) -> None
 
 
 @pytest.mark.parametrize(("ready", "listens"), [(2, True), (3, False)])
-def test_the_leader_waits_for_the_bell_only_if_it_has_assigned_all_ready_tasks(
+def test_the_leader_waits_for_a_wakeup_only_if_it_has_assigned_all_ready_tasks(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch, ready: int, listens: bool
 ) -> None:
     monkeypatch.setattr("stage2_zk.scheduler.batching.EMPTY_QUEUE_POLL_INTERVAL", 100)

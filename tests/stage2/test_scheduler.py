@@ -1,4 +1,4 @@
-"""The leader runs its duties, the standby none. A scheduler in doubt stops at once."""
+"""The leader runs its services, the standby none. A scheduler in doubt stops at once."""
 
 import threading
 from collections.abc import Sequence
@@ -28,7 +28,7 @@ class FakeLeaderService(Service):
 
 
 class SchedulerHarness:
-    """A scheduler, and the duties of each of its terms."""
+    """A scheduler, and the leader services of each of its terms."""
 
     def __init__(self, registry: FakeRegistry, name: str) -> None:
         self.terms: list[FakeLeaderService] = []

@@ -56,7 +56,7 @@ def test_a_task_with_an_update_that_is_not_applied_yet_is_not_lost(
 def test_a_task_that_has_just_started_is_not_judged_by_an_older_heartbeat(
     harness: BusLeaderHarness, inventory: ReconciliationScan
 ) -> None:
-    """Its order was late, so it has been missing in the heartbeats for long."""
+    """Its dispatch was late, so it has been missing in the heartbeats for long."""
     tasks = harness.given()
     over_time(harness, inventory)
     harness.store.mark_running([(harness.task(task_id), 0.0) for task_id in tasks], "manager")

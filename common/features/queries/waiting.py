@@ -89,7 +89,7 @@ class WaitingReader(AgentReader):
         if turn is None:
             return 0.0
         # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
-        # `ready` in lib/queue.lua). A project or a large run adds a multiple of 10**13 (stage5/lanes.lua).
+        # `add_ready` in lib/queue.lua). A project or a large run adds a multiple of 10**13 (stage5/lanes.lua).
         since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
         if rates:
             # The task has kept its turn while it waited for a rate.

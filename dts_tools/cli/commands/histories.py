@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from dts_tools.doctor.history.store_scan import HistoryReport, RecordPaths
 
 SCAN = 2.0
-"""Seconds between two scans that repeat the cancel order to the agents of cancelled tasks."""
+"""Seconds between two scans that repeat the cancel message to the agents of cancelled tasks."""
 UNGATED = 3
 """The stage in which agents start tasks without a scheduler."""
 

@@ -153,10 +153,10 @@ class TopicSnapshot:
     sent: int | None = None
     """How many messages it got so far; None if the bus does not count them."""
     readers: Sequence[str] = ()
-    """The agent whose orders it has, or the task-managers to which the bus delivers it now."""
+    """The agent whose control messages it has, or the task-managers to which the bus delivers it now."""
     dead_letters: int = 0
     group: str = ""
-    """Its consumer group in Kafka. Orders and heartbeats are read without one, so nobody commits their offsets."""
+    """Its consumer group in Kafka. Control messages and heartbeats have none, so nobody commits their offsets."""
     partitions: Sequence[PartitionSnapshot] = ()
     """Empty in Redis, and if the topic does not exist yet."""
 

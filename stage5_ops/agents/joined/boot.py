@@ -1,6 +1,6 @@
 """One boot of a joined agent: the parts of every agent, connected to a server by HTTPS. Internal.
 
-poll  →  Orders  →  AssignedInbox  →  start  →  TaskRunner  →  Spooler (disk)  →  Reporter  →  output, report
+poll → DesiredStateSync → AssignedInbox → start → TaskRunner → Spooler (disk) → Reporter → output, report
 
 While assigned tasks wait, the Exchange sends results with the next `start`.
 """
@@ -98,10 +98,8 @@ def compose(
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
     state_sync.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
-    spooler, reporter = process.create_reporting_services(report)
     pacer = OutputPacer(lambda: leases.output_every, lambda: poller.watched, clock)
-    reporter.output_is_due = pacer.is_due
-    reporter.may_be_watched = pacer.may_be_watched
+    spooler, reporter = process.create_reporting_services(report, pacer)
     exchange = Exchange(asking, backend, assigned, process.running_attempts, reporter)
     exchange.on_few_left, poller.waiting = poller.wakeup.set, assigned
     wait = support_wait(process, assigned, exchange.start, backend.confirm)

@@ -10,7 +10,7 @@ from typing import Any
 from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.status import Answer
 from common.process.failpoints import failpoint
-from stage1_mvp.agent.batching import Reporter
+from stage1_mvp.agent.reporter import Reporter
 from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.agents.joined.backend import GatewayBackend, read_grants
@@ -40,7 +40,7 @@ class Exchange:
         self._client, self._backend = client, backend
         self._assigned, self._running_attempts, self._reporter = assigned, running_attempts, reporter
         self.on_few_left: Callable[[], None] = lambda: None
-        """Called when the gate has answered and the number of waiting attempts has fallen to BACKLOG_THRESHOLD, or to 0."""
+        """Called when the gate has answered and the waiting attempts have fallen to BACKLOG_THRESHOLD, or to 0."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts, and report what has ended. Raises Unavailable."""

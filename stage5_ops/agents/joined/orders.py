@@ -1,4 +1,4 @@
-"""What a joined agent is to do: DesiredStatePoller asks the server, and Orders carries the answers out. Internal."""
+"""A joined agent polls the server for its desired state, and brings its attempts in line with it. Internal."""
 
 import logging
 import threading
@@ -27,13 +27,15 @@ WATCHED_WAIT = 5.0
 REPLY_TIMEOUT = 10.0
 """How many seconds after the end of its wait a poll counts as unanswered."""
 STEP_INTERVAL = 0.3
-"""Seconds between two steps of Orders."""
+"""Seconds between two steps of DesiredStateSync."""
 IDLE_STEP_INTERVAL = 1.0
 """Seconds between two steps while nothing is to be cancelled or returned."""
 BUSY_POLL_INTERVAL = 0.03
 """Seconds between two polls while attempts wait here. Each start changes the answer, so polls would not wait."""
-BACKLOG_THRESHOLD, BACKLOG_POLL_INTERVAL = 8, 0.1
-"""While more than BACKLOG_THRESHOLD attempts wait here, polls are only needed for cancels, and come every BACKLOG_POLL_INTERVAL seconds."""
+BACKLOG_THRESHOLD = 8
+"""While more attempts than this wait here, polls are only needed for cancels."""
+BACKLOG_POLL_INTERVAL = 0.1
+"""Seconds between two polls during such a backlog."""
 
 
 class DesiredStateSync(Service):
@@ -86,7 +88,7 @@ class DesiredStateSync(Service):
         return STEP_INTERVAL if self._cancel else next_tick(self._idle_interval)
 
     def release_unstarted(self) -> None:
-        """Return the attempts that have not started."""
+        """Report the attempts that have not started as released, so that other agents can get them."""
         if waiting := self._assigned.release_waiting():
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
             self._report.returned(waiting)

@@ -22,7 +22,7 @@ from stage5_ops.automation.notifications.streaks import REMINDER, TEST
 log = logging.getLogger("dts.notifications")
 
 SENDERS_PER_PROJECT, MAX_TOTAL_SENDERS = 32, 160
-"""Each project can always have SENDERS_PER_PROJECT senders, and gets more while the total allows. Each holds two open files."""
+"""Each project can always have its senders, and gets more while the total allows. Each sender holds two open files."""
 HELD, RENEW_EVERY, LONGEST_CLAIM = 15.0, 4.0, 60.0
 """A sender's claim on a queue lasts HELD seconds. It is renewed, but not for a sender that hangs.
 

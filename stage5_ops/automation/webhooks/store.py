@@ -18,7 +18,7 @@ from stage5_ops.automation.webhooks.keys import HookKeys
 from stage5_ops.base.runs import RunRef
 
 DELIVERIES = "hook-deliveries"
-"""The name under which the store's witness gets the outcome of each delivery."""
+"""The name under which the store's observer gets the outcome of each delivery."""
 REMEMBERED = 30 * 86_400_000
 """For how many ms a delivery is remembered. GitHub can redeliver for three days, and GitLab for seven."""
 KEPT, INVALID_KEPT = 50, 1000

@@ -49,7 +49,7 @@ class KeySelection:
         """Return whether a key of dts still means something when all processes of its system are gone."""
         kind = self._space.read(name).kind
         if kind is KeyKind.INBOX:
-            # Orders are for the boots of the old system, and the leader repeats those that are needed.
+            # Control messages are for the boots of the old system, and the leader repeats those that are needed.
             return name.endswith(":dead")
         if name.startswith(self._logins):
             # A restore would bring back sessions that were ended after the backup, and links that were used.

@@ -32,7 +32,7 @@ class Rest:
         self._boots: WeakValueDictionary[str, Resources] = WeakValueDictionary()
 
     def resources(self, settings: Settings, client: Callable[..., Redis], member: str) -> Resources:
-        """Return the resources of a boot in which the readers of queues and bells rest, too."""
+        """Return the resources of a boot in which the readers of queues and wake-up signals sleep, too."""
         resources = with_long_sessions(settings, client, member)
         keys, tasks = resources.keys, resources.waker.tasks
         resources.waker.is_standalone = True

@@ -26,7 +26,7 @@ def export_joined_load(own: CollectorRegistry, heartbeats: Callable[[], Iterable
 
 
 class JoinedResultMetrics:
-    """A Witness that counts JOINED_RESULTS, and passes all else to `then`. For task-managers."""
+    """An observer that counts JOINED_RESULTS, and passes all else to `then`. For task-managers."""
 
     def __init__(self, own: CollectorRegistry, then: ScriptObserver) -> None:
         self._results, self._then = ResultMetrics(own), then

@@ -18,7 +18,7 @@ _ATTEMPT_VERBS = ("assign", "dispatched", "start", "begun", "log", "write_tail",
 
 
 class StoreMetrics:
-    """A Witness that counts the store's answers."""
+    """An observer that counts the store's answers."""
 
     def __init__(self, own: CollectorRegistry) -> None:
         self._answers = Counter(
@@ -38,7 +38,7 @@ class StoreMetrics:
 
 
 class TaskLatencyMetrics:
-    """A Witness that measures the times until tasks start and end. It calls the ScriptObserver `then`, too."""
+    """An observer that measures the times until tasks start and end. It calls the ScriptObserver `then`, too."""
 
     def __init__(self, own: CollectorRegistry, then: ScriptObserver) -> None:
         self._then = then

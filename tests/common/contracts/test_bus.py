@@ -95,8 +95,8 @@ class TestBuses(BusContract):
 
 @pytest.mark.long
 @pytest.mark.parametrize("backend", ["kafka"], indirect=True)
-def test_orders_from_before_an_inbox_was_opened_are_not_read(backend: BusBackend) -> None:
-    """Lists still contain them, but an agent drops the orders for an earlier boot."""
+def test_control_messages_from_before_an_inbox_was_opened_are_not_read(backend: BusBackend) -> None:
+    """Lists still contain them, but an agent drops the messages for an earlier boot."""
     leader = backend.handle().orders()
     leader.publish([Dispatch("agent-1", "boot-1", [("old", 1)])])
     inbox = backend.handle().inbox("agent-1")

@@ -110,7 +110,7 @@ def test_an_invalid_order_is_refused_with_the_reason(raw: bytes, why: str) -> No
         decode_order(raw)
 
 
-def test_an_order_of_another_kind_is_no_dispatch() -> None:
+def test_a_control_message_of_another_kind_is_no_dispatch() -> None:
     with pytest.raises(BadMessage, match="a cancel is not expected here"):
         Dispatch.decode(Cancel("a", "b", []).encode().encode())
 
@@ -150,7 +150,7 @@ def test_an_invalid_update_is_refused_with_the_reason(entry: str, why: str) -> N
 MANY = [("t" * 120 + str(number), 1) for number in range(20_000)]
 
 
-def test_an_order_for_very_many_tasks_is_split() -> None:
+def test_a_control_message_for_very_many_tasks_is_split() -> None:
     parts = Dispatch("agent-1", "b", MANY).parts()
     assert max(len(part.encode()) for part in parts) < LARGEST + 1000
     assert [task for part in parts for task in decode_order(part.encode().encode()).tasks] == MANY

@@ -417,7 +417,7 @@ class Callers(RuleBasedStateMachine):
 
     @rule(lost=st.booleans())
     def enqueue(self, lost: bool) -> None:
-        """Delete the queue with its bell, or keep it. A scan checks the first task, then the others."""
+        """Delete the queue with its wake-up signal, or keep it. A scan checks the first task, then the others."""
         if lost:
             self.model.ready.clear()
             self.model.wakeup = False

@@ -76,7 +76,7 @@ def test_a_cancelled_task_is_removed_from_its_queue(redis: Redis, driver: TaskDr
     assert (redis.zcard("queue:delayed"), redis.zcard("queue:pending")) == (0, 0)
 
 
-def test_the_bell_has_at_most_one_element(redis: Redis, driver: TaskDriver) -> None:
+def test_the_wakeup_signal_has_at_most_one_element(redis: Redis, driver: TaskDriver) -> None:
     for _ in range(3):
         driver.submit()
     assert redis.llen("bell:pending") == 1

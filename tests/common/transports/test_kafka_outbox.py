@@ -41,7 +41,7 @@ def test_a_probe_finds_idle_agents_and_gone_ones_are_forgotten(silent_bus: Kafka
 
 
 @pytest.mark.long
-def test_a_topic_that_kafka_refuses_holds_back_no_order_for_another_agent(kafka: Cluster) -> None:
+def test_a_topic_that_kafka_refuses_holds_back_no_message_for_another_agent(kafka: Cluster) -> None:
     clock = StoppedClock()
     link = KafkaConnections(kafka.environment["DTS_KAFKA"], "test")
     with closing(KafkaBus(link, secrets.token_hex(4), 10)) as bus, closing(bus.outbox(clock)) as outbox:

@@ -22,7 +22,7 @@ REMEMBER = """ended, key = globals().setdefault("ended", set()), f"task:{of['tas
             redis.hset(key, mapping=fields)
             ended.update([key] if "result" in update else [])"""
 GIVE = "if attempt := give("
-# Not for the first task: its order could be early enough to end the agent, before the check looks for this mistake.
+# Not for the first task: its dispatch could be early enough to end the agent, before the check looks for this mistake.
 SEND_THEN_GIVE = """sent and send(agent, boot, task["taskId"], int(redis.hget(keys[3], "attempt") or 0) + 1)
             if attempt := give("""
 READ_THEN_WRITE = """key = f"task:{of['task_id']}"

@@ -19,7 +19,7 @@ from common.process.logs import log_by_outcome
 from common.store.pipelining import Pipelined
 from common.store.tasks import TaskStore
 from dts_client.outcomes import returned_json
-from stage1_mvp.agent.reporter import stored_result_log_entries
+from stage1_mvp.agent.store_report import stored_result_log_entries
 from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.agents.gateway.manager.needs import JoinedNeeds
 from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
@@ -38,7 +38,7 @@ from stage5_ops.base.agent_api.errors import Refused
 log = logging.getLogger("dts.manager")
 
 JOINED_RESULTS = "joined-ends"
-"""Under this name the store's witness gets each FinishedAttempt that was stored, for metrics."""
+"""Under this name the store's observer gets each FinishedAttempt that was stored, for metrics."""
 ALWAYS_FITS = 1024
 """The smallest `outputLimit`."""
 
@@ -56,9 +56,9 @@ class JoinedAttempts:
         if request.confirm:
             confirmed = self._store.confirm(attempts, who.agent, request.boot)
             return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
-        ends = yield from self._read_results(request.ends, who.agent)
-        results, answers = yield from self._store.report_and_start(ends, attempts, who.agent, request.boot)
-        reported = self._record(ends, results, who.agent) if ends else []
+        results = yield from self._read_results(request.ends, who.agent)
+        outcomes, answers = yield from self._store.report_and_start(results, attempts, who.agent, request.boot)
+        reported = self._record(results, outcomes, who.agent) if results else []
         outcomes = [
             (answer, attempt.task_id, attempt.attempt) for attempt, (answer, _) in zip(attempts, answers, strict=True)
         ]
@@ -92,42 +92,45 @@ class JoinedAttempts:
 
     def report(self, who: Identity, request: protocol.ReportRequest) -> Pipelined[protocol.ReportAnswer]:
         """Store results, and take back attempts that have not started."""
-        ends = yield from self._read_results(request.ends, who.agent)
-        results, _ = yield from self._store.report_and_start(ends, [], who.agent, request.boot)
+        results = yield from self._read_results(request.ends, who.agent)
+        outcomes, _ = yield from self._store.report_and_start(results, [], who.agent, request.boot)
         returned = [Attempt(attempt.task_id, attempt.attempt, who.agent, request.boot) for attempt in request.returned]
         return protocol.ReportAnswer(
-            ends=self._record(ends, results, who.agent) if ends else [],
+            ends=self._record(results, outcomes, who.agent) if results else [],
             returned=self._release(returned, who.agent) if returned else [],
         )
 
-    def _read_results(self, ends: Sequence[protocol.End], agent: str) -> Pipelined[list[FinishedAttempt]]:
-        return self._with_fitting_logs([_checked(end, number, agent) for number, end in enumerate(ends)])
+    def _read_results(self, results: Sequence[protocol.End], agent: str) -> Pipelined[list[FinishedAttempt]]:
+        return self._with_fitting_logs([_checked(finished, number, agent) for number, finished in enumerate(results)])
 
     def _record(
-        self, ends: Sequence[FinishedAttempt], results: Sequence[tuple[Answer, Status | None]], agent: str
+        self, results: Sequence[FinishedAttempt], outcomes: Sequence[tuple[Answer, Status | None]], agent: str
     ) -> list[str]:
         """Log and count how the store has answered results. Returns the answers for the agent."""
-        log_by_outcome(log, "applied", stored_result_log_entries(ends, results))
-        answers = [answer for answer, _ in results]
+        log_by_outcome(log, "applied", stored_result_log_entries(results, outcomes))
+        answers = [answer for answer, _ in outcomes]
         self._store.observe(
-            JOINED_RESULTS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK]
+            JOINED_RESULTS, [finished for finished, answer in zip(results, answers, strict=True) if answer is Answer.OK]
         )
         if refused := Counter[Answer](answer for answer in answers if answer is not Answer.OK):
             self._store.record_applied_updates({}, refused)
-            late = [(answer, end.task.task_id, end.task.attempt) for end, answer in zip(ends, answers, strict=True)]
+            late = [
+                (answer, finished.task.task_id, finished.task.attempt)
+                for finished, answer in zip(results, answers, strict=True)
+            ]
             log_by_outcome(log, f"update of {agent} refused", [entry for entry in late if not entry[0].done])
         return [answer.value if answer.done else Answer.FENCED.value for answer in answers]
 
-    def _with_fitting_logs(self, ends: Sequence[FinishedAttempt]) -> Pipelined[list[FinishedAttempt]]:
+    def _with_fitting_logs(self, results: Sequence[FinishedAttempt]) -> Pipelined[list[FinishedAttempt]]:
         """Cut logs at their limits, and close gaps. A result is never refused for its log."""
-        fitting = list(ends)
-        doubtful = [at for at, end in enumerate(ends) if end.log.offset or end.log.end > ALWAYS_FITS]
+        fitting = list(results)
+        doubtful = [at for at, finished in enumerate(results) if finished.log.offset or finished.log.end > ALWAYS_FITS]
         if not doubtful:
             return fitting
-        sizes = yield from self._gateway.log_sizes([ends[at].task for at in doubtful])
+        sizes = yield from self._gateway.log_sizes([results[at].task for at in doubtful])
         for at, (have, limit) in zip(doubtful, sizes, strict=True):
             most = ALWAYS_FITS if limit is None else limit
-            fitting[at] = replace(ends[at], log=_fitted(ends[at].log, have, most + MARK_WITHIN))
+            fitting[at] = replace(results[at], log=_fitted(results[at].log, have, most + MARK_WITHIN))
         return fitting
 
     def _release(self, attempts: Sequence[Attempt], agent: str) -> list[str]:
@@ -149,17 +152,17 @@ def _told(answer: Answer) -> str:
     return (answer if answer.done or answer in (Answer.STALE_STATE, Answer.FULL) else Answer.FENCED).value
 
 
-def _checked(end: protocol.End, number: int, agent: str) -> FinishedAttempt:
-    """Convert an end. Its value is written again, because every reader of the task parses it."""
-    if end.returned_json not in ("", UPLOADED):
+def _checked(finished: protocol.End, number: int, agent: str) -> FinishedAttempt:
+    """Convert a result. Its value is written again, because every reader of the task parses it."""
+    if finished.returned_json not in ("", UPLOADED):
         try:
-            value = returned_json(from_json(end.returned_json, allow_inf_nan=False), LARGEST_VALUE)
+            value = returned_json(from_json(finished.returned_json, allow_inf_nan=False), LARGEST_VALUE)
         except ValueError:
             limits = f"at most {LARGEST_VALUE:,} bytes and 100 levels, with finite numbers"
             raise Refused("INVALID_BODY", f"ends.{number}.returnedJson: must be JSON of {limits}") from None
-        end = end.model_copy(update={"returned_json": value})
+        finished = finished.model_copy(update={"returned_json": value})
     try:
-        return end_from_wire(end, agent)
+        return end_from_wire(finished, agent)
     except ValueError:
         raise Refused("INVALID_BODY", f"ends.{number}.logBase64: is not Base64") from None
 

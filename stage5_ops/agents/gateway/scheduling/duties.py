@@ -29,18 +29,18 @@ if TYPE_CHECKING:
 
 
 class JoinedScheduling:
-    """Wraps the registry, the orders and the heartbeats, so that the scans of stages 2 to 4 see joined agents, too."""
+    """Wraps the registry, the sender and the heartbeats, so that the scans of stages 2 to 4 see joined agents, too."""
 
     def __init__(self, resources: Resources) -> None:
         """Replaces `resources.registry`, from which the leader's scans take it."""
         redis, keys = resources.redis(), resources.keys
-        self._resources, self._store = resources, resources.store(redis)
+        self._resources, self.store = resources, resources.store(redis)
         self._roster, self._presence, self._wakeups = Roster(redis, keys), Presence(redis, keys), Wakeups(redis, keys)
-        resources.registry = self._registry = RegistryWithJoined(resources.registry, self._roster, self._store.leases)
+        resources.registry = self._registry = RegistryWithJoined(resources.registry, self._roster, self.store.leases)
         self._outbox = _kafka_outbox(resources)
         direct = self._outbox or resources.bus.orders()
-        self.control_sender = ControlSenderWithJoined(direct, self._wakeups, self._roster, self._store.leases)
-        self.start_limit = StartLimit(self._store, self._roster)
+        self.control_sender = ControlSenderWithJoined(direct, self._wakeups, self._roster, self.store.leases)
+        self.start_limit = StartLimit(self.store, self._roster)
 
     def server_delay(self) -> float:
         """See RosterView.server_delay. Never blocks."""
@@ -48,12 +48,12 @@ class JoinedScheduling:
 
     def live(self) -> LiveAgents:
         """Return the list of live agents of both kinds, for one term."""
-        ownerships = partial(ownerships_for_placement, self._store)
+        ownerships = partial(ownerships_for_placement, self.store)
         return LiveAgents(self._registry, self._leases, self._resources.clock, STORED_BY_AGENT, ownerships)
 
     def heartbeats(self, term: Term) -> HeartbeatsWithJoined:
         """Return the reader of heartbeats, for one term."""
-        return HeartbeatsWithJoined(self._resources.bus, self._store, term.leader, self._resources.clock, self._roster)
+        return HeartbeatsWithJoined(self._resources.bus, self.store, term.leader, self._resources.clock, self._roster)
 
     def loads(self) -> list[Heartbeat]:
         """Return the heartbeats of the agents that are not silent; none unless this scheduler leads. Never blocks."""
@@ -75,7 +75,7 @@ class JoinedScheduling:
         return [self._outbox, UnreachableScan(store, term, self._outbox, agents=live.agents)]
 
     def _leases(self, agents: Iterable[str]) -> Mapping[str, Mapping[str, str]]:
-        """Return what LiveAgents needs of leases. A direct agent is unready while Kafka does not store its orders."""
+        """Return what LiveAgents needs of leases. A direct agent is unready while Kafka can't store its dispatches."""
         leases = dict(self._registry.leases(agents))
         if self._outbox:
             for agent in self._outbox.unreachable() & leases.keys():

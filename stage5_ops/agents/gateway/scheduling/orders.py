@@ -1,4 +1,4 @@
-"""ControlSenderWithJoined: sends orders to direct agents over the bus, and wakes joined ones. Internal."""
+"""Sends control messages to direct agents over the bus, and wakes joined ones. Internal."""
 
 from collections.abc import Sequence
 
@@ -11,7 +11,7 @@ from stage5_ops.base.store.leases import StoredLease
 
 
 class ControlSenderWithJoined:
-    """A joined agent has no queue: its poll reads from the store what an order would say. Thread-safe."""
+    """A joined agent has no queue: its poll reads from the store what a control message would say. Thread-safe."""
 
     def __init__(self, sender: Orders, wakeups: Wakeups, roster: Roster, leases: Leases) -> None:
         self._sender, self._wakeups, self._roster, self._leases = sender, wakeups, roster, leases
@@ -19,7 +19,7 @@ class ControlSenderWithJoined:
         """The newest boot of each agent that is known to be a direct one."""
 
     def publish(self, orders: Sequence[Order]) -> None:
-        """Orders for a boot of unknown kind that has no lease are dropped. The scans repeat them if it comes back."""
+        """Drops messages for a boot of unknown kind that has no lease. The scans repeat them if it comes back."""
         boots = self._roster.view.boots
         joined = {message.agent for message in orders if message.agent in boots}
         unknown = {

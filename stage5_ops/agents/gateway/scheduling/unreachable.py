@@ -26,7 +26,7 @@ UNREACHABLE = phrase("orders-not-stored", "Kafka does not store the messages for
 
 
 class UnreachableScan(Service):
-    """Leaves running tasks alone. If an order arrives after all, the start gate refuses its attempts."""
+    """Leaves running tasks alone. If a dispatch arrives after all, the start gate refuses its attempts."""
 
     name = "unreachable"
 

@@ -31,7 +31,7 @@ class Wakeups:
             self._scripts.call("wake_polls", "", [self._key], [KEPT, names])
 
     def after(self, cursor: str, timeout: float) -> tuple[str, list[str]]:
-        """Return the next cursor, and the agents that were rung after `cursor`. Waits up to `timeout` seconds, or two.
+        """Return the next cursor, and the agents that were woken after `cursor`. Waits up to `timeout` seconds, or two.
 
         The first call passes '', and gets the cursor of the present at once.
         """

@@ -20,14 +20,14 @@ from stage2_zk.agent.inbox import AssignedAttempts, RequestStart
 CHECK_INTERVAL = 1.0
 """Seconds between two steps."""
 PATIENCE = 3.0
-"""Seconds from the last request until an attempt is given back. By then the leader has sent its order again."""
+"""Seconds from the last request until an attempt is released. By then the leader has dispatched it again."""
 IN_DOUBT = (Answer.FENCED, Answer.STALE_STATE, Answer.FULL)
 """The refusals after which the gate may still grant the attempt, or may have granted it."""
 NOT_STARTED = failure(Reason.FENCED, "it did not start, because the permission did not reach its agent")
 
 
 class UnusedGrants(Service):
-    """Use its `start` for the start gate. `in_flight` returns the attempts that run or are not reported yet. Thread-safe."""
+    """Use its `start` for the start gate. `in_flight` returns the running and unreported attempts. Thread-safe."""
 
     name = "unused-grants"
     _report: Report

@@ -47,7 +47,7 @@ class StepResolver(Service):
     def __init__(
         self, store: TaskStore, by: str, kinds: Mapping[str, Kind], wakeup_signal: WakeupSignal | None = None
     ) -> None:
-        """Without a bell, `step` never blocks."""
+        """Without a `wakeup_signal`, `step` never blocks."""
         self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
         self._by = by
         self._wakeup_signal, self._busy = wakeup_signal, True

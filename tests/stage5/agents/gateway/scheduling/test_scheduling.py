@@ -42,7 +42,9 @@ def test_a_joined_agent_is_woken_and_a_direct_one_gets_a_message(leader: JoinedL
     )
 
 
-def test_no_order_for_a_joined_agent_goes_over_the_bus_even_if_the_leader_has_not_seen_it(leader: JoinedLeader) -> None:
+def test_no_message_for_a_joined_agent_goes_over_the_bus_even_if_the_leader_has_not_seen_it(
+    leader: JoinedLeader,
+) -> None:
     leader.orders.publish([Cancel("db1", "b"), Cancel("long-gone", "b")])
     assert (leader.rung(), leader.bus.sent) == (["db1"], [])
 

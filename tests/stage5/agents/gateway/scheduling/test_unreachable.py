@@ -1,4 +1,4 @@
-"""A fault of Kafka holds back only the agents whose orders it can't store."""
+"""A fault of Kafka holds back only the agents whose dispatches it can't store."""
 
 from contextlib import closing, suppress
 from pathlib import Path

@@ -6,7 +6,7 @@ from common.store.keys import Keys
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 
 
-def test_each_reader_gets_the_agents_that_were_rung_after_its_cursor(redis: Redis) -> None:
+def test_each_reader_gets_the_agents_that_were_woken_after_its_cursor(redis: Redis) -> None:
     wakeups = Wakeups(redis, Keys())
     empty, _ = wakeups.after("", 1)
     wakeups.wake(["early"])

@@ -10,7 +10,7 @@ from common.domain.errors import Unavailable
 from common.domain.result import Reason
 from common.domain.status import Answer
 from common.store.assign import Assignment
-from stage1_mvp.agent.reporter import StoreReport
+from stage1_mvp.agent.store_report import StoreReport
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage5_ops.agents.unreachable.agent.unused_grants import PATIENCE, UnusedGrants
 from tests.stage2.conftest import EPOCH
@@ -108,7 +108,7 @@ def test_an_attempt_that_still_waits_starts_however_late(agent: Agent) -> None:
     assert agent.status_after(10 * PATIENCE) == "RUNNING"
 
 
-def test_an_order_that_is_repeated_in_time_starts_the_same_attempt(agent: Agent) -> None:
+def test_a_dispatch_that_is_repeated_in_time_starts_the_same_attempt(agent: Agent) -> None:
     agent.ask_without_a_lease()
     assert agent.status_after(0) == "SCHEDULED"
     agent.order()

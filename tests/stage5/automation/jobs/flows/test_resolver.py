@@ -129,7 +129,7 @@ def test_a_damaged_step_fails_alone(flows: Flows) -> None:
     assert (flows.task("w.a").status, flows.ready()) == (Status.FAILED, ["w.b"])
 
 
-def test_the_resolver_reads_the_store_only_when_its_bell_rings(flows: Flows, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_resolver_reads_the_store_only_when_it_is_woken(flows: Flows, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.automation.jobs.flows.resolver.INTERRUPTIBLE_WAIT", 0.01)
     resolver = StepResolver(flows.store, "manager-2", {}, WakeupSignal(flows.redis, flows.keys, WAKEUP))
     resolver.step()
