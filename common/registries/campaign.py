@@ -1,11 +1,9 @@
 """Leader election: one thread campaigns, and another one runs each term of leadership.
 
-An `election` is the name of a role that has one leader at a time, like "scheduler".
-
-  stand ◄──────────────── released
-    │ won                    ▲
-    ▼                        │ after `lead` has returned, or a second later if it hangs
-lead(term) ── in doubt ── term.lost
+try_to_lead ◄──────────────── resign
+    │ won                       ▲
+    ▼                           │ after `lead` has returned, or a second later if it hangs
+lead(term) ── not renewed ── term.lost
 """
 
 import logging
@@ -51,7 +49,7 @@ class Candidacy(Protocol):
         ...
 
     def resign(self) -> None:
-        """Remove the entry and give up the leadership. The next `try_to_lead` creates a new entry. Raises Unavailable."""
+        """Remove the entry and give up the leadership. `try_to_lead` creates a new one. Raises Unavailable."""
         ...
 
 
@@ -82,15 +80,19 @@ class Campaign:
         campaign_interval: float = CAMPAIGN_INTERVAL,
         clock: Clock,
     ) -> None:
-        self._election, self._candidate = election, candidate
-        self._candidacy, self._lead = candidacy, lead
-        self._pace, self._stand_every, self._clock = renewal_interval, campaign_interval, clock
+        self._election = election
+        self._candidate = candidate
+        self._candidacy = candidacy
+        self._lead = lead
+        self._renewal_interval = renewal_interval
+        self._campaign_interval = campaign_interval
+        self._clock = clock
         self._term: _Term | None = None
         self._pause_until = 0.0
-        self.loop = PeriodicThread(f"campaign of {candidate} for {election}", self._step, self._finish, clock)
+        self.loop = PeriodicThread(f"campaign of {candidate} for {election}", self._step, self._withdraw, clock)
 
     def mark_leadership_lost(self) -> None:
-        """Mark the leadership as uncertain. Thread-safe."""
+        """End the current term, if this candidate leads. Thread-safe."""
         if term := self._term:
             term.lost.set()
             self.loop.wake()
@@ -101,25 +103,28 @@ class Campaign:
 
     def close(self) -> None:
         self.request_stop()
-        if not self._is_led_here():
+        if not self._is_called_by_leader():
             self.loop.join()
-            self._await_lead()
+            self._join_leader_thread()
 
     def _step(self) -> float:
+        """Renew the leadership, or try to win it. Returns the seconds until the next step."""
         if self._term:
-            return self._go_on(self._term)
+            return self._renew_term(self._term)
         if self._clock.monotonic() < self._pause_until:
             # The end of `lead` has woken this thread, which must not shorten the pause.
             return PAUSE_AFTER_TERM
         leadership = self._candidacy.try_to_lead()
         if leadership is None or self.loop.is_stopping:
-            return self._stand_every
-        self._term = term = _Term(self._candidate, leadership, self._clock, self._run)
+            return self._campaign_interval
+        term = _Term(self._candidate, leadership, self._clock, self._run_term)
+        self._term = term
         log.info("%s leads %s", self._candidate, self._election, extra={"epoch": term.epoch})
         term.thread.start()
-        return self._pace()
+        return self._renewal_interval()
 
-    def _run(self, term: _Term) -> None:
+    def _run_term(self, term: _Term) -> None:
+        """Run the leader's function. When it returns or fails, the term ends, and the campaign's thread resigns."""
         try:
             self._lead(term)
         except Exception:
@@ -130,16 +135,18 @@ class Campaign:
             term.lost.set()
             self.loop.wake()
 
-    def _go_on(self, term: _Term) -> float:
+    def _renew_term(self, term: _Term) -> float:
+        """Extend the leader's term, or end it if the leadership is lost. Returns the seconds until the next step."""
         if not term.lost.is_set():
             leadership = self._candidacy.try_to_lead()
             if leadership and leadership.epoch == term.epoch:
                 term.lost.extend(leadership.valid_until)
-                return self._pace()
+                return self._renewal_interval()
             term.lost.set()
-        return self._give_up(term)
+        return self._end_term(term)
 
-    def _give_up(self, term: _Term) -> float:
+    def _end_term(self, term: _Term) -> float:
+        """Wait for the leader's thread to stop, and resign. Returns the seconds until the next step."""
         term.thread.join(LEAD_STOP_TIMEOUT)
         if not term.resigned:
             self._candidacy.resign()
@@ -147,22 +154,24 @@ class Campaign:
         if term.thread.is_alive():
             return PAUSE_AFTER_TERM
         log.info("%s no longer leads %s", self._candidate, self._election, extra={"epoch": term.epoch})
-        self._term, self._pause_until = None, self._clock.monotonic() + PAUSE_AFTER_TERM
+        self._term = None
+        self._pause_until = self._clock.monotonic() + PAUSE_AFTER_TERM
         return PAUSE_AFTER_TERM
 
-    def _finish(self) -> None:
+    def _withdraw(self) -> None:
+        """End the current term, if there is one, and leave the election."""
         term = self._term
         if term:
             term.lost.set()
             term.thread.join(LEAD_STOP_TIMEOUT)
         self._candidacy.resign()
 
-    def _is_led_here(self) -> bool:
+    def _is_called_by_leader(self) -> bool:
         """Return whether the calling thread runs `lead`. If it calls `close`, there is nothing to wait for."""
         term = self._term
         return bool(term and threading.current_thread() is term.thread)
 
-    def _await_lead(self) -> None:
+    def _join_leader_thread(self) -> None:
         if term := self._term:
             term.thread.join(CLOSE_TIMEOUT)
             if term.thread.is_alive():

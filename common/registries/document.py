@@ -47,8 +47,8 @@ class DocumentRegistry(MemoryRegistry):
             entry = MemberEntry(row["boot"], row["info"].encode(), row["until"] - offset)
             self._broker.groups.setdefault(row["group"], {})[row["id"]] = entry
         self._broker.elections = {
-            office: ElectionState(**row | {"until": row["until"] - offset})
-            for office, row in document.get("leaders", {}).items()
+            election: ElectionState(**row | {"until": row["until"] - offset})
+            for election, row in document.get("leaders", {}).items()
         }
 
     def _save(self, document: dict[str, Any], offset: float) -> None:
@@ -64,5 +64,6 @@ class DocumentRegistry(MemoryRegistry):
             for name, entry in members.items()
         ]
         document["leaders"] = {
-            office: asdict(term) | {"until": term.until + offset} for office, term in self._broker.elections.items()
+            election: asdict(state) | {"until": state.until + offset}
+            for election, state in self._broker.elections.items()
         }

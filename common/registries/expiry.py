@@ -1,4 +1,4 @@
-"""Computes how long a registry's answer is valid, by the local clock, from before the request was sent."""
+"""Computes how long a registry's reply is valid, by the local clock, from before the request was sent."""
 
 import math
 import threading
@@ -7,7 +7,10 @@ from common.clock import Clock
 
 
 def clock_margin(seconds: float) -> float:
-    """Return how much earlier the owner considers a lease as expired, because clocks differ and threads pause."""
+    """Return how much earlier the owner considers a lease as expired, because clocks differ and threads pause.
+
+    That is a tenth of the lease's `seconds` or half a second, whichever is more, but at most a third of the lease.
+    """
     return min(max(0.5, seconds / 10), seconds / 3)
 
 
@@ -19,23 +22,25 @@ class LostEvent(threading.Event):
 
     def __init__(self, until: float, clock: Clock) -> None:
         super().__init__()
-        self._until, self._clock = until, clock
+        self._expires_at = until
+        self._clock = clock
 
     def extend(self, until: float) -> None:
         """Extend the leadership until this time. Has no effect after it was lost."""
         if not self.is_set():
-            self._until = max(self._until, until)
+            self._expires_at = max(self._expires_at, until)
 
     def is_set(self) -> bool:
-        if self._clock.monotonic() >= self._until:
+        if self._clock.monotonic() >= self._expires_at:
             self.set()
         return super().is_set()
 
     def wait(self, timeout: float | None = None) -> bool:
-        end = math.inf if timeout is None else self._clock.monotonic() + timeout
+        """Wait until the event is set or the leadership expires. Returns False if `timeout` ends first."""
+        deadline = math.inf if timeout is None else self._clock.monotonic() + timeout
         while not self.is_set():
             now = self._clock.monotonic()
-            if now >= end:
+            if now >= deadline:
                 return False
-            super().wait(min(end, self._until) - now)
+            super().wait(min(deadline, self._expires_at) - now)
         return True

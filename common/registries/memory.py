@@ -46,9 +46,9 @@ class MemoryBroker:
 
     def notify_listeners(self) -> None:
         with self.lock:
-            hints = list(self.listeners)
-        for hint in hints:
-            hint()
+            listeners = list(self.listeners)
+        for listener in listeners:
+            listener()
 
 
 class MemoryRegistry(PollingRegistry):
@@ -67,11 +67,11 @@ class MemoryRegistry(PollingRegistry):
     def _create_entry(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
         return _Presence(self._broker, self._lock_broker, self._session, (group, member, boot_id, text))
 
-    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
-        return _View(self._broker, self._lock_broker, group, hint)
+    def _create_view(self, group: str, on_change: Callable[[], None] | None) -> GroupView:
+        return _View(self._broker, self._lock_broker, group, on_change)
 
-    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        return _Candidacy(self._broker, self._lock_broker, self._session, (office, candidate))
+    def _create_candidacy(self, election: str, candidate: str, on_change: Callable[[], None]) -> Candidacy:
+        return _Candidacy(self._broker, self._lock_broker, self._session, (election, candidate))
 
     def _disconnect(self) -> None:
         self.cut_off = True
@@ -90,71 +90,80 @@ LockBroker = Callable[[], AbstractContextManager[float]]
 
 class _Presence:
     def __init__(
-        self, broker: MemoryBroker, asked: LockBroker, session: float, who: tuple[str, str, str, bytes]
+        self, broker: MemoryBroker, lock_broker: LockBroker, session: float, who: tuple[str, str, str, bytes]
     ) -> None:
-        self._broker, self._asked, self._session = broker, asked, session
+        self._broker = broker
+        self._lock_broker = lock_broker
+        self._session = session
         self._group, self._member, self._boot_id, self._text = who
         self._registered_before = False
 
     def renew(self) -> float | None:
-        with self._asked() as now:
+        with self._lock_broker() as now:
             members = self._broker.groups.setdefault(self._group, {})
-            there = members.get(self._member)
-            if self._registered_before and there and there.boot_id != self._boot_id:
+            stored = members.get(self._member)
+            if self._registered_before and stored and stored.boot_id != self._boot_id:
                 return None
             self._registered_before = True
             members[self._member] = MemberEntry(self._boot_id, self._text, now + self._session)
-        if there is None or there.until <= now or there.text != self._text:
+        if stored is None or stored.until <= now or stored.text != self._text:
             self._broker.notify_listeners()
         return now + self._session - clock_margin(self._session)
 
     def remove(self) -> None:
-        with self._asked():
+        with self._lock_broker():
             members = self._broker.groups.get(self._group, {})
-            there = members.get(self._member)
-            if there and there.boot_id == self._boot_id:
+            stored = members.get(self._member)
+            if stored and stored.boot_id == self._boot_id:
                 del members[self._member]
         self._broker.notify_listeners()
 
 
 class _View:
-    def __init__(self, broker: MemoryBroker, asked: LockBroker, group: str, hint: Callable[[], None] | None) -> None:
-        self._broker, self._asked, self._group, self._hint = broker, asked, group, hint
-        if hint:
+    def __init__(
+        self, broker: MemoryBroker, lock_broker: LockBroker, group: str, on_change: Callable[[], None] | None
+    ) -> None:
+        self._broker = broker
+        self._lock_broker = lock_broker
+        self._group = group
+        self._on_change = on_change
+        if on_change:
             with broker.lock:
-                broker.listeners.append(hint)
+                broker.listeners.append(on_change)
 
     def read_members(self) -> Mapping[str, Info]:
-        with self._asked() as now:
+        with self._lock_broker() as now:
             members = self._broker.groups.get(self._group, {})
             return {name: decode(member.text) for name, member in members.items() if member.until > now}
 
     def close(self) -> None:
-        if self._hint:
+        if self._on_change:
             with self._broker.lock:
-                self._broker.listeners.remove(self._hint)
+                self._broker.listeners.remove(self._on_change)
 
 
 class _Candidacy:
-    def __init__(self, broker: MemoryBroker, asked: LockBroker, session: float, who: tuple[str, str]) -> None:
-        self._broker, self._asked, self._session = broker, asked, session
+    def __init__(self, broker: MemoryBroker, lock_broker: LockBroker, session: float, who: tuple[str, str]) -> None:
+        self._broker = broker
+        self._lock_broker = lock_broker
+        self._session = session
         self._election, self._candidate = who
         self._token = unique_token()
 
     def try_to_lead(self) -> Leadership | None:
-        with self._asked() as now:
+        with self._lock_broker() as now:
             last = self._broker.elections.get(self._election, ElectionState())
-            ours = last.token == self._token
-            if last.until > now and not ours:
+            is_ours = last.token == self._token
+            if last.until > now and not is_ours:
                 return None
-            epoch = last.epoch if ours and last.until > now else last.epoch + 1
+            epoch = last.epoch if is_ours and last.until > now else last.epoch + 1
             self._broker.elections[self._election] = ElectionState(
                 self._candidate, self._token, epoch, now + self._session
             )
         return Leadership(epoch, now + self._session - clock_margin(self._session))
 
     def resign(self) -> None:
-        with self._asked():
+        with self._lock_broker():
             last = self._broker.elections.get(self._election, ElectionState())
             if last.token == self._token:
                 self._broker.elections[self._election] = replace(last, until=0.0)

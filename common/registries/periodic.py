@@ -24,23 +24,27 @@ class PeriodicThread:
     """
 
     def __init__(self, name: str, step: Callable[[], float], finish: Callable[[], None], clock: Clock) -> None:
-        self._step, self._finish, self._clock = step, finish, clock
-        self._ending, self._woken, self._abandoned = threading.Event(), threading.Event(), threading.Event()
+        self._step = step
+        self._finish = finish
+        self._clock = clock
+        self._stopping = threading.Event()
+        self._wakeup = threading.Event()
+        self._abandoned = threading.Event()
         self._last_error = ""
         self._name = name
-        self._thread = threading.Thread(target=as_server(self._repeat), name=name, daemon=True)
+        self._thread = threading.Thread(target=as_server(self._run), name=name, daemon=True)
 
     def start(self) -> None:
         self._thread.start()
 
     def wake(self) -> None:
         """Run the next step now. Thread-safe."""
-        self._woken.set()
+        self._wakeup.set()
 
     def request_stop(self) -> None:
         """Start no more steps. Does not block."""
-        self._ending.set()
-        self._woken.set()
+        self._stopping.set()
+        self._wakeup.set()
 
     def abandon(self) -> None:
         """Don't repeat `finish`, because its entries will expire soon. Does not block."""
@@ -54,17 +58,19 @@ class PeriodicThread:
 
     @property
     def is_stopping(self) -> bool:
-        return self._ending.is_set()
+        return self._stopping.is_set()
 
-    def _repeat(self) -> None:
+    def _run(self) -> None:
+        """Repeat the step until a stop is requested. Then clean up, with retries while the server is unavailable."""
         while not self.is_stopping:
-            pause = self._tried()
-            self._clock.wait(self._woken, pause)
-            self._woken.clear()
-        while not self._finished():
+            pause = self._run_step()
+            self._clock.wait(self._wakeup, pause)
+            self._wakeup.clear()
+        while not self._try_finish():
             self._clock.wait(self._abandoned, PAUSE_AFTER_ERROR)
 
-    def _finished(self) -> bool:
+    def _try_finish(self) -> bool:
+        """Call the cleanup function. Returns False if it must be retried."""
         try:
             self._finish()
         except Unavailable as error:
@@ -76,7 +82,8 @@ class PeriodicThread:
             log.exception("%s: its cleanup failed", self._name)
         return True
 
-    def _tried(self) -> float:
+    def _run_step(self) -> float:
+        """Run one step, and log its error or its recovery. Returns the seconds to sleep before the next one."""
         try:
             pause = self._step()
         except Exception as error:  # noqa: BLE001
@@ -89,6 +96,7 @@ class PeriodicThread:
         return pause
 
     def _log_error(self, error: Exception) -> None:
+        """Log an error, unless it repeats the last one. All outages count as the same error."""
         problem = "away" if isinstance(error, Unavailable) else repr(error)
         if problem == self._last_error:
             return

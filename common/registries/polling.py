@@ -17,26 +17,35 @@ from common.registries.campaign import CAMPAIGN_INTERVAL, Campaign, Candidacy
 from common.registries.presence import RegistryEntry, RenewedRegistration
 from common.registries.watching import POLL_INTERVAL, GroupView, PollingWatch
 
+RENEWALS_PER_SESSION = 8
+"""Several renewals fit into a session, so that a failed one can be repeated."""
+
+_Worker = RenewedRegistration | PollingWatch | Campaign
+"""Each has its own background thread, `loop`."""
+
 
 class PollingRegistry(ABC):
     """A Registry that polls a server. Members that are silent for `session` seconds are considered gone."""
 
-    campaign_interval, poll_interval = CAMPAIGN_INTERVAL, POLL_INTERVAL
-    """Seconds between two checks while another candidate leads, and between two polls of a watch."""
+    campaign_interval = CAMPAIGN_INTERVAL
+    """Seconds between two checks while another candidate leads."""
+    poll_interval = POLL_INTERVAL
+    """Seconds between two polls of a watch."""
     lazy_renewal_factor = 1.0
-    """How many times less often a registration is checked if its owner needs no proof."""
+    """How many times less often a registration is renewed as long as nobody reads its `proved_until`."""
 
     def __init__(self, session: float, clock: Clock) -> None:
-        self._session, self._clock = session, clock
+        self._session = session
+        self._clock = clock
         self._lock = threading.Lock()
-        self._workers: WeakSet[RenewedRegistration | PollingWatch | Campaign] = WeakSet()
+        self._workers: WeakSet[_Worker] = WeakSet()
 
     def register(self, group: str, member: str, info: Info) -> Registration:
-        presence = self._create_entry(group, member, str(info.get("boot", "")), infos.encode(member, info))
-        registration = RenewedRegistration(
-            member, presence, self._renewal_interval, self._clock, self.lazy_renewal_factor
-        )
-        self._track(registration)
+        """Add a member to a group, and start the thread that renews its entry."""
+        boot_id = str(info.get("boot", ""))
+        entry = self._create_entry(group, member, boot_id, infos.encode(member, info))
+        registration = RenewedRegistration(member, entry, self._renewal_interval, self._clock, self.lazy_renewal_factor)
+        self._add_worker(registration)
         registration.loop.start()
         return registration
 
@@ -48,12 +57,15 @@ class PollingRegistry(ABC):
             view.close()
 
     def watch(self, group: str, changed: Callable[[Mapping[str, Info]], None]) -> Closing:
-        watching = PollingWatch(group, changed, self._clock, self.poll_interval)
-        self._track(watching)
-        watching.start(self._create_view(group, watching.loop.wake))
-        return watching
+        """Start a thread that polls a group, and calls `changed` with its members at first and after each change."""
+        watch = PollingWatch(group, changed, self._clock, self.poll_interval)
+        self._add_worker(watch)
+        watch.start(self._create_view(group, watch.loop.wake))
+        return watch
 
     def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closing:
+        """Start a thread that takes part in the election named `office`, and calls `lead` after each win."""
+
         def wake() -> None:
             campaign.loop.wake()
 
@@ -67,7 +79,7 @@ class PollingRegistry(ABC):
             campaign_interval=self.campaign_interval,
             clock=self._clock,
         )
-        self._track(campaign)
+        self._add_worker(campaign)
         campaign.loop.start()
         return campaign
 
@@ -76,14 +88,17 @@ class PollingRegistry(ABC):
 
     def renew(self) -> None:
         """Renew all entries and poll all watches now. Does not block. Internal."""
-        self._wake_all()
+        self._wake_workers()
 
     def close(self) -> None:
-        workers = self._all()
+        workers = self._list_workers()
         # End all at once, because each may have to wait. What can't be released now expires with the session.
         for worker in workers:
             worker.loop.abandon()
-            worker.request_stop() if isinstance(worker, Campaign) else worker.loop.request_stop()
+            if isinstance(worker, Campaign):
+                worker.request_stop()
+            else:
+                worker.loop.request_stop()
         for worker in workers:
             worker.close()
         self._disconnect()
@@ -93,36 +108,36 @@ class PollingRegistry(ABC):
         """Create the entry of a boot with the info `text`. Sends no request yet."""
 
     @abstractmethod
-    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
-        """Create a view of a group. `hint` is called when its members may have changed."""
+    def _create_view(self, group: str, on_change: Callable[[], None] | None) -> GroupView:
+        """Create a view of a group. `on_change` is called when its members may have changed."""
 
     @abstractmethod
-    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        """Create a candidate's entry in an election. `hint` is called when the candidates may have changed."""
+    def _create_candidacy(self, election: str, candidate: str, on_change: Callable[[], None]) -> Candidacy:
+        """Create a candidate's entry in an election. `on_change` is called when the candidates may have changed."""
 
     @abstractmethod
     def _disconnect(self) -> None: ...
 
     def _renewal_interval(self) -> float:
-        """Return the seconds between two renewals. Several fit into a session, so a failed one can be repeated."""
-        return self._session / 8
+        """Return the seconds between two renewals."""
+        return self._session / RENEWALS_PER_SESSION
 
-    def _wake_all(self) -> None:
-        """Called when the server is back."""
-        for worker in self._all():
+    def _wake_workers(self) -> None:
+        """Let each registration, watch and campaign run its next step now, for example after a reconnect."""
+        for worker in self._list_workers():
             worker.loop.wake()
 
-    def _mark_all_uncertain(self) -> None:
-        """Called when the server's last answers may be outdated."""
-        for worker in self._all():
+    def _end_all_terms(self) -> None:
+        """Give up each leadership, because the server's last replies may be outdated."""
+        for worker in self._list_workers():
             if isinstance(worker, Campaign):
                 worker.mark_leadership_lost()
 
-    def _track(self, one: RenewedRegistration | PollingWatch | Campaign) -> None:
+    def _add_worker(self, worker: _Worker) -> None:
         with self._lock:
-            self._workers.add(one)
+            self._workers.add(worker)
 
-    def _all(self) -> list[RenewedRegistration | PollingWatch | Campaign]:
+    def _list_workers(self) -> list[_Worker]:
         with self._lock:
             return list(self._workers)
 

@@ -26,19 +26,24 @@ class RegistryEntry(Protocol):
 
 
 class RenewedRegistration:
-    """Renews a presence in intervals of `pace`. They are `slower` times as long until `proved_until` is first read."""
+    """Renews a member's entry periodically. The interval is longer until `proved_until` is first read."""
 
     def __init__(
         self, member: str, presence: RegistryEntry, pace: Callable[[], float], clock: Clock, slower: float = 1.0
     ) -> None:
-        self._member, self._presence, self._pace, self._slower = member, presence, pace, slower
+        self._member = member
+        self._entry = presence
+        self._renewal_interval = pace
+        self._interval_factor = slower
         self._proved_until = 0.0
         self.loop = PeriodicThread(f"registration of {member}", self._step, presence.remove, clock)
 
     @property
     def proved_until(self) -> float:
-        if self._slower > 1:
-            self._slower = 1.0
+        """The monotonic time until which others certainly see the member; 0.0 if that is unknown."""
+        if self._interval_factor > 1:
+            # Somebody depends on this time, so renew now, and at the full rate from now on.
+            self._interval_factor = 1.0
             self.loop.wake()
         return self._proved_until
 
@@ -47,9 +52,10 @@ class RenewedRegistration:
         self.loop.join()
 
     def _step(self) -> float:
-        proved = self._presence.renew()
-        self._proved_until = proved or 0.0
-        if proved is None:
+        """Renew the entry, or stop if a later boot has replaced it. Returns the seconds until the next renewal."""
+        valid_until = self._entry.renew()
+        self._proved_until = valid_until or 0.0
+        if valid_until is None:
             log.warning("a later boot of %s has registered, so this one does not", self._member)
             self.loop.request_stop()
-        return self._pace() * self._slower
+        return self._renewal_interval() * self._interval_factor

@@ -38,7 +38,8 @@ class RedisLeaseRegistry(PollingRegistry):
 
     def __init__(self, redis: Redis, keys: Keys, session: float, clock: Clock) -> None:
         super().__init__(session, clock)
-        self._redis, self._keys = redis, keys
+        self._redis = redis
+        self._keys = keys
         self._scripts = Scripts(redis, keys)
 
     def leader(self, office: str) -> tuple[str, int] | None:
@@ -48,16 +49,16 @@ class RedisLeaseRegistry(PollingRegistry):
     def _create_entry(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
         return _Presence(self._lease(member), self._keys.registry(group), boot_id, text)
 
-    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
+    def _create_view(self, group: str, on_change: Callable[[], None] | None) -> GroupView:
         keys = self._keys.registry(group)
-        hints = _Subscriber(self._redis, keys[-1], hint, self._clock) if hint else None
-        return _View(self._scripts, keys, hints)
+        subscriber = _Subscriber(self._redis, keys[-1], on_change, self._clock) if on_change else None
+        return _View(self._scripts, keys, subscriber)
 
-    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        return _Candidacy(self._lease(candidate), [self._keys.election(office)])
+    def _create_candidacy(self, election: str, candidate: str, on_change: Callable[[], None]) -> Candidacy:
+        return _Candidacy(self._lease(candidate), [self._keys.election(election)])
 
-    def _lease(self, by: str) -> "_Lease":
-        return _Lease(self._scripts, by, self._session, self._clock)
+    def _lease(self, owner: str) -> "_Lease":
+        return _Lease(self._scripts, owner, self._session, self._clock)
 
     def _disconnect(self) -> None:
         self._redis.close()
@@ -66,39 +67,45 @@ class RedisLeaseRegistry(PollingRegistry):
 class _Lease:
     """Sends requests for leases that last a session, and computes until when they are valid."""
 
-    def __init__(self, scripts: Scripts, by: str, session: float, clock: Clock) -> None:
-        self._scripts, self._by = scripts, by
-        self._session, self._clock = session, clock
+    def __init__(self, scripts: Scripts, owner: str, session: float, clock: Clock) -> None:
+        self._scripts = scripts
+        self._owner = owner
+        self._session = session
+        self._clock = clock
 
     def acquire(self, script: str, keys: list[str], args: list[str | bytes]) -> tuple[Any, float]:
-        """Run a script. Returns its answer, and until when the lease is certainly valid."""
-        sent = self._clock.monotonic()
-        answer = self._scripts.call(script, self._by, keys, [int(self._session * 1000), *args])
-        return answer, sent + self._session - clock_margin(self._session)
+        """Run a script. Returns its reply, and until when the lease is certainly valid."""
+        sent_at = self._clock.monotonic()
+        reply = self._scripts.call(script, self._owner, keys, [int(self._session * 1000), *args])
+        return reply, sent_at + self._session - clock_margin(self._session)
 
     def release(self, script: str, keys: list[str], token: str) -> None:
-        self._scripts.call(script, self._by, keys, [token])
+        self._scripts.call(script, self._owner, keys, [token])
 
 
 class _Presence:
     def __init__(self, lease: _Lease, keys: list[str], boot_id: str, text: bytes) -> None:
-        self._lease, self._keys = lease, keys
-        self._boot_id, self._text = boot_id, text
+        self._lease = lease
+        self._keys = keys
+        self._boot_id = boot_id
+        self._text = text
         self._registered_before = False
 
     def renew(self) -> float | None:
         mode = "again" if self._registered_before else "new"
-        answer, until = self._lease.acquire("register", self._keys, [self._boot_id, self._text, mode])
+        answer, valid_until = self._lease.acquire("register", self._keys, [self._boot_id, self._text, mode])
         self._registered_before = True
-        return None if answer == Answer.FENCED else until
+        return None if answer == Answer.FENCED else valid_until
 
     def remove(self) -> None:
         self._lease.release("unregister", self._keys, self._boot_id)
 
 
 class _View:
-    def __init__(self, scripts: Scripts, keys: list[str], hints: "_Subscriber | None") -> None:
-        self._scripts, self._keys, self._hints = scripts, keys, hints
+    def __init__(self, scripts: Scripts, keys: list[str], subscriber: "_Subscriber | None") -> None:
+        self._scripts = scripts
+        self._keys = keys
+        self._subscriber = subscriber
         self._decoded: dict[str, Info] = {}
         """Cached by text, because the info of most members does not change."""
 
@@ -109,17 +116,19 @@ class _View:
         return {member: self._decoded[text] for member, text in texts.items()}
 
     def close(self) -> None:
-        if self._hints:
-            self._hints.close()
+        if self._subscriber:
+            self._subscriber.close()
 
 
 class _Subscriber:
     """Listens on a channel in its own thread. Missed messages do no harm, because members are also polled."""
 
-    def __init__(self, redis: Redis, channel: str, hint: Callable[[], None], clock: Clock) -> None:
-        self._hint = hint
+    def __init__(self, redis: Redis, channel: str, on_change: Callable[[], None], clock: Clock) -> None:
+        self._on_change = on_change
         self._subscription = Subscription(redis, channel, clock)
-        self._seconds = INTERRUPTIBLE_RECEIVE_TIMEOUT if isinstance(redis, ReplicatedClient) else RECEIVE_TIMEOUT
+        self._receive_timeout = (
+            INTERRUPTIBLE_RECEIVE_TIMEOUT if isinstance(redis, ReplicatedClient) else RECEIVE_TIMEOUT
+        )
         self._loop = PeriodicThread(f"hints on {channel}", self._step, self._subscription.close, clock)
         self._loop.start()
 
@@ -132,20 +141,21 @@ class _Subscriber:
                 return
 
     def _step(self) -> float:
-        # The confirmation of a subscription is a hint too, because changes before it were missed.
-        if self._subscription.receive(self._seconds):
-            self._hint()
+        # The confirmation of a subscription counts as a notification too, because changes before it were missed.
+        if self._subscription.receive(self._receive_timeout):
+            self._on_change()
         return 0
 
 
 class _Candidacy:
     def __init__(self, lease: _Lease, keys: list[str]) -> None:
-        self._lease, self._keys = lease, keys
+        self._lease = lease
+        self._keys = keys
         self._token = unique_token()
 
     def try_to_lead(self) -> Leadership | None:
-        epoch, until = self._lease.acquire("campaign", self._keys, [self._token])
-        return Leadership(int(epoch), until) if int(epoch) else None
+        epoch, valid_until = self._lease.acquire("campaign", self._keys, [self._token])
+        return Leadership(int(epoch), valid_until) if int(epoch) else None
 
     def resign(self) -> None:
         self._lease.release("resign", self._keys, self._token)

@@ -31,9 +31,10 @@ class PollingWatch:
         clock: Clock,
         poll_interval: float = POLL_INTERVAL,
     ) -> None:
-        self._changed, self._poll_interval = changed, poll_interval
-        self._last: Mapping[str, Info] | None = None
-        self.loop = PeriodicThread(f"watch of {group}", self._step, self._finish, clock)
+        self._on_change = changed
+        self._poll_interval = poll_interval
+        self._last_members: Mapping[str, Info] | None = None
+        self.loop = PeriodicThread(f"watch of {group}", self._step, self._close_view, clock)
 
     def start(self, view: GroupView) -> None:
         """Start to poll. From now on the view may call `loop.wake`."""
@@ -45,11 +46,12 @@ class PollingWatch:
         self.loop.join()
 
     def _step(self) -> float:
-        seen = self._view.read_members()
-        if seen != self._last and not self.loop.is_stopping:
-            self._last = seen
-            self._changed(seen)
+        """Read the members, and call the callback if they have changed. Returns the seconds until the next poll."""
+        members = self._view.read_members()
+        if members != self._last_members and not self.loop.is_stopping:
+            self._last_members = members
+            self._on_change(members)
         return self._poll_interval
 
-    def _finish(self) -> None:
+    def _close_view(self) -> None:
         self._view.close()

@@ -28,7 +28,7 @@ REQUEST_TIMEOUT = 3.0
 USUAL_CONNECT_TIME = 0.5
 """How long connecting usually takes at most, in seconds."""
 CLOSE_TIMEOUT = 2.0
-"""The time limit for closing a session, in seconds. Without an answer, the session expires later."""
+"""The time limit for closing a session, in seconds. Without a reply, the session expires later."""
 
 log = logging.getLogger("dts.registry")
 
@@ -41,7 +41,7 @@ class Session(NamedTuple):
 
 
 class Node(NamedTuple):
-    """A node. `session_id` is its session, or 0 if it is not ephemeral; `creation_zxid` is the transaction that created it."""
+    """A node. Its `session_id` is 0 if it is not ephemeral; `creation_zxid` is the transaction that created it."""
 
     data: bytes
     session_id: int
@@ -55,8 +55,8 @@ Watch = Callable[[Any], None] | None
 class ZooKeeperClient:
     """A connection that always reconnects, with a new session if the old one has expired.
 
-    Thread-safe. `on_reconnect` is called after a reconnect, `on_disconnect` when the session may be lost. Both run in kazoo's
-    own thread, so they must return at once. Starts to connect when it is created, without blocking.
+    Thread-safe. `on_reconnect` is called after a reconnect, `on_disconnect` when the session may be lost. Both run in
+    kazoo's own thread, so they must return at once. Starts to connect when it is created, without blocking.
     Raises BadSetting if `hosts` is not like "host:port,host:port/chroot".
     """
 
@@ -70,18 +70,20 @@ class ZooKeeperClient:
     ) -> None:
         """`access` has the options for authentication and TLS (see common.registries.zookeeper.access)."""
         check_hosts(hosts)
-        self._requested_timeout, self._on_reconnect, self._on_disconnect = session_timeout, on_reconnect, on_disconnect
-        self._granted = 0.0
+        self._requested_timeout = session_timeout
+        self._on_reconnect = on_reconnect
+        self._on_disconnect = on_disconnect
+        self._last_granted_timeout = 0.0
         self._closing = False
         self.before_create: Callable[[], None] = lambda: None
         self._lock = threading.Lock()
         self.zk = Kazoo(hosts, session_timeout, access)
-        self.zk.add_listener(self._changed)
+        self.zk.add_listener(self._on_state_change)
         self._connected = self.zk.start_async()
 
     def session(self, timeout: float = USUAL_CONNECT_TIME) -> Session:
         """Return the current session, and wait for one that is being created. Raises Unavailable without one."""
-        self._reconnect()
+        self._restart_if_given_up()
         self._connected.wait(timeout)
         client_id = self.zk.client_id
         if client_id is None:
@@ -95,14 +97,15 @@ class ZooKeeperClient:
 
     def read(self, path: str, watch: Watch = None) -> Node | None:
         """Read a node from the ensemble's leader, so that an isolated server can't return old data."""
-        synced, got = self.zk.sync_async(path), self.zk.get_async(path, watch=watch)
-        self._await_reply(synced)
-        return self._node(got)
+        pending_sync = self.zk.sync_async(path)
+        pending_read = self.zk.get_async(path, watch=watch)
+        self._await_reply(pending_sync)
+        return self._await_node(pending_read)
 
     def read_many(self, paths: Sequence[str], watch: Watch = None) -> list[Node | None]:
         """Read several nodes at once. Missing ones are None."""
         pending = [self.zk.get_async(path, watch=watch) for path in paths]
-        return [self._node(request) for request in pending]
+        return [self._await_node(request) for request in pending]
 
     def children(self, path: str, watch: Watch = None) -> list[str]:
         """Return the names of the children, as known by the ensemble's leader.
@@ -110,13 +113,13 @@ class ZooKeeperClient:
         A missing parent is created, so that `watch` is called at the next change in any case.
         """
         while True:
-            synced = self.zk.sync_async(path)
-            got = self.zk.get_children_async(path, watch=watch)
-            self._await_reply(synced)
+            pending_sync = self.zk.sync_async(path)
+            pending_read = self.zk.get_children_async(path, watch=watch)
+            self._await_reply(pending_sync)
             try:
-                return list(self._await_reply(got))
+                return list(self._await_reply(pending_read))
             except NoNodeError:
-                self._ensure(path)
+                self._ensure_path(path)
 
     def create(self, path: str, text: bytes, *, sequence: bool = False) -> None:
         """Create an ephemeral node and its missing parents. Raises NodeExistsError."""
@@ -126,17 +129,17 @@ class ZooKeeperClient:
                 self._await_reply(self.zk.create_async(path, text, ephemeral=True, sequence=sequence))
                 return
             except NoNodeError:
-                self._ensure(path.rpartition("/")[0] or "/")
+                self._ensure_path(path.rpartition("/")[0] or "/")
 
-    def _ensure(self, path: str) -> None:
+    def _ensure_path(self, path: str) -> None:
         """Create a persistent node and its missing parents. kazoo creates none above the chroot."""
         try:
             self._await_reply(self.zk.ensure_path_async(path))
         except NoNodeError:
-            self._ensure_outside(self.zk.chroot.rpartition("/")[0])
+            self._ensure_above_chroot(self.zk.chroot.rpartition("/")[0])
             self._await_reply(self.zk.ensure_path_async(path))
 
-    def _ensure_outside(self, path: str) -> None:
+    def _ensure_above_chroot(self, path: str) -> None:
         """Begins with the deepest node, because our user may have no permission near the root."""
         if not path:
             return
@@ -144,16 +147,16 @@ class ZooKeeperClient:
             try:
                 self._await_reply(self.zk.create_outside(path))
             except NoNodeError:
-                self._ensure_outside(path.rpartition("/")[0])
+                self._ensure_above_chroot(path.rpartition("/")[0])
                 self._await_reply(self.zk.create_outside(path))
 
     def replace(self, path: str, text: bytes) -> None:
         """Replace a node by an ephemeral one, in one transaction. Raises NoNodeError if it does not exist."""
         self.before_create()
-        act = self.zk.transaction()
-        act.delete(path)
-        act.create(path, text, ephemeral=True)
-        failed = [result for result in self._await_reply(act.commit_async()) if isinstance(result, Exception)]
+        transaction = self.zk.transaction()
+        transaction.delete(path)
+        transaction.create(path, text, ephemeral=True)
+        failed = [result for result in self._await_reply(transaction.commit_async()) if isinstance(result, Exception)]
         if any(isinstance(error, NotEmptyError) for error in failed):
             for child in self.children(path):
                 self.delete(f"{path}/{child}")
@@ -181,12 +184,13 @@ class ZooKeeperClient:
                 self.delete(f"{path}/{child}")
             self.delete(path)
 
-    def _node(self, got: Any) -> Node | None:
+    def _await_node(self, pending_read: Any) -> Node | None:
+        """Wait for the reply to a read. Returns the node, or None if it does not exist."""
         try:
-            text, stat = self._await_reply(got)
+            data, stat = self._await_reply(pending_read)
         except NoNodeError:
             return None
-        return Node(text or b"", stat.ephemeralOwner, stat.czxid)
+        return Node(data or b"", stat.ephemeralOwner, stat.czxid)
 
     def _await_reply(self, pending: Any) -> Any:
         """Wait for the result of a request. Errors about nodes are kazoo's own; all others become errors of dts.
@@ -199,11 +203,11 @@ class ZooKeeperClient:
     def close(self) -> None:
         """End the session, which deletes all its ephemeral nodes. Blocks for up to CLOSE_TIMEOUT seconds."""
         self._closing = True
-        closing = threading.Thread(target=self._stop, name="end of a ZooKeeper session", daemon=True)
+        closing = threading.Thread(target=self._stop_client, name="end of a ZooKeeper session", daemon=True)
         closing.start()
         closing.join(CLOSE_TIMEOUT)
 
-    def _stop(self) -> None:
+    def _stop_client(self) -> None:
         with self._lock:
             try:
                 self.zk.stop()
@@ -211,24 +215,26 @@ class ZooKeeperClient:
             except (KazooException, OSError) as error:
                 log.debug("the session was not closed cleanly, and will expire: %s", error)
 
-    def _changed(self, state: str) -> None:
+    def _on_state_change(self, state: str) -> None:
+        """Called by kazoo when it has connected, or has lost its connection or its session."""
         if state == KazooState.CONNECTED:
-            self._compare()
+            self._warn_if_timeout_differs()
             self._on_reconnect()
         else:
             self._on_disconnect()
 
-    def _compare(self) -> None:
+    def _warn_if_timeout_differs(self) -> None:
+        """Log once that the server has granted another session timeout than the requested one."""
         granted = self.zk.granted
-        if granted not in (self._granted, self._requested_timeout):
+        if granted not in (self._last_granted_timeout, self._requested_timeout):
             log.warning(
                 "ZooKeeper grants a session of %g s, not %g s, because of its minSessionTimeout or maxSessionTimeout",
                 granted,
                 self._requested_timeout,
             )
-        self._granted = granted
+        self._last_granted_timeout = granted
 
-    def _reconnect(self) -> None:
+    def _restart_if_given_up(self) -> None:
         """Restart a client that gave up, for example after a failed authentication."""
         with self._lock:
             if self.zk.gave_up and not self._closing:
@@ -241,11 +247,11 @@ def check_hosts(hosts: str) -> None:
     try:
         collect_hosts(names)
     except ValueError as error:
-        raise _bad(hosts, str(error)) from error
+        raise _invalid_hosts_error(hosts, str(error)) from error
     if any(char.isspace() for char in hosts) or "@" in names:
-        raise _bad(hosts, "blanks and users are not allowed")
+        raise _invalid_hosts_error(hosts, "blanks and users are not allowed")
     if chroot and not all(part and part not in (".", "..") for part in chroot.rstrip("/").split("/")):
-        raise _bad(hosts, f"/{chroot} is not a valid path")
+        raise _invalid_hosts_error(hosts, f"/{chroot} is not a valid path")
     if "," in chroot:
         # Not refused, because running systems may have such a path.
         log.warning(
@@ -256,7 +262,7 @@ def check_hosts(hosts: str) -> None:
         )
 
 
-def _bad(hosts: str, why: str) -> BadSetting:
+def _invalid_hosts_error(hosts: str, why: str) -> BadSetting:
     return BadSetting(
         f"DTS_ZOOKEEPER: {strip_credentials(hosts)!r} is not a valid list of ZooKeeper servers ({why}); "
         "write 127.0.0.1:2181 or zk1:2181,zk2:2181,zk3:2181/dts"

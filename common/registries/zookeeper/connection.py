@@ -19,7 +19,7 @@ from kazoo.security import OPEN_ACL_UNSAFE
 from common.transports.tls import context_without_cas
 
 SILENCE_IN_ENSEMBLE = 1 / 4
-"""The part of a session after which an idle client pings, and after which it leaves a server that owes an answer.
+"""The part of a session after which an idle client pings, and after which it leaves a server that owes a reply.
 
 A follower may fail before it has reported our last ping to its leader. Then a quarter is still left to reconnect.
 """
@@ -35,23 +35,23 @@ _POLL = SimpleNamespace(
 )
 """kazoo creates a selector for each wait. With epoll that takes up to five system calls, and with poll one."""
 
-_quiet = logging.getLogger("dts.registry.kazoo")
+_kazoo_log = logging.getLogger("dts.registry.kazoo")
 # The client would log each lost connection and each attempt. dts logs an outage once.
-_quiet.setLevel(logging.CRITICAL)
+_kazoo_log.setLevel(logging.CRITICAL)
 
 
 class _Connection(ConnectionHandler):  # type: ignore[misc]
-    """Limits the time for each answer. kazoo does that only for pings, and sends none while it sends requests.
+    """Limits the time for each reply. kazoo does that only for pings, and sends none while it sends requests.
 
     It also stores the granted session timeout, and why there is no connection, for example an untrusted certificate.
     """
 
     _has_other_servers = False
     _last_server: tuple[str, str, int] | None = None
-    _heard_at = 0.0
+    _last_received_at = 0.0
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Return whether its thread has ended. kazoo's own flag is also set before the thread has started."""
         routine = self._connection_routine
         return routine is not None and not routine.is_alive()
@@ -62,83 +62,102 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         self._has_other_servers = len(servers) > 1
         return sorted(servers, key=lambda server: server == self._last_server)
 
-    def _silence_limit(self) -> float:
-        part = SILENCE_IN_ENSEMBLE if self._has_other_servers else SILENCE_OF_ONLY_SERVER
-        return float(part * self.client.session_seconds)
+    def _reply_timeout(self) -> float:
+        """Return how many seconds to wait for a reply before leaving this server: a fraction of the session."""
+        fraction = SILENCE_IN_ENSEMBLE if self._has_other_servers else SILENCE_OF_ONLY_SERVER
+        return float(fraction * self.client.session_seconds)
 
     def _connect(self, host: str, address: str, port: int) -> tuple[float, float]:
-        self.handler.answer_due = math.inf
-        self.handler.silence_limit = self._silence_limit()
-        if self._has_other_servers and self._last_server is None:
-            self.handler.silence_limit = min(FIRST_SERVER_TIMEOUT, self._silence_limit())
+        """Connect to one server with our time limits. Returns kazoo's timeouts for reading and writing, in ms."""
+        self.handler.reply_deadline = math.inf
+        self.handler.reply_timeout = self._connect_timeout()
         self._last_server = (host, address, port)
-        if time.monotonic() - self._heard_at > self.client.session_seconds:
-            # A server silently refuses clients that have seen newer data than its own: for ever, if it has lost data.
-            # Without our number, it says whether our session still exists. If the server only lags, the session
-            # goes on, and `sync` keeps old data from our reads.
-            self.client.last_zxid = 0
+        self._forget_outdated_zxid()
         try:
             read_ms, write_ms = super()._connect(host, address, port)
         except (ConnectionDropped, KazooTimeoutError) as error:
             self.client.why = str(error).removeprefix("socket connection error: ")
             raise
         self.client.why = ""
-        self.handler.silence_limit = self._silence_limit()
+        self.handler.reply_timeout = self._reply_timeout()
         # kazoo pings after half of its time limit for reading.
-        return min(read_ms, 2 * 1000 * self._silence_limit()), write_ms
+        return min(read_ms, 2 * 1000 * self._reply_timeout()), write_ms
+
+    def _connect_timeout(self) -> float:
+        """Return how many seconds to wait for the next server. A new client leaves the first of several sooner."""
+        if self._has_other_servers and self._last_server is None:
+            return min(FIRST_SERVER_TIMEOUT, self._reply_timeout())
+        return self._reply_timeout()
+
+    def _forget_outdated_zxid(self) -> None:
+        """Forget the id of the last transaction that we saw, if no server has replied for a whole session.
+
+        A server silently refuses clients that have seen newer data than its own: for ever, if it has lost data.
+        Without our id, it says whether our session still exists. If the server only lags, the session
+        goes on, and `sync` keeps old data from our reads.
+        """
+        if time.monotonic() - self._last_received_at > self.client.session_seconds:
+            self.client.last_zxid = 0
 
     def _submit(self, request: Any, timeout: float, xid: int | None = None) -> None:
+        """Send a request, and start the time limit for its reply."""
         super()._submit(request, timeout, xid)
         self.handler.expect_reply()
 
     def _read(self, length: int, timeout: float) -> Any:
+        """Read from the server. Any data shows that it is alive, so the deadline for a reply is cleared."""
         data = super()._read(length, timeout)
-        self.handler.answer_due = math.inf
-        self._heard_at = time.monotonic()
+        self.handler.reply_deadline = math.inf
+        self._last_received_at = time.monotonic()
         return data
 
     def _read_socket(self, read_timeout: float) -> Any:
-        """Read all answers that TLS has decrypted. kazoo reads one, and then waits for the socket, which is empty."""
-        answer = super()._read_socket(read_timeout)
-        while answer != CLOSE_RESPONSE and hasattr(self._socket, "pending") and self._socket.pending():
-            answer = super()._read_socket(read_timeout)
+        """Read all replies that TLS has decrypted. kazoo reads one, and then waits for the socket, which is empty."""
+        reply = super()._read_socket(read_timeout)
+        while reply != CLOSE_RESPONSE and hasattr(self._socket, "pending") and self._socket.pending():
+            reply = super()._read_socket(read_timeout)
         if self.client.has_pending_requests:
             self.handler.expect_reply()
-        return answer
+        return reply
 
     def _invoke(self, timeout: float, request: Any, xid: int | None = None) -> Any:
-        answer = super()._invoke(timeout, request, xid)
+        """Send a request and wait for its reply. After a connect request, store the granted session timeout."""
+        reply = super()._invoke(timeout, request, xid)
         if isinstance(request, Connect):
-            self.client.granted = answer[0].time_out / 1000
-        return answer
+            connect_reply = reply[0]
+            self.client.granted = connect_reply.time_out / 1000
+        return reply
 
 
 class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
     """Opens sockets and waits for them, in the connection's thread."""
 
-    silence_limit = math.inf
+    reply_timeout = math.inf
     """In seconds."""
-    answer_due = math.inf
+    reply_deadline = math.inf
     """The monotonic time by which the server must send something."""
 
     def expect_reply(self) -> None:
-        self.answer_due = min(self.answer_due, time.monotonic() + self.silence_limit)
+        """Set the deadline for the server's next reply, unless an earlier one is set."""
+        self.reply_deadline = min(self.reply_deadline, time.monotonic() + self.reply_timeout)
 
     def select(self, readers: list[Any], writers: list[Any], errors: list[Any], timeout: float) -> Any:
-        """Raises ConnectionDropped if an answer is overdue. kazoo passes the server's socket as the first reader."""
+        """Wait until a socket is ready. Raises ConnectionDropped if the server's reply is overdue."""
         if not readers:
             return selector_select(readers, writers, errors, timeout, _POLL)
-        left = max(0.0, self.answer_due - time.monotonic())
-        ready = selector_select(readers, writers, errors, min(timeout, left), _POLL)
+        until_deadline = max(0.0, self.reply_deadline - time.monotonic())
+        ready = selector_select(readers, writers, errors, min(timeout, until_deadline), _POLL)
+        server_socket = readers[0]
+        readable = ready[0]
         # The socket is checked first, because this process may have been the frozen one.
-        if readers[0] not in ready[0] and time.monotonic() >= self.answer_due:
-            raise ConnectionDropped(f"no answer within {self.silence_limit:.3g} s")
+        if server_socket not in readable and time.monotonic() >= self.reply_deadline:
+            raise ConnectionDropped(f"no answer within {self.reply_timeout:.3g} s")
         return ready
 
     def create_connection(self, *args: Any, **options: Any) -> Any:
         """Connect, and trust only the CA file if there is one. kazoo would also trust this machine's CAs."""
         # kazoo would wait for a whole session.
-        options["timeout"] = self.silence_limit
+        options["timeout"] = self.reply_timeout
         if not (options.get("use_ssl") and options.get("ca")):
             return super().create_connection(*args, **options)
         context = context_without_cas()
@@ -157,16 +176,16 @@ class Kazoo(KazooClient):  # type: ignore[misc]
     why = ""
 
     def __init__(self, hosts: str, seconds: float, access: Mapping[str, Any]) -> None:
-        for_ever = {"max_tries": -1, "delay": 0.1, "backoff": 1.5, "max_delay": min(1.0, seconds / 6)}
+        retry_for_ever = {"max_tries": -1, "delay": 0.1, "backoff": 1.5, "max_delay": min(1.0, seconds / 6)}
         super().__init__(
             hosts,
             timeout=seconds,
-            connection_retry=for_ever,
+            connection_retry=retry_for_ever,
             handler=_Handler(),
-            logger=_quiet,
+            logger=_kazoo_log,
             **access,
         )
-        self._connection = _Connection(self, self._conn_retry.copy(), logger=_quiet)
+        self._connection = _Connection(self, self._conn_retry.copy(), logger=_kazoo_log)
 
     def create_outside(self, path: str) -> Any:
         """Begin to create a node above the chroot. It is open to all users, so that others can have paths below it."""
@@ -186,4 +205,4 @@ class Kazoo(KazooClient):  # type: ignore[misc]
     @property
     def gave_up(self) -> bool:
         # Restarting a connection that has not started would wait for its end for ever.
-        return self._connection.over and not self._stopped.is_set()
+        return self._connection.has_ended and not self._stopped.is_set()

@@ -15,8 +15,8 @@ from common.registries.zookeeper.client import Node, ZooKeeperClient
 VALID_SESSION_FRACTION = 2 / 3
 """The part of a session for which leadership is certain. A lost connection ends it earlier."""
 
-_NUMBERED = re.compile(r"-(\d{10})$", re.ASCII)
-_OFFSET = re.compile(rb"\d{1,15}")
+_SEQUENCE_NUMBER = re.compile(r"-(\d{10})$", re.ASCII)
+_EPOCH_OFFSET = re.compile(rb"\d{1,15}")
 
 
 class Election:
@@ -25,46 +25,49 @@ class Election:
     def __init__(
         self, link: ZooKeeperClient, election: str, candidate: str, hint: Callable[[], None], clock: Clock
     ) -> None:
-        self._link, self._clock = link, clock
-        self._election, self._candidate = election, candidate
-        self._woken = lambda _event: hint()
-        self._restart()
+        self._client = link
+        self._clock = clock
+        self._election = election
+        self._candidate = candidate
+        self._watch = lambda _event: hint()
+        self._choose_new_prefix()
 
     def try_to_lead(self) -> Leadership | None:
         """Take part in the election. Returns the leadership if this candidate has the lowest node, otherwise None."""
-        sent = self._clock.monotonic()
-        session = self._link.session()
-        candidates = _candidates(self._link, self._election, self._woken)
-        own = next((path for path in candidates if path.startswith(self._prefix)), None)
-        if own is None:
-            # ZooKeeper appends the next number to the name. The next call finds the node, even if this answer is lost.
-            self._link.create(self._prefix, self._candidate.encode(), sequence=True)
+        sent_at = self._clock.monotonic()
+        session = self._client.session()
+        paths = _candidate_paths(self._client, self._election, self._watch)
+        own_path = next((path for path in paths if path.startswith(self._path_prefix)), None)
+        if own_path is None:
+            # ZooKeeper appends the next number to the name. The next call finds the node, even if this reply is lost.
+            self._client.create(self._path_prefix, self._candidate.encode(), sequence=True)
             return None
-        *before, ours = self._link.read_many(candidates[: candidates.index(own) + 1], self._woken)
-        if ours is None or ours.session_id != session.id:
+        *lower_nodes, own_node = self._client.read_many(paths[: paths.index(own_path) + 1], self._watch)
+        if own_node is None or own_node.session_id != session.id:
             # The node is gone, or belongs to an expired session. The next call creates a new one.
-            self._restart()
+            self._choose_new_prefix()
             return None
-        if any(node and node.session_id for node in before):
+        if any(node and node.session_id for node in lower_nodes):
             # A live candidate has a lower number.
             return None
         # The epoch is the id of the transaction that created the node, so each leader has a larger one.
-        return Leadership(_epoch(self._link, self._election, ours), sent + VALID_SESSION_FRACTION * session.timeout)
+        epoch = _epoch_of(self._client, self._election, own_node)
+        return Leadership(epoch, valid_until=sent_at + VALID_SESSION_FRACTION * session.timeout)
 
     def resign(self) -> None:
         # The prefix stays, so that we recognize a deleted node if ZooKeeper is restored from a backup.
-        for path in _candidates(self._link, self._election):
-            if path.startswith(self._prefix):
-                self._link.delete(path)
+        for path in _candidate_paths(self._client, self._election):
+            if path.startswith(self._path_prefix):
+                self._client.delete(path)
 
-    def _restart(self) -> None:
-        self._prefix = f"/{self._election}/election/{self._candidate}-{unique_token()}-"
+    def _choose_new_prefix(self) -> None:
+        self._path_prefix = f"/{self._election}/election/{self._candidate}-{unique_token()}-"
 
 
 def leader_of(link: ZooKeeperClient, election: str) -> tuple[str, int] | None:
     """Return the first candidate and its epoch."""
     first = next(iter(election_nodes(link, election).values()), None)
-    return (first.data.decode(errors="replace"), _epoch(link, election, first)) if first else None
+    return (first.data.decode(errors="replace"), _epoch_of(link, election, first)) if first else None
 
 
 def raise_epochs(link: ZooKeeperClient, election: str, above: int) -> None:
@@ -74,21 +77,25 @@ def raise_epochs(link: ZooKeeperClient, election: str, above: int) -> None:
         link.write(f"/{election}/election", str(above).encode())
 
 
-def _epoch(link: ZooKeeperClient, election: str, candidate: Node) -> int:
+def _epoch_of(link: ZooKeeperClient, election: str, candidate: Node) -> int:
+    """Return a candidate's epoch: the id of the transaction that created its node, plus an offset.
+
+    The parent node has an offset if ZooKeeper has lost its data, so that the epochs still increase.
+    """
     (parent,) = link.read_many([f"/{election}/election"])
-    offset = int(parent.data) if parent and _OFFSET.fullmatch(parent.data) else 0
+    offset = int(parent.data) if parent and _EPOCH_OFFSET.fullmatch(parent.data) else 0
     return offset + candidate.creation_zxid
 
 
 def election_nodes(link: ZooKeeperClient, election: str) -> dict[str, Node]:
     """Return the candidates' nodes by name, lowest first. Nodes that were created by hand are ignored. Internal."""
-    paths = _candidates(link, election)
+    paths = _candidate_paths(link, election)
     nodes = zip(paths, link.read_many(paths), strict=True)
     return {path.rpartition("/")[2]: node for path, node in nodes if node and node.session_id}
 
 
-def _candidates(link: ZooKeeperClient, election: str, woken: Callable[[object], None] | None = None) -> list[str]:
+def _candidate_paths(link: ZooKeeperClient, election: str, watch: Callable[[object], None] | None = None) -> list[str]:
     """Return the paths of the candidates' nodes in order."""
     parent = f"/{election}/election"
-    numbered = [(number[1], name) for name in link.children(parent, woken) if (number := _NUMBERED.search(name))]
+    numbered = [(number[1], name) for name in link.children(parent, watch) if (number := _SEQUENCE_NUMBER.search(name))]
     return [f"{parent}/{name}" for _, name in sorted(numbered)]

@@ -76,8 +76,8 @@ ERROR_TABLE: Sequence[tuple[tuple[type[Exception], ...], type[Unavailable], str]
     ),
 )
 """Error classes, the error of dts, and a message with the cause and what to do. The first match counts."""
-_EXPLAINED = (exceptions.NoAuthError, exceptions.SessionClosedRequireSaslError)
-"""Errors whose names would mislead."""
+_MISLEADING_NAMES = (exceptions.NoAuthError, exceptions.SessionClosedRequireSaslError)
+"""Errors whose names are left out of the message."""
 
 
 @contextmanager
@@ -96,8 +96,8 @@ def zookeeper_errors() -> Iterator[None]:
 
 def translate_error(error: Exception) -> Unavailable:
     """Return the matching error of dts."""
-    words = str(error) or type(error).__name__
-    for kinds, kind, text in ERROR_TABLE:
-        if isinstance(error, kinds):
-            return kind(text if isinstance(error, _EXPLAINED) else f"{text}: {words}")
+    detail = str(error) or type(error).__name__
+    for kazoo_errors, dts_error, text in ERROR_TABLE:
+        if isinstance(error, kazoo_errors):
+            return dts_error(text if isinstance(error, _MISLEADING_NAMES) else f"{text}: {detail}")
     return Unready(f"ZooKeeper refuses it now: {type(error).__name__} {error}".rstrip())

@@ -12,7 +12,7 @@ from kazoo.protocol.serialization import Close, Connect, int_int_struct, int_str
 from common.process.settings import Settings
 
 REQUEST_TIMEOUT = 3.0
-"""Seconds."""
+"""In seconds."""
 
 
 class Nodes(NamedTuple):
@@ -31,8 +31,8 @@ def read_nodes(settings: Settings) -> Nodes:
     files = settings.tls("zookeeper")
     tls = files.client() if files else None
     with ThreadPoolExecutor(len(hosts), "ZooKeeper check") as pool:
-        answers = {f"{host}:{port}": pool.submit(_serves, host, port, tls) for host, port in hosts}
-    for address, serves in answers.items():
+        checks = {f"{host}:{port}": pool.submit(_serves, host, port, tls) for host, port in hosts}
+    for address, serves in checks.items():
         if serves.result():
             nodes.serving.append(address)
         else:
@@ -48,11 +48,11 @@ def _serves(host: str, port: int, tls: ssl.SSLContext | None) -> bool:
         if tls:
             connection = opened.enter_context(tls.wrap_socket(connection, server_hostname=host))
         new_session = Connect(0, 0, int(1000 * REQUEST_TIMEOUT), session_id=0, passwd=bytes(16), read_only=False)
-        answered = bool(_ask(connection, new_session.serialize()))
-        _ask(connection, int_int_struct.pack(1, Close.type))
+        answered = bool(_send_request(connection, new_session.serialize()))
+        _send_request(connection, int_int_struct.pack(1, Close.type))
     return answered
 
 
-def _ask(connection: socket.socket, request: bytes) -> bytes:
+def _send_request(connection: socket.socket, request: bytes) -> bytes:
     connection.sendall(int_struct.pack(len(request)) + request)
     return connection.recv(1024)

@@ -1,8 +1,8 @@
 """A registry in ZooKeeper. Members and candidates are ephemeral nodes, which are deleted when their session ends.
 
     /<group>/<member>                          ephemeral: the member's info, JSON
-    /<office>/election                         empty, or a number that is added to the epochs
-    /<office>/election/<candidate>-<id>-<n>    ephemeral, sequential: a candidate; the lowest leads
+    /<role>/election                           empty, or a number that is added to the epochs
+    /<role>/election/<candidate>-<id>-<n>      ephemeral, sequential: a candidate; the lowest leads
 
 A session is considered valid from the time before a successful request for one of its own nodes. These
 requests go through the ensemble's leader (`sync`), because an isolated server still answers.
@@ -35,7 +35,8 @@ class ZooKeeperRegistry(PollingRegistry):
     """The registry at `hosts`, like "host:port,host:port/chroot". Connects in the background. Raises BadSetting."""
 
     # ZooKeeper reports changes at once, and after a reconnect everything is read again.
-    campaign_interval, poll_interval = 1.0, 5.0
+    campaign_interval = 1.0
+    poll_interval = 5.0
     # The session keeps a node alive, and a watch reports its changes.
     lazy_renewal_factor = 16.0
 
@@ -43,7 +44,7 @@ class ZooKeeperRegistry(PollingRegistry):
         self, hosts: str, session: float, clock: Clock, access: Mapping[str, Any] = MappingProxyType({})
     ) -> None:
         super().__init__(session, clock)
-        self._link = ZooKeeperClient(hosts, session, self._wake_all, self._mark_all_uncertain, access)
+        self._link = ZooKeeperClient(hosts, session, self._wake_workers, self._end_all_terms, access)
 
     def guard(self, check: Callable[[], None]) -> None:
         """Call `check` before each new node of a member or candidate. It raises Unavailable to delay that. Internal."""
@@ -67,17 +68,17 @@ class ZooKeeperRegistry(PollingRegistry):
         return super().members(group)
 
     def _create_entry(self, group: str, member: str, boot_id: str, text: bytes) -> RegistryEntry:
-        return _Presence(self._link, f"/{group}/{member}", boot_id, text, self._changed, clock=self._clock)
+        return _Presence(self._link, f"/{group}/{member}", boot_id, text, self._on_node_changed, clock=self._clock)
 
-    def _create_view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
-        return _View(self._link, f"/{group}", hint, self._clock)
+    def _create_view(self, group: str, on_change: Callable[[], None] | None) -> GroupView:
+        return _View(self._link, f"/{group}", on_change, self._clock)
 
-    def _create_candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
-        return Election(self._link, office, candidate, hint, self._clock)
+    def _create_candidacy(self, election: str, candidate: str, on_change: Callable[[], None]) -> Candidacy:
+        return Election(self._link, election, candidate, on_change, self._clock)
 
-    def _changed(self, _event: Any) -> None:
+    def _on_node_changed(self, _event: Any) -> None:
         """Called when somebody has changed or deleted the node of a registration."""
-        self._wake_all()
+        self._wake_workers()
 
     def _disconnect(self) -> None:
         self._link.close()
@@ -87,10 +88,14 @@ class _Presence:
     """The node of a boot. It replaces any other node at its path, except that of a later boot."""
 
     def __init__(
-        self, link: ZooKeeperClient, path: str, boot_id: str, text: bytes, watch: Watch, *, clock: Clock
+        self, client: ZooKeeperClient, path: str, boot_id: str, data: bytes, watch: Watch, *, clock: Clock
     ) -> None:
-        self._link, self._path, self._watch, self._clock = link, path, watch, clock
-        self._boot_id, self._text = boot_id, text
+        self._client = client
+        self._path = path
+        self._watch = watch
+        self._clock = clock
+        self._boot_id = boot_id
+        self._data = data
         self._registered_before = False
 
     def renew(self) -> float | None:
@@ -99,37 +104,42 @@ class _Presence:
         The time is monotonic. Returns None if a later boot owns the node.
         """
         while True:
-            sent = self._clock.monotonic()
-            session = self._link.session()
-            found = self._link.read(self._path, self._watch)
-            if self._registered_before and found and self._is_later(found):
+            sent_at = self._clock.monotonic()
+            session = self._client.session()
+            node = self._client.read(self._path, self._watch)
+            if self._registered_before and node and self._belongs_to_other_boot(node):
                 return None
-            if found and self._is_ours(found, session):
+            if node and self._is_ours(node, session):
                 self._registered_before = True
-                return sent + session.timeout - clock_margin(session.timeout)
+                return sent_at + session.timeout - clock_margin(session.timeout)
             # The new node is read again, because only an existing one can be watched.
-            self._registered_before |= self._create_or_replace(found)
+            if self._create_or_replace(node):
+                self._registered_before = True
 
     def remove(self) -> None:
-        session = self._link.session()
-        found = self._link.read(self._path)
-        if found and (found.data == self._text or (found.session_id == session.id and not self._is_later(found))):
-            self._link.delete(self._path)
+        session = self._client.session()
+        node = self._client.read(self._path)
+        if node is None:
+            return
+        if node.data == self._data or (node.session_id == session.id and not self._belongs_to_other_boot(node)):
+            self._client.delete(self._path)
 
-    def _is_ours(self, found: Node, session: Session) -> bool:
-        return found.session_id == session.id and found.data == self._text
+    def _is_ours(self, node: Node, session: Session) -> bool:
+        return node.session_id == session.id and node.data == self._data
 
-    def _is_later(self, found: Node) -> bool:
-        return bool(decode(found.data).get("boot", self._boot_id) != self._boot_id)
+    def _belongs_to_other_boot(self, node: Node) -> bool:
+        """Return whether the node's info has another boot id than ours. An info without one does not count."""
+        boot_id = decode(node.data).get("boot", self._boot_id)
+        return bool(boot_id != self._boot_id)
 
-    def _create_or_replace(self, found: Node | None) -> bool:
+    def _create_or_replace(self, node: Node | None) -> bool:
         """Create or replace the node. Returns False if it was changed meanwhile."""
         try:
-            if found is None:
-                self._link.create(self._path, self._text)
+            if node is None:
+                self._client.create(self._path, self._data)
             else:
                 # It belongs to an expired session or another boot, or was created by hand.
-                self._link.replace(self._path, self._text)
+                self._client.replace(self._path, self._data)
         except (NodeExistsError, NoNodeError):
             return False
         return True
@@ -138,42 +148,45 @@ class _Presence:
 class _View:
     """The members of a group. The info of each is read when it joins, and again after each change."""
 
-    def __init__(self, link: ZooKeeperClient, path: str, hint: Callable[[], None] | None, clock: Clock) -> None:
-        self._link, self._path, self._clock = link, path, clock
-        self._hint = hint
-        self._woken = (lambda _event: hint()) if hint else None
-        self._known: dict[str, Info] = {}
-        self._changed: deque[str | None] = deque()
+    def __init__(self, client: ZooKeeperClient, path: str, on_change: Callable[[], None] | None, clock: Clock) -> None:
+        self._client = client
+        self._path = path
+        self._clock = clock
+        self._on_change = on_change
+        self._children_watch = (lambda _event: on_change()) if on_change else None
+        self._cached: dict[str, Info] = {}
+        self._changed_paths: deque[str | None] = deque()
         """Paths of nodes that may have changed; None means all. kazoo's thread appends to it."""
-        self._read_at = 0.0
+        self._all_read_at = 0.0
 
     def read_members(self) -> Mapping[str, Info]:
         # A watch may begin before the first connection.
-        self._link.session()
-        names = self._link.children(self._path, self._woken)
+        self._client.session()
+        names = self._client.children(self._path, self._children_watch)
         # Stored before the next request, because each change is notified only once.
-        self._known = self._still_known()
-        unread = [name for name in names if name not in self._known]
-        nodes = self._link.read_many([f"{self._path}/{name}" for name in unread], self._hint and self._note)
+        self._cached = self._unchanged_members()
+        unread = [name for name in names if name not in self._cached]
+        watch = self._on_member_changed if self._on_change else None
+        nodes = self._client.read_many([f"{self._path}/{name}" for name in unread], watch)
         read = {name: decode(node.data) for name, node in zip(unread, nodes, strict=True) if node}
-        known = self._known | read
-        self._known = {name: known[name] for name in names if name in known}
-        return self._known
+        known = self._cached | read
+        self._cached = {name: known[name] for name in names if name in known}
+        return self._cached
 
     def close(self) -> None:
         pass
 
-    def _note(self, event: Any) -> None:
-        self._changed.append(event.path)
-        if self._hint:
-            self._hint()
+    def _on_member_changed(self, event: Any) -> None:
+        self._changed_paths.append(event.path)
+        if self._on_change:
+            self._on_change()
 
-    def _still_known(self) -> dict[str, Info]:
+    def _unchanged_members(self) -> dict[str, Info]:
         """Return the members that need not be read again. Later changes trigger the new watch."""
-        changed = [self._changed.popleft() for _ in range(len(self._changed))]
+        changed = [self._changed_paths.popleft() for _ in range(len(self._changed_paths))]
         now = self._clock.monotonic()
-        if None in changed or now >= self._read_at + REREAD_INTERVAL:
-            self._read_at = now
+        if None in changed or now >= self._all_read_at + REREAD_INTERVAL:
+            self._all_read_at = now
             return {}
-        old = {str(path).rpartition("/")[2] for path in changed}
-        return {name: info for name, info in self._known.items() if name not in old}
+        changed_names = {str(path).rpartition("/")[2] for path in changed}
+        return {name: info for name, info in self._cached.items() if name not in changed_names}

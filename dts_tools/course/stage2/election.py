@@ -150,4 +150,4 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end")
 
 
-STEP = Step("election", check, show, (SourceRef("common/registries/zookeeper/election.py", "stand"),), BOTH)
+STEP = Step("election", check, show, (SourceRef("common/registries/zookeeper/election.py", "try_to_lead"),), BOTH)

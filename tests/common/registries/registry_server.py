@@ -38,7 +38,7 @@ class RegistryServer:
         """Without `session`, it has a long one, but renews it as often as a short one."""
         registry = registry_by({**self.settings, "DTS_SESSION": str(session or LONG_SESSION)})
         if not session:
-            registry._pace = lambda: SESSION / 8  # type: ignore[attr-defined]
+            registry._renewal_interval = lambda: SESSION / 8  # type: ignore[attr-defined]
         self.at_the_end.callback(registry.close)
         return registry
 

@@ -67,7 +67,7 @@ def environ(zookeeper: Cluster, redis_of: Callable[[str], RedisServer]) -> dict[
 def create(environ: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> Iterator[Create]:
     """Creates the resources of a process that is connected to its registry."""
     for module in ("registry", "client"):
-        monkeypatch.setattr(f"common.registries.zookeeper.{module}.ANSWER_WITHIN", 20)
+        monkeypatch.setattr(f"common.registries.zookeeper.{module}.REQUEST_TIMEOUT", 20)
     with ExitStack() as stack:
 
         def resources(**other: str) -> Resources:
