@@ -65,11 +65,11 @@ POINTS = {
 """Name of each point -> what has just happened there."""
 
 
-def _off(name: str) -> None:
-    """Do nothing."""
+def _disabled_failpoint(name: str) -> None:
+    """Do nothing, because no test has asked for a crash."""
 
 
-def _armed(value: str) -> Callable[[str], None]:
+def _failpoint_from_text(value: str) -> Callable[[str], None]:
     """Return the function for POINT:ACTION:FILE. Raises KeyError if there is no such point or action."""
     point, action, file = value.split(":", 2)
     POINTS[point]
@@ -77,7 +77,7 @@ def _armed(value: str) -> Callable[[str], None]:
         "kill": lambda: os.kill(os.getpid(), signal.SIGKILL),
         # Sent to this thread, so that it stops here. A signal to the process would let it run on for a moment.
         "freeze": lambda: signal.raise_signal(signal.SIGSTOP),
-        "lose": _lose,
+        "lose": _lose_reply,
     }[action]
 
     def failpoint(name: str) -> None:
@@ -94,29 +94,31 @@ def _armed(value: str) -> Callable[[str], None]:
     return failpoint
 
 
-def _planned(plan: str) -> Callable[[str], None]:
-    """Return the function for the point that is in the file `plan` when it is called."""
+def _failpoint_from_file(path: str) -> Callable[[str], None]:
+    """Return the function for the point that is in the file `path` when it is called."""
 
     def failpoint(name: str) -> None:
         try:
-            with open(plan) as file:  # noqa: PTH123
+            with open(path) as file:  # noqa: PTH123
                 value = file.read()
         except FileNotFoundError:
             return
-        _armed(value)(name)
+        _failpoint_from_text(value)(name)
 
     return failpoint
 
 
-def _chosen(value: str) -> Callable[[str], None]:
+def _create_failpoint(value: str) -> Callable[[str], None]:
     if not value:
-        return _off
-    return _planned(value[1:]) if value.startswith("@") else _armed(value)
+        return _disabled_failpoint
+    if value.startswith("@"):
+        return _failpoint_from_file(value[1:])
+    return _failpoint_from_text(value)
 
 
-def _lose() -> None:
+def _lose_reply() -> None:
     raise Unanswered("the answer was lost at a crash point")
 
 
-failpoint = _chosen(os.environ.get(VARIABLE, ""))
+failpoint = _create_failpoint(os.environ.get(VARIABLE, ""))
 """Call it at a crash point, with its name."""

@@ -31,6 +31,8 @@ LOST_CHECK_INTERVAL = 0.25
 """How often, in seconds, to check whether the boot is lost, if its event can't be forwarded."""
 SIGNAL_CHECK_INTERVAL = 1.0
 """How often, in seconds, the main thread wakes otherwise. Only it handles signals, also those that another received."""
+REDIS_RETRY_INTERVAL = 0.3
+"""Seconds between two tries to reach Redis at the start."""
 
 on_ready: dict[str, Callable[[], None]] = {}
 """For a role, what to call whenever it has become ready. Stage 5 notifies systemd. Internal."""
@@ -47,13 +49,13 @@ class Signals:
         """Handle signals: the first SIGTERM or SIGINT sets `stop`, the second `hurry`. Call it in the main thread."""
         received: SimpleQueue[int] = SimpleQueue()
 
-        def pass_on() -> None:
+        def set_events() -> None:
             received.get()
             self.stop.set()
             received.get()
             self.hurry.set()
 
-        threading.Thread(target=pass_on, name="signals", daemon=True).start()
+        threading.Thread(target=set_events, name="signals", daemon=True).start()
         # If our parent process ignores SIGCHLD, so do we, and the kernel would keep no exit codes of children.
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         for number in (signal.SIGTERM, signal.SIGINT):
@@ -96,27 +98,32 @@ class Drainable(Protocol):
 @as_server
 def run(create_boot: Callable[[], Lifecycle], signals: Signals) -> None:
     """Run boots until `signals.stop` is set. A lost boot is ended and replaced by a new one."""
+    _tune_garbage_collector()
+    wakeup = threading.Event()
+    stop_is_forwarded = forward(signals.stop, wakeup)
+    while not signals.stop.is_set():
+        boot = create_boot()
+        if not boot.begin(signals.stop.wait):
+            break
+        both_are_forwarded = stop_is_forwarded and forward(boot.lost, wakeup)
+        check_interval = SIGNAL_CHECK_INTERVAL if both_are_forwarded else LOST_CHECK_INTERVAL
+        while not (signals.stop.is_set() or boot.lost.is_set()):
+            wakeup.wait(seconds_until_tick(check_interval, time.monotonic()))
+            wakeup.clear()
+        if isinstance(boot, Drainable) and signals.stop.is_set():
+            boot.leave(signals.hurry.wait)
+        boot.end()
+
+
+def _tune_garbage_collector() -> None:
     # The modules stay until the end, so that the collector can skip them.
     gc.freeze()
     memory.trim()
     gc.set_threshold(*GC_THRESHOLDS)
-    over = threading.Event()
-    forwarded = forward(signals.stop, over)
-    while not signals.stop.is_set():
-        current = create_boot()
-        if not current.begin(signals.stop.wait):
-            break
-        every = SIGNAL_CHECK_INTERVAL if forwarded and forward(current.lost, over) else LOST_CHECK_INTERVAL
-        while not (signals.stop.is_set() or current.lost.is_set()):
-            over.wait(seconds_until_tick(every, time.monotonic()))
-            over.clear()
-        if isinstance(current, Drainable) and signals.stop.is_set():
-            current.leave(signals.hurry.wait)
-        current.end()
 
 
 def report_ready(role: str) -> None:
-    """Call the role's function in `on_ready`, if it has one. Internal."""
+    """Call the callback that waits for this role to be ready, if there is one, as for systemd. Internal."""
     if notify := on_ready.get(role):
         notify()
 
@@ -127,8 +134,8 @@ def setup_logging(settings: Settings, role: str, *, log_form: logs.Format = "tex
     JSON lines have its role and its member name, from the setting called like the role. `log_form` is the format
     if the settings don't choose one.
     """
-    speaker = logs.LogSource(role, getattr(settings, role, ""), settings.secrets())
-    logs.to_stderr(settings.log_level, logs.choose_format(settings.log_format, log_form), speaker)
+    source = logs.LogSource(role, getattr(settings, role, ""), settings.secrets())
+    logs.to_stderr(settings.log_level, logs.choose_format(settings.log_format, log_form), source)
 
 
 def start(settings: Settings, log: logging.Logger, role: str = "", *, log_form: logs.Format = "text") -> Signals:
@@ -174,4 +181,4 @@ def wait_for_redis(settings: Settings, signals: Signals, log: logging.Logger) ->
             if not logged:
                 log.warning("waiting: %s", error)
             logged = True
-            signals.stop.wait(0.3)
+            signals.stop.wait(REDIS_RETRY_INTERVAL)

@@ -48,10 +48,13 @@ class Service(ABC):
         """Do a small part of the work. Must not block for more than a second or two."""
 
     def may_idle(self) -> bool:
-        """Return False while the service has work that the store does not show. `idle_rest` is ignored then."""
+        """Return whether the service may sleep while the store has no work for it.
+
+        A service overrides this to stay awake while it has work in its own memory.
+        """
         return True
 
-    def close(self) -> None:  # noqa: B027 - most duties have nothing to finish
+    def close(self) -> None:  # noqa: B027 - most services have nothing to finish
         """Finish started work. May block for as long as the service's settings allow."""
 
     def after_crash(self) -> None:  # noqa: B027 - most services have none
@@ -69,7 +72,7 @@ def next_tick(period: float) -> float:
 
 
 def interrupt_of(source: object) -> Callable[[], None] | None:
-    """Return the function that interrupts a wait for this queue or inbox, or None if it has no such function."""
+    """Return the function that interrupts a blocking read of this queue, or None if the queue has none."""
     return getattr(source, "interrupt", None)
 
 
@@ -139,7 +142,7 @@ class _Runner:
     def __init__(self, service: Service, clock: Clock, all_health: list[ServiceHealth]) -> None:
         self._all_health = all_health
         self.stopping = threading.Event()
-        self._woken = service.wakeup or threading.Event()
+        self._wakeup = service.wakeup or threading.Event()
         self._service = service
         self._clock = clock
         self._log = logging.getLogger(f"dts.{service.name}")
@@ -151,7 +154,7 @@ class _Runner:
 
     def request_stop(self) -> None:
         self.stopping.set()
-        self._woken.set()
+        self._wakeup.set()
         if self._service.interrupt:
             self._service.interrupt()
 
@@ -200,9 +203,9 @@ class _Runner:
             seconds = seconds_until_tick(idle_period, self._clock.monotonic())
         if seconds <= 0:
             return
-        was_woken = self._clock.wait(self._woken, seconds)
+        was_woken = self._clock.wait(self._wakeup, seconds)
         if was_woken:
-            self._woken.clear()
+            self._wakeup.clear()
 
     def _idle_period(self) -> float:
         """Return the seconds between two steps of an idle service, or 0 if the service is not idle."""

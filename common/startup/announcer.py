@@ -17,8 +17,10 @@ from common.store.tasks import TaskStore
 log = logging.getLogger("dts.features")
 
 ROLES = ("scheduler", "manager")
-ANNOUNCE_INTERVAL, ANNOUNCEMENT_TTL = 2.0, 15.0
-"""Seconds between two announcements, and for how long each counts."""
+ANNOUNCE_INTERVAL = 2.0
+"""Seconds between two announcements."""
+ANNOUNCEMENT_TTL = 15.0
+"""For how many seconds an announcement counts."""
 
 
 def unannounced_processes(registry: Registry) -> list[str]:
@@ -43,8 +45,12 @@ class FeatureAnnouncer(Service):
         boot_id: str = "",
     ) -> None:
         """`lost` is set if a feature comes into use that this process lacks."""
-        self._store, self._registry, self._process, self._lost = store, registry, process, lost
-        self._clock, self._watch = clock or SystemClock(), ClockWatch(store)
+        self._store = store
+        self._registry = registry
+        self._process = process
+        self._lost = lost
+        self._clock = clock or SystemClock()
+        self._clock_watch = ClockWatch(store)
         self._boot_id = boot_id
         self._logged: list[str] = []
         self.features = set(FEATURES)
@@ -77,20 +83,20 @@ class FeatureAnnouncer(Service):
 
     def step(self) -> float:
         try:
-            silent = unannounced_processes(self._registry)
+            unannounced = unannounced_processes(self._registry)
         except Unavailable:
-            silent = None
-        asked = self._clock.monotonic()
+            unannounced = None
+        sent_at = self._clock.monotonic()
         used, reading = self._store.announce_and_watch_clock(
-            self._process, self.features, silent, ANNOUNCEMENT_TTL, boot_id=self._boot_id
+            self._process, self.features, unannounced, ANNOUNCEMENT_TTL, boot_id=self._boot_id
         )
         self.used.update(used)
         if used - self.features:
             self._lost.set()
-        if used and silent and silent != self._logged:
-            log.error("too old for the features in use; stop or upgrade: %s", ", ".join(silent))
-        self._logged = silent if used and silent else []
-        return 0 if self._watch.handle_reading(reading, asked, self._clock.monotonic()) else ANNOUNCE_INTERVAL
+        if used and unannounced and unannounced != self._logged:
+            log.error("too old for the features in use; stop or upgrade: %s", ", ".join(unannounced))
+        self._logged = unannounced if used and unannounced else []
+        return 0 if self._clock_watch.handle_reading(reading, sent_at, self._clock.monotonic()) else ANNOUNCE_INTERVAL
 
     def close(self) -> None:
         with suppress(Unavailable):

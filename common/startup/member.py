@@ -23,7 +23,9 @@ class RegisteredProcess:
 
         `ready` is logged after the start, and `info` is registered with the process.
         """
-        self._role, self._ready, self._info = role, ready, {"version": release(), **info}
+        self._role = role
+        self._ready = ready
+        self._info = {"version": release(), **info}
         self.lost: threading.Event = ForwardingEvent()
         """Set if a feature comes into use that this process lacks, or if another installation has its ZooKeeper path.
 
@@ -41,7 +43,8 @@ class RegisteredProcess:
             )
             self._announcer.used = resources.used_features
             services = [resources.waker.tasks.wakes(self._announcer, 0, standalone_sleep=8), resources.waker, *services]
-        self.resources, self.host = resources, ServiceHost(services, resources.clock, resources.health)
+        self.resources = resources
+        self.host = ServiceHost(services, resources.clock, resources.health)
 
     def announcing(self, features: Iterable[str]) -> Self:
         """Add features that not every stage has (common.features.upgrades.versions). Call it before `begin`."""

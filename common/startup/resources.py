@@ -43,24 +43,27 @@ class Resources:
 
         `member` is the id of this agent, scheduler, task-manager or task-api.
         """
-        self.settings, self.member = settings, member
-        self.clock, self.keys = SystemClock(), Keys(settings.namespace)
+        self.settings = settings
+        self.member = member
+        self.clock = SystemClock()
+        self.keys = Keys(settings.namespace)
         self.ids = IdGenerator(self.clock)
         self.boot_id = self.ids.new()
         self.used_features: set[str] = set()
         """The features in use, as a scheduler or task-manager saw them last."""
         self.health: list[ServiceHealth] = []
         """An entry for each running service of this boot."""
-        self._client, self._opened = client, ExitStack()
+        self._create_client = client
+        self._exit_stack = ExitStack()
         self.zookeeper: ZooKeeperRegistry | None = None
         """The registry, once it is open, if it is in ZooKeeper. Internal."""
 
     def redis(self, **options: Any) -> "Redis":
         """Return a new client of Redis, with these options of `connect`."""
-        return self.close_later(self._client(**options))
+        return self.close_later(self._create_client(**options))
 
     def store(self, redis: "Redis | None" = None, observer: "ScriptObserver | None" = None) -> "TaskStore":
-        """Return the tasks, on this client or a new one. For `observer` see TaskStore."""
+        """Return the task store, on this client or a new one. For `observer` see TaskStore."""
         from common.startup.limits import limits_of
         from common.store.tasks import TaskStore
 
@@ -71,14 +74,14 @@ class Resources:
         """The registry of live processes and of the leader. Raises BadSetting."""
         from common.registries.factory import create_registry
 
-        registry = self.close_later(create_registry(self.settings, self._client, self.clock))
+        registry = self.close_later(create_registry(self.settings, self._create_client, self.clock))
         if self.settings.zookeeper and not self.settings.registry:
             self.zookeeper = cast("ZooKeeperRegistry", registry)
         return registry
 
     @cached_property
     def waker(self) -> "Waker":
-        """Lets the services of a scheduler or task-manager rest until they have work. Internal."""
+        """Lets the services of a scheduler or task-manager sleep until they have work. Internal."""
         from common.startup.waker import Waker
         from common.transports.redis.key_watch import KeyWatch
 
@@ -89,7 +92,7 @@ class Resources:
         """The message bus. Raises BadSetting."""
         from common.messaging.factory import create_bus
 
-        return self.close_later(create_bus(self.settings, self._client, self.ids, self.member))
+        return self.close_later(create_bus(self.settings, self._create_client, self.ids, self.member))
 
     @cached_property
     def status_updates(self) -> "Queue[StatusUpdate]":
@@ -110,7 +113,7 @@ class Resources:
         from common.startup.neighbours import NeighbourCheck, PathGuard
 
         bus = cast("KafkaBus", self.bus) if uses_kafka else None
-        with closing(self._client()) as redis:
+        with closing(self._create_client()) as redis:
             check = NeighbourCheck(settings, self.store(redis), self.registry, bus)
             admitted = check.admit(pause, self.clock)
         if self.zookeeper and not check.saw_zookeeper:
@@ -119,9 +122,9 @@ class Resources:
         return admitted
 
     def close_later(self, resource: C) -> C:
-        """Let `close` also close this, and return it."""
-        return self._opened.enter_context(closing(resource))
+        """Return the resource, which is closed when these resources are."""
+        return self._exit_stack.enter_context(closing(resource))
 
     def close(self) -> None:
         """Close everything."""
-        self._opened.close()
+        self._exit_stack.close()

@@ -2,7 +2,7 @@
 
     waker.work(keys.unreachable).wakes(scan)
 
-While that key exists, the scan runs at its own pace. Otherwise its host lets it rest. See decision 33.
+While that key exists, the scan runs at its own pace. Otherwise it sleeps. See decision 33.
 """
 
 import math
@@ -16,27 +16,33 @@ from common.process.service import Service, seconds_until_tick
 from common.store.keys import Keys
 from common.transports.redis.key_watch import KeyWatch
 
-POLL_INTERVAL, POLL_INTERVAL_WITHOUT_NOTIFICATIONS = 4.0, 0.5
-"""Seconds between two checks of the store. A lost hint delays work for at most POLL_INTERVAL seconds."""
+POLL_INTERVAL = 4.0
+"""Seconds between two polls of the store. A lost notification delays work for at most that long."""
+POLL_INTERVAL_WITHOUT_NOTIFICATIONS = 0.5
 MAX_IDLE_SLEEP = 32.0
-"""Seconds between two steps of a service without work. Shorter rests divide it, so that services wake together."""
+"""Seconds between two steps of a service without work. Shorter sleeps divide it, so that services wake together."""
 AWAKE_MARGIN = 3.0
 """For how many seconds services stay awake after their work. So a busy system wakes nobody, and is rarely checked."""
 HEAD_START_SECONDS = 0.1
-"""For how many seconds the services that take work run alone after a rest, so that the scans don't delay a run."""
+"""For how many seconds the services that take work run alone after a sleep, so that the scans don't delay a run."""
 
 
 class Work:
     """One kind of work in the store, and the services that wait for it. Thread-safe.
 
-    There is work while one of `keys` exists, around each time (ms) in the sorted sets `due_keys`, and after a change of any
-    of these or of `change_keys`. Only hints report changes. Services are awake for `margin` seconds around such moments.
+    There is work while one of `keys` exists, around each time (ms) in the sorted sets `due_keys`, and after a change
+    of any of these or of `change_keys`. Only notifications report changes. Services are awake for `margin` seconds
+    around such moments.
     """
 
     def __init__(self, waker: "Waker", keys: Sequence[str], due: Sequence[str], margin: float) -> None:
-        self._waker, self.keys, self.due_keys, self.margin = waker, [*keys], [*due], margin
+        self._waker = waker
+        self.keys = [*keys]
+        self.due_keys = [*due]
+        self.margin = margin
         self.change_keys: list[str] = []
-        self._quiet, self.awake_until = False, 0.0
+        self._idle = False
+        self.awake_until = 0.0
         self._lock = threading.Lock()
         self.services: list[ref[Service]] = []
         """Weak references, because each term of a leader has new services."""
@@ -44,57 +50,66 @@ class Work:
     def wakes(
         self, service: Service, idle_sleep: float = MAX_IDLE_SLEEP, *, standalone_sleep: float = MAX_IDLE_SLEEP
     ) -> Service:
-        """Let the service rest for `idle_sleep` seconds at a time while there is no such work, and return it.
+        """Let the service sleep for `idle_sleep` seconds at a time while there is no such work, and return it.
 
-        `standalone_sleep` replaces `idle_sleep` in a server that is alone with its own store, because it monitors no other servers.
-        Several kinds of work can wake one service; the last call decides when it rests.
+        A standalone server monitors no other servers, so it uses `standalone_sleep` instead.
+        Several kinds of work can wake one service; the last call decides when it sleeps.
         """
         waker = self._waker
 
-        def idle_rest() -> float:
-            if not self._quiet:
+        def seconds_to_sleep() -> float:
+            """Return how long the service may sleep, or 0 while there is work."""
+            if not self._idle:
                 return 0
-            return standalone_sleep if waker.is_standalone and waker.store.has_notifications else idle_sleep
+            if waker.is_standalone and waker.store.has_notifications:
+                return standalone_sleep
+            return idle_sleep
 
         if idle_sleep or waker.is_standalone:
             service.wakeup = service.wakeup or threading.Event()
-            service.idle_rest = idle_rest
+            service.idle_rest = seconds_to_sleep
             with self._lock:
-                self.services = [*(known for known in self.services if known()), ref(service)]
+                live_references = [reference for reference in self.services if reference()]
+                self.services = [*live_references, ref(service)]
             self.wake(AWAKE_MARGIN)
         return service
 
     def is_idle(self) -> bool:
-        """Return whether the services may rest."""
-        return self._quiet
+        """Return whether the services may sleep."""
+        return self._idle
 
     def wake(self, seconds: float = 0.0) -> None:
-        """Wake the services if they rest, and keep them awake for these seconds or for the margin."""
-        _wake(self.mark_active(seconds))
+        """Wake the services that wait for this work, and keep them awake for `seconds`, or by default for `margin`."""
+        _wake_services(self.mark_active(seconds))
 
     def mark_active(self, seconds: float = 0.0) -> list[Service]:
-        """Like `wake`, but returns the services that the caller has to wake."""
+        """Keep the services awake for `seconds`, or by default for `margin`. Returns those to wake up."""
         with self._lock:
-            self.awake_until = max(self.awake_until, self._waker.clock.monotonic() + (seconds or self.margin))
-            was_quiet, self._quiet = self._quiet, False
-            return [service for known in self.services if (service := known())] if was_quiet else []
+            deadline = self._waker.clock.monotonic() + (seconds or self.margin)
+            self.awake_until = max(self.awake_until, deadline)
+            if not self._idle:
+                return []
+            self._idle = False
+            return [service for reference in self.services if (service := reference())]
 
     def mark_idle(self, checked_at: float) -> None:
-        """Let the services rest, unless they were woken during the check that found no work."""
+        """Let the services sleep, unless they were woken during the check that found no work."""
         with self._lock:
-            self._quiet = self.awake_until <= checked_at
+            self._idle = self.awake_until <= checked_at
 
     def watched_keys(self) -> set[str]:
         return {*self.keys, *self.due_keys, *self.change_keys}
 
 
 class Waker(Service):
-    """Looks for the work of all services of a process. No service rests unless this one runs and reaches the store."""
+    """Polls for the work of all services of a process. No service sleeps unless this one runs and reaches the store."""
 
     name = "waker"
 
     def __init__(self, store: KeyWatch, keys: Keys, clock: Clock) -> None:
-        self.store, self.clock, self.interrupt = store, clock, store.interrupt
+        self.store = store
+        self.clock = clock
+        self.interrupt = store.interrupt
         self.is_standalone = False
         """Whether this is a server that is alone with its own store. Set it before any service is added."""
         self._works: list[Work] = []
@@ -105,7 +120,8 @@ class Waker(Service):
 
     def work(self, *keys: str, due: Sequence[str] = (), margin: float = AWAKE_MARGIN) -> Work:
         """Return a new kind of work."""
-        self._works.append(work := Work(self, keys, due, margin))
+        work = Work(self, keys, due, margin)
+        self._works.append(work)
         return work
 
     def wake_all(self) -> None:
@@ -113,21 +129,23 @@ class Waker(Service):
             work.wake(AWAKE_MARGIN)
 
     def step(self) -> float:
-        had_hints = self.store.has_notifications
+        """Poll the store, wait for changed keys until the next poll, and wake the services that wait for them."""
+        had_notifications = self.store.has_notifications
         try:
-            next_check = self._check()
-            changed = self.store.wait_for_changes(timeout=max(0.0, next_check - self.clock.monotonic()))
+            next_poll = self._poll_store()
+            changed_keys = self.store.wait_for_changes(timeout=max(0.0, next_poll - self.clock.monotonic()))
         except Exception:
             self.wake_all()
             raise
-        if had_hints and not self.store.has_notifications:
+        if had_notifications and not self.store.has_notifications:
             self.wake_all()
-        tasks_were_quiet = self.tasks.is_idle()
-        woken = [service for work in self._works if changed & work.watched_keys() for service in work.mark_active()]
-        if tasks_were_quiet and not self.tasks.is_idle():
-            _wake([service for service in woken if service.interrupt])
-            self.clock.wait(threading.Event(), HEAD_START_SECONDS)
-        _wake(woken)
+        tasks_were_idle = self.tasks.is_idle()
+        to_wake = [
+            service for work in self._works if changed_keys & work.watched_keys() for service in work.mark_active()
+        ]
+        if tasks_were_idle and not self.tasks.is_idle():
+            self._give_consumers_a_head_start(to_wake)
+        _wake_services(to_wake)
         return 0 if self.store.has_notifications else POLL_INTERVAL_WITHOUT_NOTIFICATIONS
 
     def close(self) -> None:
@@ -135,31 +153,39 @@ class Waker(Service):
 
     after_crash = close
 
-    def _check(self) -> float:
-        """Decide which services may rest. Returns the monotonic time of the next check."""
+    def _give_consumers_a_head_start(self, services: Sequence[Service]) -> None:
+        """Wake only the services that block on a queue, which are those with `interrupt`, and wait a moment."""
+        _wake_services([service for service in services if service.interrupt])
+        self.clock.wait(threading.Event(), HEAD_START_SECONDS)
+
+    def _poll_store(self) -> float:
+        """Wake the services that have work, and let the others sleep. Returns the monotonic time of the next poll."""
         now = self.clock.monotonic()
         works = [work for work in self._works if work.services]
-        unsure = [work for work in works if work.awake_until <= now]
-        # Ask for hints first, so that no change falls between the check and the wait.
-        self.store.watch({key for work in unsure for key in work.watched_keys()})
-        hints, times = self.store.has_notifications, [now + seconds_until_tick(POLL_INTERVAL, now)]
-        # Without hints, an earlier time could be added unnoticed. So any time counts as work.
-        signs = {work: work.keys if hints else work.keys + work.due_keys for work in unsure}
-        some = self.store.any_exists([key for keys in signs.values() for key in keys])
-        left = self.store.seconds_until_due([key for work in unsure for key in work.due_keys if hints])
-        for work in unsure:
-            rest = min((left[key] for key in work.due_keys if key in left), default=math.inf) - work.margin
-            if some and self.store.any_exists(signs[work]):
+        to_check = [work for work in works if work.awake_until <= now]
+        # Ask for notifications first, so that no change falls between the check and the wait.
+        self.store.watch({key for work in to_check for key in work.watched_keys()})
+        has_notifications = self.store.has_notifications
+        poll_times = [now + seconds_until_tick(POLL_INTERVAL, now)]
+        # Without notifications, an earlier time could be added unnoticed. So any time counts as work.
+        work_keys = {work: work.keys if has_notifications else work.keys + work.due_keys for work in to_check}
+        has_any_work = self.store.any_exists([key for keys in work_keys.values() for key in keys])
+        due_keys = [key for work in to_check for key in work.due_keys] if has_notifications else []
+        due_in = self.store.seconds_until_due(due_keys)
+        for work in to_check:
+            next_due_in = min((due_in[key] for key in work.due_keys if key in due_in), default=math.inf)
+            seconds_to_sleep = next_due_in - work.margin
+            if has_any_work and self.store.any_exists(work_keys[work]):
                 work.wake(AWAKE_MARGIN)
-            elif rest <= 0:
+            elif seconds_to_sleep <= 0:
                 work.wake()
             else:
                 work.mark_idle(now)
-                times.append(self.clock.monotonic() + rest)
-        return min(times + [work.awake_until for work in works if not work.is_idle()])
+                poll_times.append(self.clock.monotonic() + seconds_to_sleep)
+        return min(poll_times + [work.awake_until for work in works if not work.is_idle()])
 
 
-def _wake(services: Sequence[Service]) -> None:
+def _wake_services(services: Sequence[Service]) -> None:
     for service in services:
         if service.wakeup:
             service.wakeup.set()

@@ -26,7 +26,7 @@ def main() -> None:
     RedisBackend.timing = renewing_often  # type: ignore[assignment,method-assign]
     if point := os.environ.get(failpoints.VARIABLE):
         # The modules were loaded before the variable was set.
-        off, armed = failpoints.failpoint, failpoints._chosen(point)
+        off, armed = failpoints.failpoint, failpoints._create_failpoint(point)
         for name, module in sys.modules.items():
             if name.startswith("stage1_mvp.") and vars(module).get("failpoint") is off:
                 vars(module)["failpoint"] = armed
