@@ -1,4 +1,4 @@
-"""The built-in strategies. Each chooses one of the agents that can run a task and have room.
+"""The built-in strategies. Each chooses one of the agents that can run a task and have free capacity.
 
 `because` explains a choice: its text, its id, and the fields of the chosen agent that are its values.
 """
@@ -27,10 +27,11 @@ class LeastLoad:
     because = Phrase("load {held}/{slots}, the lowest", "least-load", "held", "slots")
 
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
-        return candidates.least(_load)
+        return candidates.least(_load_key)
 
 
-def _load(candidate: Candidate) -> Any:
+def _load_key(candidate: Candidate) -> Any:
+    """Return an agent's sort key: its tasks per slot, then its CPU usage, then how recently it was chosen."""
     return candidate.load, candidate.busy, candidate.turn
 
 
@@ -43,12 +44,12 @@ class RoundRobin:
     because = Phrase("the next in turn", "round-robin")
 
     def __init__(self) -> None:
-        self._last = ""
+        self._last_agent = ""
 
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
-        index = bisect_right(_Ids(candidates), self._last)
+        index = bisect_right(_Ids(candidates), self._last_agent)
         chosen = candidates[index if index < len(candidates) else 0]
-        self._last = chosen.agent
+        self._last_agent = chosen.agent
         return chosen
 
 
@@ -66,7 +67,7 @@ class _Ids:
 
 
 class Random:
-    """random: any agent with room, with equal probability.
+    """random: any agent with free capacity, with equal probability.
 
     It has no state, so it works well even if several schedulers choose independently.
     """
@@ -92,23 +93,23 @@ class Weighted:
     because = Phrase("weight {weight:g}: its share is due", "weighted", "weight")
 
     def __init__(self) -> None:
-        self._marks: WeakKeyDictionary[Candidate, float] = WeakKeyDictionary()
-        self._now = 0.0
+        self._counters: WeakKeyDictionary[Candidate, float] = WeakKeyDictionary()
+        self._virtual_time = 0.0
 
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
-        chosen = candidates.least(self._mark)
-        self._now = self._mark(chosen)
-        self._marks[chosen] = self._now + 1 / chosen.weight
+        chosen = candidates.least(self._counter)
+        self._virtual_time = self._counter(chosen)
+        self._counters[chosen] = self._virtual_time + 1 / chosen.weight
         return chosen
 
-    def _mark(self, candidate: Candidate) -> float:
-        return max(self._marks.get(candidate, 0.0), self._now - 1 / candidate.weight)
+    def _counter(self, candidate: Candidate) -> float:
+        return max(self._counters.get(candidate, 0.0), self._virtual_time - 1 / candidate.weight)
 
 
 class ConsistentHash:
     """consistent-hash: tasks with the same name go to the same agent; few of them move when agents join or leave.
 
-    A ring of hashes. A task goes to the first agent with room at or after the hash of its name.
+    A ring of hashes. A task goes to the first agent with free capacity at or after the hash of its name.
 
     D. Karger et al.: Consistent Hashing and Random Trees, STOC 1997. If that agent is full, the next one on the ring
     takes the task, as in V. Mirrokni et al.: Consistent Hashing with Bounded Loads, SODA 2018.
@@ -123,7 +124,7 @@ class ConsistentHash:
 
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
         if candidates.members is not self._members:
-            self._build(candidates.members)
+            self._build_ring(candidates.members)
         start = bisect_right(self._hashes, _hash(task.spec.name))
         for step in range(len(self._agents)):
             found = candidates.get(self._agents[(start + step) % len(self._agents)])
@@ -131,7 +132,7 @@ class ConsistentHash:
                 return found
         return candidates[0]
 
-    def _build(self, members: Sequence[Candidate]) -> None:
+    def _build_ring(self, members: Sequence[Candidate]) -> None:
         points = sorted(
             (_hash(f"{member.agent}/{number}"), member.agent) for member in members for number in range(POINTS)
         )
@@ -155,8 +156,9 @@ class LabelMatch:
     because = Phrase("the closest match of labels; load {held}/{slots}", "label-match", "held", "slots")
 
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
-        return candidates.least(_special)
+        return candidates.least(_label_count_key)
 
 
-def _special(candidate: Candidate) -> Any:
+def _label_count_key(candidate: Candidate) -> Any:
+    """Return an agent's sort key: its number of labels, then its tasks per slot, then how recently it was chosen."""
     return len(candidate.labels), candidate.load, candidate.turn

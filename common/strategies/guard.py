@@ -24,10 +24,11 @@ class StrategyFailed(DtsError):
 
 
 class GuardedStrategy:
-    """Calls a strategy in another thread, and checks its answer. Raises StrategyFailed."""
+    """Calls a strategy in another thread, and checks its choice. Raises StrategyFailed."""
 
     def __init__(self, strategy: Strategy) -> None:
-        self._strategy, self._caller = strategy, CallThread()
+        self._strategy = strategy
+        self._caller = CallThread()
         self._hung: dict[str, tuple[threading.Thread, float]] = {}
         """For each task whose choice hung: the thread, and the monotonic end of the pause."""
         self.because = ""
@@ -35,7 +36,9 @@ class GuardedStrategy:
     def __call__(self, task: Task, candidates: Candidates, /) -> Candidate:
         now = time.monotonic()
         self._hung = {
-            name: (thread, end) for name, (thread, end) in self._hung.items() if now < end or thread.is_alive()
+            task_id: (thread, pause_end)
+            for task_id, (thread, pause_end) in self._hung.items()
+            if now < pause_end or thread.is_alive()
         }
         if task.task_id not in self._hung:
             if len(self._hung) >= MAX_HUNG_CALLS:
@@ -67,5 +70,5 @@ class GuardedStrategy:
 
 
 def placeholder_values(chosen: Candidate) -> dict[str, object]:
-    """Return the values for the placeholders in a strategy's `because`."""
+    """Return the values for the placeholders in the text with which a strategy explains its choice, `because`."""
     return {name: getattr(chosen, name) for name in ("agent", "held", "slots", "weight", "load")}

@@ -35,11 +35,11 @@ def load_strategies(settings: Mapping[str, str], installed: Iterable[EntryPoint]
     """
     found = {name: make() for name, make in _BUILT_IN.items()}
     points = find_extensions("strategy", GROUP, settings, installed)
-    return found | {name: _strategy(point) for name, point in points.items()}
+    return found | {name: _load_strategy(point) for name, point in points.items()}
 
 
 def guard_custom_strategies(strategies: Mapping[str, Strategy]) -> dict[str, Strategy]:
-    """Return the strategies with a guard around each custom one. Internal."""
+    """Return the strategies, with each custom one wrapped so that its errors and hangs are caught. Internal."""
     return {
         name: strategy if type(strategy) in _BUILT_IN.values() else GuardedStrategy(strategy)
         for name, strategy in strategies.items()
@@ -52,7 +52,7 @@ def check_strategy(name: str, known: Mapping[str, Strategy]) -> None:
         raise BadSetting(f"there is no strategy {name!r}; strategies: {', '.join(sorted(known))}")
 
 
-def _strategy(point: EntryPoint) -> Strategy:
+def _load_strategy(point: EntryPoint) -> Strategy:
     strategy: Strategy = load_extension("strategy", point, lambda make: make())
     if not callable(strategy):
         raise BadSetting(

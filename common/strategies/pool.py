@@ -15,9 +15,9 @@ from common.features.upgrades.agents import fields_used
 from common.features.upgrades.versions import SANDBOX, SUBMITS
 
 MAX_CACHED_VIEWS = 64
-"""For how many kinds of tasks the candidates are cached."""
+"""A view has the candidates for one kind of task."""
 MAX_HEAPS_PER_VIEW = 4
-"""For how many functions a view caches a `LazyHeap`."""
+"""A view has one `LazyHeap` for each sort key."""
 
 Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str], str, str]
 """The requirements of a task: its type, labels, fields that some agents don't understand, user, and project."""
@@ -33,44 +33,55 @@ class _Entry(NamedTuple):
 
 
 class LazyHeap:
-    """A heap that is corrected when it is read. Values of `by` may rise at any time, but call `heed` if one falls."""
+    """A heap that is corrected when it is read. Scores (`by`) may rise at any time, but call `heed` if one falls."""
 
     def __init__(self, by: Callable[[Candidate], Any], candidates: Iterable[Candidate]) -> None:
-        self._by, self._numbers = by, count()
-        self._newest: dict[Candidate, int] = {}
-        self._heap = [self._entry(candidate) for candidate in candidates]
+        self._score_of = by
+        self._numbers = count()
+        self._newest_entry_number: dict[Candidate, int] = {}
+        self._heap = [self._new_entry(candidate) for candidate in candidates]
         heapify(self._heap)
 
     def heed(self, candidate: Candidate) -> None:
-        """Add a candidate that is new, that has room again, or whose value may have fallen."""
-        heappush(self._heap, self._entry(candidate))
-        if len(self._heap) > 2 * len(self._newest) + MAX_EXTRA_HEAP_ENTRIES:
-            self._heap = [entry for entry in self._heap if self._current(entry)]
+        """Push a candidate that is new, that has free capacity again, or whose score may have fallen.
+
+        Its older entries stay in the heap until there are too many of them.
+        """
+        heappush(self._heap, self._new_entry(candidate))
+        if len(self._heap) > 2 * len(self._newest_entry_number) + MAX_EXTRA_HEAP_ENTRIES:
+            self._heap = [entry for entry in self._heap if self._is_current(entry)]
             heapify(self._heap)
 
     def drop(self, candidate: Candidate) -> None:
         """Remove a candidate that left or is full."""
-        self._newest.pop(candidate, None)
+        self._newest_entry_number.pop(candidate, None)
 
     def find(self) -> Candidate:
-        """Return the candidate with the lowest value. Raises IndexError if there is none."""
+        """Return the candidate with the lowest score. Raises IndexError if there is none.
+
+        On the way, outdated entries are dropped, and those whose score has risen are sorted in again.
+        """
         while True:
-            first = self._heap[0]
-            if not self._current(first):
+            top = self._heap[0]
+            if not self._is_current(top):
                 heappop(self._heap)
                 continue
-            score = self._by(first.candidate)
+            score = self._score_of(top.candidate)
             # Not `==`: a NaN differs even from itself, and would cause an endless loop.
-            if not score > first.score:
-                return first.candidate
-            heapreplace(self._heap, self._entry(first.candidate, score))
+            if not score > top.score:
+                return top.candidate
+            heapreplace(self._heap, self._new_entry(top.candidate, score))
 
-    def _entry(self, candidate: Candidate, score: Any = None) -> _Entry:
-        number = self._newest[candidate] = next(self._numbers)
-        return _Entry(self._by(candidate) if score is None else score, number, candidate)
+    def _new_entry(self, candidate: Candidate, score: Any = None) -> _Entry:
+        """Return a heap entry for the candidate, which makes its earlier entries outdated."""
+        number = next(self._numbers)
+        self._newest_entry_number[candidate] = number
+        if score is None:
+            score = self._score_of(candidate)
+        return _Entry(score, number, candidate)
 
-    def _current(self, entry: _Entry) -> bool:
-        return self._newest.get(entry.candidate) == entry.number
+    def _is_current(self, entry: _Entry) -> bool:
+        return self._newest_entry_number.get(entry.candidate) == entry.number
 
 
 class AgentPool:
@@ -101,11 +112,11 @@ class AgentPool:
         return self._members.get(agent)
 
     def update(self, live: Iterable[Candidate]) -> None:
-        """Replace the set of live agents. Known boots keep their Candidate object."""
-        former, members = self._members, {}
+        """Replace the set of live agents. An agent that has not restarted keeps its Candidate object."""
+        members: dict[str, Candidate] = {}
         relabelled = False
-        for live_agent in sorted(live, key=_id):
-            known = former.get(live_agent.agent)
+        for live_agent in sorted(live, key=_agent_id):
+            known = self._members.get(live_agent.agent)
             member = known if known and known.boot == live_agent.boot else live_agent
             members[live_agent.agent] = member
             if member.labels != live_agent.labels or member.ownership != live_agent.ownership:
@@ -113,64 +124,85 @@ class AgentPool:
                 member.ownership = live_agent.ownership
                 self._views.clear()
                 relabelled = True
-        if relabelled or list(members.values()) != list(former.values()):
+        if relabelled or list(members.values()) != list(self._members.values()):
             self._members = members
             self.version += 1
-            self._by_label = {}
-            for candidate in members.values():
-                for label in candidate.labels.items():
-                    self._by_label.setdefault(label, {})[candidate.agent] = candidate
-            for requirements, view in self._views.items():
-                view.update(self._with_rarest_label(requirements))
+            self._rebuild_indexes()
+
+    def _rebuild_indexes(self) -> None:
+        """Index the agents by label, and refill the cached candidate lists."""
+        self._by_label = {}
+        for candidate in self._members.values():
+            for label in candidate.labels.items():
+                self._by_label.setdefault(label, {})[candidate.agent] = candidate
+        for requirements, view in self._views.items():
+            view.update(self._with_rarest_label(requirements))
 
     def fitting(self, requirements: Requirements) -> list[Candidate]:
-        """Return the agents that meet the requirements, with or without room. Internal."""
+        """Return the agents that meet the requirements, even the full ones. Internal."""
         return [agent for agent in self._with_rarest_label(requirements).values() if fits(agent, requirements)]
 
     def note(self, agent: str, held: int, window: int | None = None, busy: float | None = None) -> None:
-        """Set an agent's number of tasks and, if given, its `window` and `busy`. Unknown agents are ignored."""
-        one = self._members.get(agent)
-        if one is None or (held == one.held and window in (None, one.window) and busy in (None, one.busy)):
+        """Set an agent's tasks in flight (`held`) and, if given, its prefetch limit (`window`) and CPU usage (`busy`).
+
+        Unknown agents are ignored.
+        """
+        candidate = self._members.get(agent)
+        if candidate is None:
             return
-        one.held, one.window = held, one.window if window is None else window
-        one.busy = one.busy if busy is None else busy
-        self._changed(one)
+        if held == candidate.held and window in (None, candidate.window) and busy in (None, candidate.busy):
+            return
+        candidate.held = held
+        if window is not None:
+            candidate.window = window
+        if busy is not None:
+            candidate.busy = busy
+        self._update_views(candidate)
 
     def shut(self, agent: str, why: str = "") -> None:
-        """Stop giving new tasks to an agent, for this reason. Without a reason, start again."""
-        one = self._members.get(agent)
-        if one and one.shut != why:
-            one.shut = why
+        """Cordon an agent for the reason `why`, so that it gets no new tasks. An empty reason uncordons it."""
+        candidate = self._members.get(agent)
+        if candidate and candidate.shut != why:
+            candidate.shut = why
             self.version += 1
-            self._changed(one)
+            self._update_views(candidate)
 
     def candidates(self, task: Task) -> "CandidateView":
-        """Return the agents with room that can run the task. Tasks with equal requirements get the same object.
+        """Return the agents that can run the task and have free capacity.
 
-        Borrowed machines of stage 5 are left out while one of the project's own has room.
+        Tasks with equal requirements get the same object. Machines that other projects lend (stage 5) are left out
+        while one of the project's own has free capacity.
         """
         requirements = requirements_of(task)
+        # An LRU cache: each view is inserted again when it is used, so the first one is the oldest.
         view = self._views.pop(requirements, None)
         if view is None:
             view = CandidateView(requirements, self._with_rarest_label(requirements))
         self._views[requirements] = view
         if len(self._views) > MAX_CACHED_VIEWS:
-            self._views.pop(next(iter(self._views)))
+            oldest = next(iter(self._views))
+            del self._views[oldest]
         return view.own or view
 
     def chose(self, candidate: Candidate) -> None:
-        """Count a new task for this candidate."""
+        """Record that this agent was chosen for a task, and so has one more in flight (`held`)."""
         self._choice_count += 1
         candidate.turn = self._choice_count
         candidate.held += 1
-        if candidate.room <= 0 or candidate.ownership.guests:
-            self._changed(candidate)
+        is_full = candidate.room <= 0
+        # An agent that also serves other projects may be full for them before it is full for its own.
+        if is_full or candidate.ownership.guests:
+            self._update_views(candidate)
 
     def _with_rarest_label(self, requirements: Requirements) -> Mapping[str, Candidate]:
-        """Return the agents that are worth testing. For a task of a rollout, that is one agent."""
-        return min((self._by_label.get(label, {}) for label in requirements[1]), key=len, default=self._members)
+        """Return the agents that have the rarest of the required labels, or all if none is required.
 
-    def _changed(self, candidate: Candidate) -> None:
+        No other agent can match, so only these need to be tested. For a task of a rollout, that is one agent.
+        """
+        labels = requirements[1]
+        return min((self._by_label.get(label, {}) for label in labels), key=len, default=self._members)
+
+    def _update_views(self, candidate: Candidate) -> None:
         for view in self._views.values():
             view.changed(candidate)
 
@@ -179,72 +211,87 @@ class CandidateView:
     """The Candidates for one kind of task, sorted by id."""
 
     def __init__(self, asked: Requirements, members: Mapping[str, Candidate]) -> None:
-        self._requirements, self._project = asked, (*asked[4:], DEFAULT_PROJECT)[0]
-        self._rules: dict[Callable[[Candidate], Any], LazyHeap] = {}
+        self._requirements = asked
+        # Programs for earlier versions give requirements without the last part, the project.
+        self._project = (*asked[4:], DEFAULT_PROJECT)[0]
+        self._heaps: dict[Callable[[Candidate], Any], LazyHeap] = {}
         self.update(members)
 
     def __len__(self) -> int:
-        return len(self._open)
+        return len(self._available)
 
     def __getitem__(self, index: int, /) -> Candidate:
-        return self._open[index]
+        return self._available[index]
 
     def __iter__(self) -> Iterator[Candidate]:
-        return iter(self._open)
+        return iter(self._available)
 
     @property
     def members(self) -> Sequence[Candidate]:
+        """All agents that meet the requirements, even the full ones."""
         return self._fitting
 
     def get(self, agent: str) -> Candidate | None:
-        one = self._by_id.get(agent)
-        return one if one and free_capacity(one, self._project) > 0 else None
+        candidate = self._by_id.get(agent)
+        return candidate if candidate and free_capacity(candidate, self._project) > 0 else None
 
     def least(self, by: Callable[[Candidate], Any]) -> Candidate:
-        rule = self._rules.get(by)
-        if rule is None:
-            rule = self._rules[by] = LazyHeap(by, self._open)
-            if len(self._rules) > MAX_HEAPS_PER_VIEW:
-                self._rules.pop(next(iter(self._rules)))
-        return rule.find()
+        """Return the candidate with the lowest sort key `by`. A heap is cached for each such function."""
+        heap = self._heaps.get(by)
+        if heap is None:
+            heap = LazyHeap(by, self._available)
+            self._heaps[by] = heap
+            if len(self._heaps) > MAX_HEAPS_PER_VIEW:
+                oldest = next(iter(self._heaps))
+                del self._heaps[oldest]
+        return heap.find()
 
     def update(self, members: Mapping[str, Candidate]) -> None:
-        """Replace all members. They must be sorted by id."""
+        """Rebuild the view from those agents that meet its requirements. `members` must be sorted by id."""
         self._fitting = tuple(candidate for candidate in members.values() if fits(candidate, self._requirements))
         self._by_id = {candidate.agent: candidate for candidate in self._fitting}
-        self._open = [candidate for candidate in self._fitting if free_capacity(candidate, self._project) > 0]
-        self._rules.clear()
-        own = {candidate.agent: candidate for candidate in self._fitting if candidate.ownership.owner == self._project}
-        self.own: CandidateView | None = CandidateView(self._requirements, own) if own != self._by_id else None
-        """Internal. This view without its borrowed machines, if it has any."""
+        self._available = [candidate for candidate in self._fitting if free_capacity(candidate, self._project) > 0]
+        self._heaps.clear()
+        own_machines = {
+            candidate.agent: candidate for candidate in self._fitting if candidate.ownership.owner == self._project
+        }
+        self.own: CandidateView | None = (
+            CandidateView(self._requirements, own_machines) if own_machines != self._by_id else None
+        )
+        """Internal. This view without the machines that other projects lend; None if it has no such machines."""
 
     def changed(self, candidate: Candidate) -> None:
-        """Update a candidate whose number of tasks has changed, if it is in this view."""
+        """After an agent's number of tasks has changed, list it as available, or remove it if it is full."""
         if self._by_id.get(candidate.agent) is not candidate:
             return
         if self.own is not None:
             self.own.changed(candidate)
-        index = bisect_left(self._open, candidate.agent, key=_id)
-        known = index < len(self._open) and self._open[index] is candidate
+        index = bisect_left(self._available, candidate.agent, key=_agent_id)
+        is_listed = index < len(self._available) and self._available[index] is candidate
         if free_capacity(candidate, self._project) > 0:
-            if not known:
-                self._open.insert(index, candidate)
-            self._rank(candidate)
-        elif known:
-            del self._open[index]
-            for rule in self._rules.values():
-                rule.drop(candidate)
+            if not is_listed:
+                self._available.insert(index, candidate)
+            self._push_to_heaps(candidate)
+        elif is_listed:
+            del self._available[index]
+            for heap in self._heaps.values():
+                heap.drop(candidate)
 
-    def _rank(self, candidate: Candidate) -> None:
+    def _push_to_heaps(self, candidate: Candidate) -> None:
+        """Sort the candidate into each cached heap again, because its score may have fallen."""
         try:
-            for rule in self._rules.values():
-                rule.heed(candidate)
+            for heap in self._heaps.values():
+                heap.heed(candidate)
         except Exception:  # noqa: BLE001  from a custom strategy's `by`; its next `least` raises this again
-            self._rules.clear()
+            self._heaps.clear()
 
 
 def free_capacity(candidate: Candidate, project: str) -> int:
-    """Return how many more tasks of a project the agent may get now. Guests get none in advance. Internal."""
+    """Return how many more tasks of a project the agent may get now. Internal.
+
+    The project that owns the agent may use its slots and its prefetch (`room`). Other projects get no prefetch.
+    A cordoned agent (`shut`) has no capacity for any.
+    """
     if project == candidate.ownership.owner or candidate.shut:
         return candidate.room
     return guest_limit(candidate.slots) - candidate.held
@@ -258,8 +305,11 @@ def fits_if_accepted(candidate: Candidate, ownership: Ownership, asked: Requirem
 
 
 def fits(candidate: Candidate, asked: Requirements) -> bool:
-    """Return whether the agent serves the project and the type, has the labels and the user, and knows the fields."""
-    # Programs for earlier versions give only the first two to four.
+    """Return whether the agent may run tasks with these requirements: type, labels, fields, user and project.
+
+    A guest is a project that does not own the agent, and only borrows it.
+    """
+    # Programs for earlier versions give only the first two to four parts; the others get their defaults.
     parts: tuple[Any, ...] = (*asked, *(frozenset(), "", DEFAULT_PROJECT)[len(asked) - 2 :])
     type_, labels, fields, user, project = parts
     is_guest = project != candidate.ownership.owner
@@ -268,7 +318,9 @@ def fits(candidate: Candidate, asked: Requirements) -> bool:
     if is_guest and SUBMITS in fields:
         # With the token, the owner of the machine could run commands on the machines of its guest.
         return False
-    if (user and user not in candidate.users) or not _can_run(candidate, type_, labels, fields):
+    if user and user not in candidate.users:
+        return False
+    if not _can_run(candidate, type_, labels, fields):
         return False
     return not (is_guest and (ROLLOUT in fields or awaited_machine(candidate, parts)))
 
@@ -287,16 +339,20 @@ def awaited_machine(lent: Candidate, asked: Requirements) -> str:
 def _can_run(
     machine: Candidate | OwnMachine, type_: str, labels: Iterable[tuple[str, str]], fields: frozenset[str]
 ) -> bool:
-    if not machine.lacks.isdisjoint(fields) or (machine.types and type_ not in machine.types):
+    """Return whether the machine supports the task's fields and its type, and has all its labels."""
+    if not machine.lacks.isdisjoint(fields):
+        return False
+    if machine.types and type_ not in machine.types:
         return False
     return all(machine.labels.get(name) == value for name, value in labels)
 
 
 def requirements_of(task: Task) -> Requirements:
-    """Return the requirements of a task."""
+    """Return what a task requires of an agent: type, labels, support for its fields, user and project."""
     spec = task.spec
-    return spec.type, tuple(spec.labels.items()), fields_used(spec) | task.trust.kinds, spec.user, task.project
+    fields = fields_used(spec) | task.trust.kinds
+    return spec.type, tuple(spec.labels.items()), fields, spec.user, task.project
 
 
-def _id(candidate: Candidate) -> str:
+def _agent_id(candidate: Candidate) -> str:
     return candidate.agent

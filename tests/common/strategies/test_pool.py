@@ -103,7 +103,7 @@ def test_outdated_entries_do_not_accumulate() -> None:
     for number in range(2000):
         pool.note("agent-1", held=1000 - number % 900)
         assert candidates.least(load).agent != "agent-1"
-    assert len(candidates._rules[load]._heap) < 100
+    assert len(candidates._heaps[load]._heap) < 100
 
 
 @settings(max_examples=100, deadline=None, derandomize=True)
