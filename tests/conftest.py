@@ -225,9 +225,9 @@ def kafka(server_address: AddressOf, monkeypatch: pytest.MonkeyPatch) -> Cluster
     """The shared Kafka. Each test uses its own topics, and must not disturb the server. Clients wait out a stall."""
     client, within = "common.transports.kafka.client", 20
     for module in (client, "common.messaging.kafka.queue", "common.messaging.kafka.dead_letters"):
-        monkeypatch.setattr(f"{module}.ANSWER_WITHIN", within)
-    monkeypatch.setattr(f"{client}.CONNECT_WITHIN", within)
-    monkeypatch.setattr(f"{client}.SAFE_WITHIN", within + 1)
+        monkeypatch.setattr(f"{module}.REQUEST_TIMEOUT", within)
+    monkeypatch.setattr(f"{client}.CONNECT_TIMEOUT", within)
+    monkeypatch.setattr(f"{client}.DELIVERY_TIMEOUT", within + 1)
     for option in ("bootstrap_timeout_ms", "request_timeout_ms"):
         monkeypatch.setitem(sys.modules[client]._COMMON, option, 1000 * within)
     return Cluster.at(Path(server_address("kafka")))

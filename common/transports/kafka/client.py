@@ -33,17 +33,16 @@ REQUEST_TIMEOUT = 4.0
 """The time limit for a request, in seconds."""
 DELIVERY_TIMEOUT = 5.0
 """The time limit for storing a message, in seconds. It may still be stored after that."""
-FETCH_MAX_WAIT, GROUP_FETCH_MAX_WAIT = 2.0, 1.0
-"""How long the broker waits for a message before it answers that there is none, in seconds. Each answer costs both
-sides time. A member of a group gets messages from newly assigned partitions only after the last answer.
-"""
+FETCH_MAX_WAIT = 2.0
+"""How many seconds the broker waits for a message before it replies that there is none. Each reply costs time."""
+GROUP_FETCH_MAX_WAIT = 1.0
+"""The same for a member of a group, which gets messages from newly assigned partitions only after the last reply."""
 STUCK_MEMBER_TIMEOUT = 10.0
 """How much longer than its session a group waits for a member that does not poll, in seconds.
 
 After its start, a broker may wait that long even for a member that is gone. Meanwhile nobody in the group reads.
 """
 MAX_MESSAGE_BYTES = 2 * 1_048_576
-"""The largest message, in bytes."""
 
 # The client would log each lost connection and each attempt. dts logs an outage once.
 logging.getLogger("kafka").setLevel(logging.CRITICAL)
@@ -54,7 +53,7 @@ _COMMON: Mapping[str, Any] = {
     # The default of 30 s would delay the reconnect by up to that long after the broker is back.
     "reconnect_backoff_max_ms": 1_000,
 }
-_QUIET: Mapping[str, Any] = {
+_NO_METRICS: Mapping[str, Any] = {
     # These metrics are not used, and cost time.
     "metrics_enabled": False,
 }
@@ -62,7 +61,7 @@ _QUIET: Mapping[str, Any] = {
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """A topic with its settings. `retention` is the retention of its messages, in seconds.
+    """A topic with its settings. Its `retention` is in seconds.
 
     Kafka refuses a topic whose name differs from that of another only in '.' and '_'. Then `fallback_name` is its name.
     """
@@ -76,6 +75,7 @@ class Topic:
 
     @property
     def settings(self) -> dict[str, Any]:
+        """The options with which Kafka's admin client creates this topic."""
         retention_ms = int(self.retention * 1000)
         return {
             "num_partitions": self.partitions,
@@ -110,8 +110,8 @@ class KafkaConnections:
         # A lock of its own, so that no message waits for a request to a silent broker.
         self._admin_lock = threading.Lock()
         self._admin: KafkaAdminClient | None = None
-        self._made: set[str] = set()
-        self._called: dict[str, str] = {}
+        self._checked_topics: set[str] = set()
+        self._actual_names: dict[str, str] = {}
         """The actual names of topics that could not have their usual name."""
 
     def send(self, messages: Sequence[tuple[str, bytes | None, bytes, list[tuple[str, bytes]]]]) -> None:
@@ -121,7 +121,7 @@ class KafkaConnections:
         """
         if not messages:
             return
-        producer = self._sending()
+        producer = self._shared_producer()
         sent = 0
         try:
             confirmations = []
@@ -134,7 +134,7 @@ class KafkaConnections:
             converted = translate_error(error)
             # A too large message is refused by the client, or by the broker, which then misses its sequence number.
             if not isinstance(converted, BadMessage) or sent == len(messages):
-                self._renew(producer)
+                self._discard_producer(producer)
             if sent and type(converted) is Unavailable:
                 raise Unanswered(f"Kafka did not confirm: {converted}") from error
             raise converted from error
@@ -142,7 +142,7 @@ class KafkaConnections:
     def load_metadata(self, topics: Collection[str]) -> None:
         """Load the metadata of these topics at once, so that their first messages are faster. Raises Unavailable."""
         with kafka_errors():
-            producer = self._sending()
+            producer = self._shared_producer()
             threads = [threading.Thread(target=producer.load_metadata, args=(topic,), daemon=True) for topic in topics]
             for thread in threads:
                 thread.start()
@@ -168,7 +168,7 @@ class KafkaConnections:
                 linger_ms=0,
                 allow_auto_create_topics=False,
                 **self._options,
-                **_QUIET,
+                **_NO_METRICS,
             )
 
     def consumer(self, group: str | None = None, session: float = 10.0) -> Consumer:
@@ -194,33 +194,32 @@ class KafkaConnections:
                 metadata_max_age_ms=5_000,
                 max_partition_fetch_bytes=2 * MAX_MESSAGE_BYTES,
                 **self._options,
-                **_QUIET,
+                **_NO_METRICS,
             )
 
     def ensure_topics(self, topics: Sequence[Topic]) -> None:
         """Create the missing ones of these topics, and correct the settings of the others. Raises Unavailable."""
-        missing = [topic for topic in topics if topic.name not in self._made]
-        if not missing:
+        unchecked = [topic for topic in topics if topic.name not in self._checked_topics]
+        if not unchecked:
             return
+        broker = self._servers[0]
         with self.admin() as admin:
-            if any(topic.fallback_name for topic in missing):
-                self._called |= _renamed(missing, admin.list_topics())
-            names = [self.actual_name(topic) for topic in missing]
+            if any(topic.fallback_name for topic in unchecked):
+                self._actual_names |= _fallback_names(unchecked, admin.list_topics())
+            names = [self.actual_name(topic) for topic in unchecked]
             # Kafka checks the permission to create a topic before it checks whether the topic exists.
-            described = admin.describe_topics(names)
-            existing = [found["name"] for found in described if found["partitions"]]
-            if new := {name: topic for name, topic in zip(names, missing, strict=True) if name not in existing}:
-                _create(admin, new, self._servers[0])
-            # A wait for an offline partition would hold back all other partitions and topics.
-            offline = {found["name"] for found in described for part in found["partitions"] if part["leader_id"] < 0}
-            # A client that asks for the topic before all brokers know it would cache the answer that it does not exist.
-            admin.wait_for_topics(set(names) - offline, timeout_ms=int(REQUEST_TIMEOUT * 1000))
+            descriptions = admin.describe_topics(names)
+            existing = [description["name"] for description in descriptions if description["partitions"]]
+            missing = {name: topic for name, topic in zip(names, unchecked, strict=True) if name not in existing}
+            if missing:
+                _create_topics(admin, missing, broker)
+            _wait_until_brokers_know(admin, names, descriptions)
             if existing:
-                correct_settings(admin, existing, MAX_MESSAGE_BYTES, self._servers[0])
-            for topic in missing:
+                correct_settings(admin, existing, MAX_MESSAGE_BYTES, broker)
+            for topic in unchecked:
                 if topic.retention_bytes and topic.name in existing:
-                    add_size_limit(admin, topic.name, topic.settings["configs"], self._servers[0])
-        self._made.update(topic.name for topic in missing)
+                    add_size_limit(admin, topic.name, topic.settings["configs"], broker)
+        self._checked_topics.update(topic.name for topic in unchecked)
 
     def uncreatable(self, topics: Sequence[Topic]) -> dict[str, str]:
         """Return the missing topics that our user may not create, each with the command that creates it. Internal.
@@ -233,8 +232,8 @@ class KafkaConnections:
             return {}
         wanted = {name: topic.settings for name, topic in missing.items()}
         with self.admin() as admin:
-            answers = admin.create_topics(wanted, validate_only=True, raise_errors=False)
-        errors = {answer["name"]: kafka_error.for_code(answer["error_code"]) for answer in answers["topics"]}
+            replies = admin.create_topics(wanted, validate_only=True, raise_errors=False)
+        errors = {reply["name"]: kafka_error.for_code(reply["error_code"]) for reply in replies["topics"]}
         return {
             name: _create_command(name, topic, self._servers[0])
             for name, topic in missing.items()
@@ -243,28 +242,31 @@ class KafkaConnections:
 
     def mark_unchecked(self, topic: Topic) -> None:
         """Let the next `ensure_topics` check this topic again, because it may have been deleted."""
-        self._made.discard(topic.name)
+        self._checked_topics.discard(topic.name)
 
     def actual_name(self, topic: Topic) -> str:
         """Return the topic's name in this cluster, after `ensure_topics`."""
-        return self._called.get(topic.name, topic.name)
+        return self._actual_names.get(topic.name, topic.name)
 
     def partitions(self, topic: Topic) -> list[TopicPartition]:
-        """Return its partitions, after `ensure_topics`. One that was created by hand may have another number of them.
+        """Return the topic's partitions as the broker reports them. Call `ensure_topics` first.
 
-        Raises Unavailable.
+        A topic that was created by hand may have another number than dts asks for. Raises Unavailable.
         """
         name = self.actual_name(topic)
         with self.admin() as admin:
-            [found] = admin.describe_topics([name])
-        return [TopicPartition(name, number) for number in range(len(found["partitions"]) or topic.partitions)]
+            [description] = admin.describe_topics([name])
+        count = len(description["partitions"]) or topic.partitions
+        return [TopicPartition(name, number) for number in range(count)]
 
     def remove(self, names: Sequence[str]) -> None:
         """Delete these topics, if they exist. Raises Unavailable."""
         if names:
             with self.admin() as admin:
                 admin.delete_topics(list(names), raise_errors=False)
-            self._made.difference_update(names, [name for name, called in self._called.items() if called in names])
+            self._checked_topics.difference_update(
+                names, [name for name, actual in self._actual_names.items() if actual in names]
+            )
 
     def topics(self) -> list[str]:
         """Return the names of all topics. Raises Unavailable."""
@@ -274,7 +276,7 @@ class KafkaConnections:
     def replaceable_topics(self) -> list[str]:
         """Return the names of the topics that our user may delete and create again. Raises Unavailable. Internal."""
         with self.admin() as admin:
-            return sorted(found["name"] for found in admin.describe_topics() if is_replaceable(found))
+            return sorted(topic["name"] for topic in admin.describe_topics() if is_replaceable(topic))
 
     @contextmanager
     def admin(self) -> Iterator[KafkaAdminClient]:
@@ -301,38 +303,48 @@ class KafkaConnections:
                 self._admin.close()
                 self._admin = None
 
-    def _renew(self, producer: Producer) -> None:
-        """Replace the producer: after it gave up a batch, it would wait for that sequence number for ever.
+    def _discard_producer(self, producer: Producer) -> None:
+        """Drop the producer: after it gave up a batch, it would wait for that sequence number for ever.
 
         Its remaining messages are discarded, and their senders get an error at once.
         """
         with self._lock:
             # A topic may be gone.
-            self._made.clear()
+            self._checked_topics.clear()
             if self._producer is producer:
                 self._producer = None
                 producer.discard()
 
-    def _sending(self) -> Producer:
+    def _shared_producer(self) -> Producer:
+        """Return the producer that all threads share, and create it if there is none."""
         with self._lock:
             if self._producer is None:
                 self._producer = self.producer(idempotent=True)
             return self._producer
 
 
-def _create(admin: KafkaAdminClient, topics: Mapping[str, Topic], broker: str) -> None:
+def _create_topics(admin: KafkaAdminClient, topics: Mapping[str, Topic], broker: str) -> None:
     """Create topics under these names. Raises Unready without the permission, otherwise KafkaError."""
-    answers = admin.create_topics({name: topic.settings for name, topic in topics.items()}, raise_errors=False)
-    for answer in answers["topics"]:
-        name = answer["name"]
-        error = kafka_error.for_code(answer["error_code"])
+    replies = admin.create_topics({name: topic.settings for name, topic in topics.items()}, raise_errors=False)
+    for reply in replies["topics"]:
+        name = reply["name"]
+        error = kafka_error.for_code(reply["error_code"])
         if issubclass(error, kafka_error.AuthorizationError):
             raise Unready(
                 f"Kafka refuses to create the topic {name}: the user lacks the permission Create. Grant it, or run: "
                 f"{_create_command(name, topics[name], broker)}. If the topic exists, grant Read and Write on it"
             )
         if error not in (kafka_error.NoError, kafka_error.TopicAlreadyExistsError):
-            raise error(f"{name}: {answer.get('error_message') or 'not created'}")
+            raise error(f"{name}: {reply.get('error_message') or 'not created'}")
+
+
+def _wait_until_brokers_know(
+    admin: KafkaAdminClient, names: Sequence[str], descriptions: Sequence[Mapping[str, Any]]
+) -> None:
+    """Wait until all brokers know these topics. A client that asks earlier would cache that they don't exist."""
+    # A wait for an offline partition would hold back all other partitions and topics.
+    offline = {topic["name"] for topic in descriptions for part in topic["partitions"] if part["leader_id"] < 0}
+    admin.wait_for_topics(set(names) - offline, timeout_ms=int(REQUEST_TIMEOUT * 1000))
 
 
 def _create_command(name: str, topic: Topic, broker: str) -> str:
@@ -341,15 +353,15 @@ def _create_command(name: str, topic: Topic, broker: str) -> str:
     return f"`kafka-topics.sh --bootstrap-server {broker} {create} {configs}`"
 
 
-def _renamed(topics: Sequence[Topic], there: Collection[str]) -> dict[str, str]:
+def _fallback_names(topics: Sequence[Topic], existing: Collection[str]) -> dict[str, str]:
     """Return the topics that need another name because of existing ones. Existing topics keep their name."""
-    like: dict[str, set[str]] = {}
-    for name in there:
-        like.setdefault(name.replace(".", "_"), set()).add(name)
+    similar_names: dict[str, set[str]] = {}
+    for name in existing:
+        similar_names.setdefault(name.replace(".", "_"), set()).add(name)
     renamed = {}
     for topic in topics:
-        others = like.setdefault(topic.name.replace(".", "_"), set())
-        if topic.fallback_name and (topic.fallback_name in there or others - {topic.name}):
+        others = similar_names.setdefault(topic.name.replace(".", "_"), set())
+        if topic.fallback_name and (topic.fallback_name in existing or others - {topic.name}):
             renamed[topic.name] = topic.fallback_name
         else:
             others.add(topic.name)
@@ -359,7 +371,7 @@ def _renamed(topics: Sequence[Topic], there: Collection[str]) -> dict[str, str]:
 def end_offsets(consumer: Consumer, partitions: Collection[TopicPartition]) -> Mapping[TopicPartition, int]:
     """Return the offset after the last message of each partition. Raises Unavailable."""
     with kafka_errors():
-        found: Mapping[TopicPartition, int] = consumer.end_offsets(
+        offsets: Mapping[TopicPartition, int] = consumer.end_offsets(
             list(partitions), timeout_ms=int(REQUEST_TIMEOUT * 1000)
         )
-        return found
+        return offsets

@@ -15,9 +15,9 @@ from kafka.errors import KafkaConnectionError, KafkaError, KafkaTimeoutError, Un
 from kafka.net.manager import KafkaConnectionManager
 
 MIN_GROUP_WAIT_MS = 50
-"""The least time to wait for an answer of the group, in milliseconds."""
+"""The least time to wait for a reply of the consumer group."""
 MAX_RECONNECT_DELAY_MS = 100
-"""The longest pause of a producer that waits to connect again, in milliseconds."""
+"""The longest pause of a producer that waits to connect again."""
 
 
 class ConnectionManager(KafkaConnectionManager):  # type: ignore[misc]  # kafka-python has no types
@@ -42,7 +42,7 @@ class ConnectionManager(KafkaConnectionManager):  # type: ignore[misc]  # kafka-
         return min(nodes, key=lambda node: self._failed_at.get(node, 0.0), default=None)
 
     async def _connect(self, node: Any, conn: Any, **options: Any) -> None:
-        def give_up() -> None:
+        def close_if_still_connecting() -> None:
             if conn.initializing:
                 conn.close(KafkaConnectionError(f"{node.host}:{node.port} does not answer"))
 
@@ -52,7 +52,7 @@ class ConnectionManager(KafkaConnectionManager):  # type: ignore[misc]  # kafka-
         conn.init_future.add_callback(lambda _: self._failed_at.pop(node.node_id, None))
         conn.close_future.add_errback(note_failure)
         # kafka-python (3.0.13) waits up to 30 s for a connection, and for ever for its TLS handshake.
-        self._net.call_later(self.config["request_timeout_ms"] / 1000, give_up)
+        self._net.call_later(self.config["request_timeout_ms"] / 1000, close_if_still_connecting)
         await super()._connect(node, conn, **options)
 
 
@@ -67,62 +67,66 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
     While the broker has nothing to answer, `poll` only waits. kafka-python's own would check everything each time.
     """
 
-    _quiet = False
-    """Whether the last poll of kafka-python returned nothing."""
-    _pending: Sequence[Any] = ()
-    """The requests for messages that `_answered` belongs to."""
-    _answered = threading.Event()
+    _last_poll_was_empty = False
+    _pending_fetches: Sequence[Any] = ()
+    """The requests that `_fetch_replied` belongs to."""
+    _fetch_replied = threading.Event()
 
     def poll(self, timeout_ms: int = 0, **options: Any) -> Any:
-        """See KafkaConsumer.poll."""
-        begun = time.monotonic()
-        if self._quiet and timeout_ms and self._is_waiting():
-            if not self._answered.wait(timeout_ms / 1000):
+        """Return new records, like KafkaConsumer.poll. While a fetch is pending, only wait for it, which is cheaper."""
+        started_at = time.monotonic()
+        if self._last_poll_was_empty and timeout_ms and self._is_waiting_for_fetch():
+            if not self._fetch_replied.wait(timeout_ms / 1000):
                 return {}
-            timeout_ms = max(MIN_GROUP_WAIT_MS, timeout_ms - int(1000 * (time.monotonic() - begun)))
-        polled = self._poll(timeout_ms, **options)
-        self._quiet = not polled
-        return polled
+            elapsed_ms = int(1000 * (time.monotonic() - started_at))
+            timeout_ms = max(MIN_GROUP_WAIT_MS, timeout_ms - elapsed_ms)
+        records = self._poll_after_join(timeout_ms, **options)
+        self._last_poll_was_empty = not records
+        return records
 
-    def _is_waiting(self) -> bool:
-        """Return whether there is nothing to do until the broker answers, which sets `_answered`."""
-        member, fetcher = self._coordinator, self._fetcher
-        if member is not None and (member._join_task is not None or member.need_rejoin()):  # noqa: SLF001
+    def _is_waiting_for_fetch(self) -> bool:
+        """Return whether there is nothing to do until the broker replies to a fetch. That sets `_fetch_replied`."""
+        coordinator = self._coordinator
+        fetcher = self._fetcher
+        if coordinator is not None and (coordinator._join_task is not None or coordinator.need_rejoin()):  # noqa: SLF001
             return False
-        pending, resetting = [*fetcher._fetch_futures], fetcher._reset_task  # noqa: SLF001
-        if fetcher._completed_fetches or (resetting is not None and not resetting.is_done):  # noqa: SLF001
+        pending = [*fetcher._fetch_futures]  # noqa: SLF001
+        offset_reset = fetcher._reset_task  # noqa: SLF001
+        if fetcher._completed_fetches or (offset_reset is not None and not offset_reset.is_done):  # noqa: SLF001
             return False
         if not pending or any(request.is_done for request in pending):
             return False
-        if pending != self._pending:
-            self._pending, self._answered = pending, threading.Event()
+        if pending != self._pending_fetches:
+            self._pending_fetches = pending
+            self._fetch_replied = threading.Event()
             for request in pending:
-                request.add_both(_sets(self._answered))
+                request.add_both(_callback_that_sets(self._fetch_replied))
         return True
 
-    def _poll(self, timeout_ms: int, **options: Any) -> Any:
-        member = self._coordinator
-        if member is not None and member._join_task is not None:  # noqa: SLF001
-            if not member.need_rejoin():
-                member.request_rejoin()
-            self._net.run(self._take_up, member, max(timeout_ms, MIN_GROUP_WAIT_MS))
-            if member._join_task is not None:  # noqa: SLF001
-                # If the answer arrives just now, the poll of kafka-python would discard it.
+    def _poll_after_join(self, timeout_ms: int, **options: Any) -> Any:
+        """Finish an unfinished join of the consumer group, then poll. Returns no records while the join goes on."""
+        coordinator = self._coordinator
+        if coordinator is not None and coordinator._join_task is not None:  # noqa: SLF001
+            if not coordinator.need_rejoin():
+                coordinator.request_rejoin()
+            self._net.run(self._resume_join, coordinator, max(timeout_ms, MIN_GROUP_WAIT_MS))
+            if coordinator._join_task is not None:  # noqa: SLF001
+                # If the reply arrives just now, the poll of kafka-python would discard it.
                 return {}
         return super().poll(timeout_ms, **options)
 
-    async def _take_up(self, member: Any, timeout_ms: int) -> None:
-        """Continue to wait for the group's answer to the last join, or use it if it has arrived."""
-        pending = member._join_task  # noqa: SLF001
+    async def _resume_join(self, coordinator: Any, timeout_ms: int) -> None:
+        """Continue to wait for the group's reply to the last join request, or use the reply if it has arrived."""
+        join_request = coordinator._join_task  # noqa: SLF001
 
-        async def answer() -> Any:
-            return await pending
+        async def await_reply() -> Any:
+            return await join_request
 
         # A join that has timed out itself is made again.
-        if pending.is_done and not isinstance(pending.exception, KafkaTimeoutError):
-            # Only unfinished requests are waited for, and this one is unfinished before we wait.
-            member._join_task = self._manager.call_soon(answer)  # noqa: SLF001
-        await member.join_group_async(timeout_ms=timeout_ms)
+        if join_request.is_done and not isinstance(join_request.exception, KafkaTimeoutError):
+            # kafka-python waits only for unfinished requests, so wrap the reply in a task that has not run yet.
+            coordinator._join_task = self._manager.call_soon(await_reply)  # noqa: SLF001
+        await coordinator.join_group_async(timeout_ms=timeout_ms)
 
     @property
     def is_joining(self) -> bool:
@@ -139,7 +143,7 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         return any(self._client.connected(node) for node in nodes)
 
 
-def _sets(event: threading.Event) -> Callable[[object], None]:
+def _callback_that_sets(event: threading.Event) -> Callable[[object], None]:
     return lambda _: event.set()
 
 
@@ -149,9 +153,9 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
         client = self._sender._client  # noqa: SLF001
-        delay = client.connection_delay
+        delay_in_seconds = client.connection_delay
         # kafka-python (3.0.13) treats these seconds as milliseconds, and would check a thousand times a second.
-        client.connection_delay = lambda node: min(1000 * delay(node), MAX_RECONNECT_DELAY_MS)
+        client.connection_delay = lambda node: min(1000 * delay_in_seconds(node), MAX_RECONNECT_DELAY_MS)
 
     def send(self, topic: str, *message: Any) -> Any:
         """See KafkaProducer.send. Raises KafkaError also if the producer or the topic goes away during the call."""

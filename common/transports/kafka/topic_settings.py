@@ -32,10 +32,14 @@ def correct_settings(
     """
     queries = [ConfigResource("topic", name, [*REQUIRED_SETTINGS, "max.message.bytes"]) for name in names]
     # A topic whose settings we may not read is listed without any.
-    found = admin.describe_configs(queries, config_filter="all").get("topic", {})
-    changes = {name: wanted for name, has in found.items() if has and (wanted := _changes(has, max_message_bytes))}
+    settings_by_topic = admin.describe_configs(queries, config_filter="all").get("topic", {})
+    changes = {}
+    for name, current in settings_by_topic.items():
+        needed = _needed_changes(current, max_message_bytes) if current else {}
+        if needed:
+            changes[name] = needed
     if changes:
-        _alter(admin, changes, broker)
+        _alter_settings(admin, changes, broker)
 
 
 def size_limit(retention_bytes: int) -> dict[str, int]:
@@ -53,15 +57,17 @@ def add_size_limit(admin: KafkaAdminClient, name: str, wanted: Mapping[str, Any]
     as it is, because a limit deletes messages.
     """
     query = ConfigResource("topic", name, list(wanted))
-    has = admin.describe_configs([query], config_filter="all").get("topic", {}).get(name, {})
-    own = {key: setting["value"] for key, setting in has.items() if setting["config_source"] == "DYNAMIC_TOPIC_CONFIG"}
+    current = admin.describe_configs([query], config_filter="all").get("topic", {}).get(name, {})
+    set_on_topic = {
+        key: setting["value"] for key, setting in current.items() if setting["config_source"] == "DYNAMIC_TOPIC_CONFIG"
+    }
     limit = {key: str(value) for key, value in size_limit(wanted["retention.bytes"]).items()}
-    has_our_times = all(own.get(key) == str(wanted[key]) for key in ("retention.ms", "segment.ms"))
-    is_unlimited = has.get("retention.bytes", {}).get("value") == "-1"
-    if not has_our_times or not is_unlimited or own.keys() & limit.keys():
+    has_our_retention = all(set_on_topic.get(key) == str(wanted[key]) for key in ("retention.ms", "segment.ms"))
+    is_unlimited = current.get("retention.bytes", {}).get("value") == "-1"
+    if not has_our_retention or not is_unlimited or set_on_topic.keys() & limit.keys():
         return
     if all(map(is_replaceable, admin.describe_topics([name]))):
-        _alter(admin, {name: limit}, broker)
+        _alter_settings(admin, {name: limit}, broker)
 
 
 def is_replaceable(description: Mapping[str, Any]) -> bool:
@@ -71,20 +77,23 @@ def is_replaceable(description: Mapping[str, Any]) -> bool:
     return not permissions or {"CREATE", "DELETE"} <= set(permissions)
 
 
-def _alter(admin: KafkaAdminClient, changes: Mapping[str, dict[str, str]], broker: str) -> None:
+def _alter_settings(admin: KafkaAdminClient, changes: Mapping[str, dict[str, str]], broker: str) -> None:
     resources = [ConfigResource("topic", name, wanted) for name, wanted in changes.items()]
-    for name, answer in admin.alter_configs(resources, raise_on_unknown=False)["topic"].items():
+    for name, reply in admin.alter_configs(resources, raise_on_unknown=False)["topic"].items():
         listed = ",".join(f"{key}={value}" for key, value in changes[name].items())
-        if answer == "OK":
+        if reply == "OK":
             log.info("set %s on the topic %s", listed, name)
         else:
             advice = f"kafka-configs.sh --bootstrap-server {broker} --alter --topic {name} --add-config {listed}"
-            log.warning("dts can't change the settings of the topic %s (%s); run: %s", name, answer, advice)
+            log.warning("dts can't change the settings of the topic %s (%s); run: %s", name, reply, advice)
 
 
-def _changes(has: Mapping[str, Mapping[str, Any]], max_message_bytes: int) -> dict[str, str]:
-    changes = {key: value for key, value in REQUIRED_SETTINGS.items() if key in has and has[key]["value"] != value}
-    limit = has.get("max.message.bytes")
+def _needed_changes(current: Mapping[str, Mapping[str, Any]], max_message_bytes: int) -> dict[str, str]:
+    """Return the settings that a topic with these current ones must get. A size limit set on the topic stays."""
+    changes = {
+        key: value for key, value in REQUIRED_SETTINGS.items() if key in current and current[key]["value"] != value
+    }
+    limit = current.get("max.message.bytes")
     if limit and limit["config_source"] != "DYNAMIC_TOPIC_CONFIG" and int(limit["value"]) < max_message_bytes:
         changes["max.message.bytes"] = str(max_message_bytes)
     return changes

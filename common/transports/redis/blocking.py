@@ -13,7 +13,7 @@ from common.transports.redis.replication import ReplicatedClient
 
 
 class Interruption:
-    """Ends a thread's wait for an answer by shutting down its connection. That works while Redis is down, too."""
+    """Ends a thread's wait for a reply by shutting down its connection. That works while Redis is down, too."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -31,9 +31,10 @@ class Interruption:
 
     @contextmanager
     def applied_to(self, connection: Any) -> Iterator[None]:
-        """Allow interruptions of this connection. The block then ends without an error."""
+        """Let other threads interrupt reads on this connection in a `with` block, which then ends without an error."""
         with self._lock:
-            self._connection, self._interrupted = connection, False
+            self._connection = connection
+            self._interrupted = False
         try:
             yield
         except exceptions.ConnectionError:
@@ -59,14 +60,14 @@ class BlockingCommands:
         """Wait for an element of a list, and remove it."""
         if self.interrupt is None:
             return self._redis.brpop([key], timeout=seconds)
-        return self._run(self.interrupt, "BRPOP", key, seconds)
+        return self._run_interruptibly(self.interrupt, "BRPOP", key, seconds)
 
     def move(self, source: str, target: str, seconds: float) -> Any:
         """Wait for an element of a list, and move it to another. All supported servers have this command."""
         if self.interrupt is None:
             return self._redis.brpoplpush(source, target, timeout=seconds)
-        return self._run(self.interrupt, "BRPOPLPUSH", source, target, seconds)
+        return self._run_interruptibly(self.interrupt, "BRPOPLPUSH", source, target, seconds)
 
-    def _run(self, interruption: Interruption, *words: Any) -> Any:
-        """Returns None if `interruption` ends the block."""
-        return self._redis.execute_command(*words, within=interruption.applied_to)  # type: ignore[no-untyped-call]
+    def _run_interruptibly(self, interruption: Interruption, *command: Any) -> Any:
+        """Run a blocking command, and return its reply. Returns None if another thread calls `interruption`."""
+        return self._redis.execute_command(*command, within=interruption.applied_to)  # type: ignore[no-untyped-call]

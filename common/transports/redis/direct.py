@@ -23,7 +23,7 @@ class DirectExecutor:
     def __init__(self, pool: ConnectionPool, *, keeps_connections: bool = True) -> None:
         self._pool = pool
         # Other pools may have to decide each time, like that of connections to the current master (sentinel.py).
-        self._keeps = keeps_connections and type(pool) is ConnectionPool
+        self._keeps_connections = keeps_connections and type(pool) is ConnectionPool
         self._idle: deque[Any] = deque()
 
     def __getattr__(self, name: str) -> Any:
@@ -33,41 +33,45 @@ class DirectExecutor:
     def run(
         self, command: Sequence[Any], after: Sequence[Any] = (), meanwhile: Callable[[], object] | None = None
     ) -> Any:
-        """Send a command, and return its answer. Raises what redis-py raises.
+        """Send a command, and return its reply. Raises what redis-py raises.
 
-        With `after`, a blocking command, both are sent at once. So the server runs `command` as soon as `after` is done,
-        whatever its answer was. `meanwhile` is called while the server works, and again if the command is repeated.
+        `after` is a blocking command that is sent first, in the same round trip. The server runs `command` as soon as
+        that is done, whatever its reply. `meanwhile` is called while the server works, and again after a retry.
         """
-        answers = self.run_all([after, command] if after else [command], meanwhile)
-        for answer in reversed(answers):
-            if isinstance(answer, exceptions.ResponseError):
-                raise answer
-        return answers[-1]
+        commands = [after, command] if after else [command]
+        replies = self.run_all(commands, meanwhile)
+        for reply in reversed(replies):
+            if isinstance(reply, exceptions.ResponseError):
+                raise reply
+        return replies[-1]
 
     def run_all(self, commands: Sequence[Sequence[Any]], meanwhile: Callable[[], object] | None = None) -> list[Any]:
-        """Send commands at once, and return their answers. That of a refused one is its ResponseError."""
+        """Send commands in one round trip, and return their replies. That of a refused one is its ResponseError.
+
+        `meanwhile` is called while the server works.
+        """
         packed = [b"".join(map(pack_command, map(tuple, commands)))]
         connection = self.get_connection()
 
-        def exchange() -> list[Any]:
+        def send_and_read() -> list[Any]:
             connection.send_packed_command(packed)
-            answers: list[Any] = []
+            replies: list[Any] = []
             try:
                 if meanwhile:
                     meanwhile()
                 for _ in commands:
                     try:
-                        answers.append(connection.read_response())
+                        replies.append(connection.read_response())
                     except exceptions.ResponseError as error:
-                        answers.append(error)
+                        replies.append(error)
             except BaseException:
-                # Nobody reads the answers that are on their way, so the connection can't be used again.
+                # Nobody reads the replies that are on their way, so the connection can't be used again.
                 connection.disconnect()
                 raise
-            return answers
+            return replies
 
         try:
-            return list(connection.retry.call_with_retry(exchange, lambda _: connection.disconnect()))
+            return list(connection.retry.call_with_retry(send_and_read, lambda _: connection.disconnect()))
         finally:
             self.release(connection)
 
@@ -81,8 +85,8 @@ class DirectExecutor:
             self.release(connection)
 
     def release(self, connection: Any) -> None:
-        """Take back a connection of `get_connection`."""
-        if self._keeps and len(self._idle) < MAX_IDLE_CONNECTIONS and not connection.should_reconnect():
+        """Keep a connection for the next command, or return it to the pool."""
+        if self._keeps_connections and len(self._idle) < MAX_IDLE_CONNECTIONS and not connection.should_reconnect():
             self._idle.append(connection)
         else:
             # This closes the connection if the server has announced its shutdown.
@@ -106,7 +110,7 @@ class DirectExecutor:
 
 
 def run_alone(pool: ConnectionPool, command: Sequence[Any]) -> Any:
-    """Send one command on a connection that goes back to the pool, and return the answer."""
+    """Send one command on a connection that goes back to the pool, and return the reply."""
     return DirectExecutor(pool, keeps_connections=False).run(command)
 
 

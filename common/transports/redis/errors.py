@@ -68,19 +68,19 @@ ERROR_TABLE: Mapping[str, ErrorRule] = {
 }
 """Refusals by error code. MAXCLIENTS and NODATABASE are not codes of Redis, which has none for these refusals."""
 
-_CLIENT = "it requires a client certificate; set DTS_REDIS_CERTIFICATE and DTS_REDIS_KEY"
-_NAMES = "its certificate is for other names; use one of them in DTS_REDIS_URL"
+_NEEDS_CLIENT_CERTIFICATE = "it requires a client certificate; set DTS_REDIS_CERTIFICATE and DTS_REDIS_KEY"
+_WRONG_HOST_NAME = "its certificate is for other names; use one of them in DTS_REDIS_URL"
 ANNOUNCED = "the master that the Sentinels announce"
-_TLS: Mapping[str, str] = {
+_TLS_CAUSES: Mapping[str, str] = {
     ANNOUNCED: (
         "its certificate is not for the address that the Sentinels announce. Set `sentinel resolve-hostnames yes` and "
         "`sentinel announce-hostnames yes` on them, and use the certificates' names in `sentinel monitor` and "
         "`replica-announce-ip`; or add the addresses to the certificates"
     ),
-    "CERTIFICATE_REQUIRED": _CLIENT,
-    "EOF occurred in violation of protocol": _CLIENT,
-    "Hostname mismatch": _NAMES,
-    "IP address mismatch": _NAMES,
+    "CERTIFICATE_REQUIRED": _NEEDS_CLIENT_CERTIFICATE,
+    "EOF occurred in violation of protocol": _NEEDS_CLIENT_CERTIFICATE,
+    "Hostname mismatch": _WRONG_HOST_NAME,
+    "IP address mismatch": _WRONG_HOST_NAME,
     "certificate has expired": "its certificate has expired; renew it",
     "CERTIFICATE_VERIFY_FAILED": "its certificate was issued by an unknown CA; set DTS_REDIS_CA",
     "WRONG_VERSION_NUMBER": "it does not use TLS on this port; write redis instead of rediss in DTS_REDIS_URL",
@@ -97,9 +97,9 @@ _UNDECLARED_KEYS = re.compile("bad lua script for redis cluster|KEYS array|undec
 
 _CODE = re.compile(rf"(?:^(?:ERR )?|: -)({'|'.join(ERROR_TABLE)})\b")
 """At the start of an error, or where older servers quote it in that of a script."""
-_AROUND = re.compile(r"^Command # \d+ .* caused error: |\.? script: \w+, on @\S+:\d+\.?$", re.DOTALL)
+_ADDED_TEXT = re.compile(r"^Command # \d+ .* caused error: |\.? script: \w+, on @\S+:\d+\.?$", re.DOTALL)
 """Text that redis-py and the server add to an error message, such as the command."""
-_OF_CLASS: Mapping[type[Exception], str] = {
+_CODE_OF_CLASS: Mapping[type[Exception], str] = {
     exceptions.BusyLoadingError: "LOADING",
     exceptions.ClusterDownError: "CLUSTERDOWN",
     exceptions.ExecAbortError: "EXECABORT",
@@ -129,12 +129,16 @@ def find_error_rule(error: Exception) -> ErrorRule | None:
         return ERROR_TABLE[found[1]]
     if "invalid username-password" in text or "invalid password" in text:
         return ERROR_TABLE["WRONGPASS"]
-    return next((ERROR_TABLE[code] for kind, code in _OF_CLASS.items() if isinstance(error, kind)), None)
+    return next((ERROR_TABLE[code] for kind, code in _CODE_OF_CLASS.items() if isinstance(error, kind)), None)
 
 
 def was_certainly_not_executed(error: Exception) -> bool:
     """Return whether the command was certainly not carried out, because it was not sent or was refused."""
-    return _without_connection(error) or (find_error_rule(error) is not None and not _within_a_script(error))
+    if _failed_to_connect(error):
+        return True
+    was_refused = find_error_rule(error) is not None
+    # Such a script may have written before it was refused.
+    return was_refused and not _script_lacked_permission(error)
 
 
 class _Errors:
@@ -144,8 +148,9 @@ class _Errors:
         """Nothing to prepare."""
 
     def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        """Raise the matching error of dts in place of an error of redis-py or of the socket."""
         if isinstance(error, exceptions.ResponseError | exceptions.ConnectionError | exceptions.TimeoutError | OSError):
-            translated = _translated(error)
+            translated = _translate(error)
             if translated is not error:
                 raise translated from error
 
@@ -172,19 +177,19 @@ def is_disk_full(message: str) -> bool:
     return "MISCONF" in message
 
 
-def _translated(error: Exception) -> Exception:
-    cause = next((cause for words, cause in _TLS.items() if words in str(error)), "")
+def _translate(error: Exception) -> Exception:
+    cause = next((cause for words, cause in _TLS_CAUSES.items() if words in str(error)), "")
     away = f"Redis is away: {error}"
-    if _without_connection(error):
+    if _failed_to_connect(error):
         return Unready(store_error(f"no TLS with Redis: {cause}: {error}")) if cause else Unavailable(store_error(away))
     if isinstance(error, exceptions.MaxConnectionsError):
         return Unready(
             store_error("this process has no free connection to Redis; raise max_connections in DTS_REDIS_URL")
         )
     if refusal := find_error_rule(error):
-        words = _AROUND.sub("", str(error)).rstrip(".")
+        words = _ADDED_TEXT.sub("", str(error)).rstrip(".")
         if refusal is ERROR_TABLE["NOPERM"]:
-            return (Unanswered if _within_a_script(error) else Unready)(
+            return (Unanswered if _script_lacked_permission(error) else Unready)(
                 store_error(f"Redis refuses it: {refusal.meaning}: {words}")
             )
         return Unready(store_error(f"Redis refuses it now: {refusal.meaning}: {words}"))
@@ -192,17 +197,17 @@ def _translated(error: Exception) -> Exception:
         return Unanswered(store_error(away + (f" If this happens each time, {cause}" if cause else "")))
     if "WRONGTYPE" in str(error):
         return CorruptTask(f"another program changed the type of a key: {error}")
-    if _UNDECLARED_KEYS.search(words := _AROUND.sub("", str(error))):
+    if _UNDECLARED_KEYS.search(words := _ADDED_TEXT.sub("", str(error))):
         # The script may have written other keys before.
         return Unanswered(store_error(f"Redis refuses it: {NEEDS_SCRIPTS}: {words}"))
     return error
 
 
-def _without_connection(error: Exception) -> bool:
+def _failed_to_connect(error: Exception) -> bool:
     # In TLS 1.3 a server refuses a client after the handshake, so that the error looks like that of a command.
     return "connecting to" in str(error) or "CERTIFICATE_REQUIRED" in str(error)
 
 
-def _within_a_script(error: Exception) -> bool:
+def _script_lacked_permission(error: Exception) -> bool:
     """Return whether a script lacked a permission. It may have written before; other refusals come before any write."""
     return find_error_rule(error) is ERROR_TABLE["NOPERM"] and "script" in str(error)

@@ -19,7 +19,7 @@ class ReconnectOnFailover(AbstractConnection):
     After a planned failover, the old primary keeps its connections and would refuse all writes on them.
     """
 
-    _stale = False
+    _must_reconnect = False
 
     def on_connect_check_health(self, check_health: bool = True) -> None:
         """Perform the handshake. Proxies refuse it with their own messages, which get an error code here."""
@@ -34,12 +34,13 @@ class ReconnectOnFailover(AbstractConnection):
             raise exceptions.ResponseError("NOPROTO it refuses the command HELLO") from None
 
     def read_response(self, *args: Any, **options: Any) -> Any:
+        """Read a reply. If it says that the server is not the primary any more, reconnect before the next command."""
         try:
             return super().read_response(*args, **options)
         except exceptions.ResponseError as error:
             refusal = find_error_rule(error)
             if refusal is not None and refusal.moved:
-                self._stale = True
+                self._must_reconnect = True
                 self.on_primary_lost()
             raise
 
@@ -47,9 +48,9 @@ class ReconnectOnFailover(AbstractConnection):
         """Called when the server is not the primary any more."""
 
     def send_packed_command(self, *args: Any, **options: Any) -> None:
-        # Disconnect only now, because the other answers of a pipeline had to be read first.
-        if self._stale:
-            self._stale = False
+        # Disconnect only now, because the other replies of a pipeline had to be read first.
+        if self._must_reconnect:
+            self._must_reconnect = False
             self.disconnect()  # type: ignore[no-untyped-call]
         super().send_packed_command(*args, **options)  # type: ignore[no-untyped-call]
 

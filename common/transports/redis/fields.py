@@ -35,7 +35,10 @@ class Field(Generic[T_co]):
     @overload
     def __get__(self, stored: Stored, owner: type) -> T_co: ...
     def __get__(self, stored: Stored | None, owner: type) -> Self | T_co:
-        return self if stored is None else self.parse(stored.fields.get(self.name))
+        """Return the parsed value on a record, or this descriptor itself on the record's class."""
+        if stored is None:
+            return self
+        return self.parse(stored.fields.get(self.name))
 
 
 def text_field(name: str) -> Field[str]:

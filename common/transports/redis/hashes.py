@@ -16,10 +16,10 @@ def read_hashes(redis: Redis, keys: Sequence[str]) -> list[Any]:
         return []
     with redis_errors():
         if isinstance(redis, ReplicatedClient):
-            found = redis.execute_all([(b"HGETALL", as_bytes(key)) for key in keys])
+            replies = redis.execute_all([(b"HGETALL", as_bytes(key)) for key in keys])
             # A client of the caller may use the older protocol, in which a hash is a list.
             return [
-                dict(zip(reply[::2], reply[1::2], strict=True)) if type(reply) is list else reply for reply in found
+                dict(zip(reply[::2], reply[1::2], strict=True)) if type(reply) is list else reply for reply in replies
             ]
         with redis.pipeline(transaction=False) as pipe:
             for key in keys:

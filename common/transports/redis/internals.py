@@ -42,7 +42,8 @@ class TlsConnection(SSLConnection):
             return super()._wrap_socket_with_ssl(sock)  # type: ignore[no-untyped-call]
         context = context_without_cas()
         context.load_verify_locations(self.ca_certs, self.ca_path, self.ca_data)
-        context.check_hostname, context.verify_mode = self.check_hostname, self.cert_reqs
+        context.check_hostname = self.check_hostname
+        context.verify_mode = self.cert_reqs
         for flag in self.ssl_include_verify_flags or ():
             context.verify_flags |= flag
         if self.certfile:
@@ -58,24 +59,29 @@ class FirstErrorRetry(Retry):
     """If all tries fail, raises the error of the first one that may have been carried out, if there is one."""
 
     def call_with_retry(self, do: Callable[[], T], *args: Any, **kwargs: Any) -> T:
-        doubtful: list[Exception] = []
+        """Call `do` with retries. If all fail, prefer the first error after which the command may have been executed.
 
-        def watched() -> T:
+        A later error, like a refused connection, would wrongly suggest that nothing was done.
+        """
+        ambiguous_errors: list[Exception] = []
+
+        def try_and_record_error() -> T:
             try:
                 return do()
             except self._supported_errors as error:
                 if not was_certainly_not_executed(error):
-                    doubtful.append(error)
+                    ambiguous_errors.append(error)
                 raise
 
         try:
-            return super().call_with_retry(watched, *args, **kwargs)
-        except self._supported_errors as last:
-            if doubtful and last is not doubtful[0]:
-                raise doubtful[0] from last
+            return super().call_with_retry(try_and_record_error, *args, **kwargs)
+        except self._supported_errors as last_error:
+            if ambiguous_errors and last_error is not ambiguous_errors[0]:
+                raise ambiguous_errors[0] from last_error
             raise
 
 
 def on_invalidation(connection: Any, note: Callable[[list[str]], None]) -> None:
     """Let `read_response` call `note` with the keys in each message of CLIENT TRACKING, which it drops otherwise."""
+    # Such a message is ["invalidate", keys]. After a flush, the keys are None.
     connection._parser.set_invalidation_push_handler(lambda message: note(message[1] or []))  # noqa: SLF001

@@ -28,15 +28,16 @@ MAX_REPLICAS = 10
 AUTO = "auto"
 """For the Valkeys of `dts server`: wait for as many replicas as the primary's min-replicas-to-write says. Internal."""
 AS_PRIMARY_SAYS = -1
-PROGRESS, PROGRESS_DATABASE = "progress", 1
+PROGRESS_DATABASE = 1
+PROGRESS = "progress"
 """With AUTO, this hash counts the changes in each epoch of the Sentinels. It is apart from the data and its backups."""
 RAW_REPLY_COMMANDS = {"EVALSHA", "BRPOP", "EXISTS", "LRANGE"}
-"""Commands whose answers redis-py does not convert."""
+"""Commands whose replies redis-py does not convert."""
 DIRECT_COMMANDS = {
     *("BLMPOP", "GET", "HGET", "HGETALL", "HMGET", "HSET", "SMEMBERS"),
     *("TIME", "XADD", "XREAD", "ZCARD", "ZMSCORE", "ZRANGE"),
 }
-"""Other commands that are sent for each task or each second. redis-py converts some of their answers."""
+"""Other commands that are sent for each task or each second. redis-py converts some of their replies."""
 WRITE_COMMANDS = {
     *("SET", "APPEND", "DEL", "UNLINK", "RENAME", "PERSIST", "HSET", "HSETNX", "HDEL", "HINCRBY"),
     *("LPUSH", "RPUSH", "LREM", "LTRIM", "SADD", "SREM", "ZADD", "ZREM", "XADD"),
@@ -56,6 +57,7 @@ class ReplicatedClient(Redis):
     """A client with the number of replicas that must confirm its writes."""
 
     copies = 0
+    """How many replicas must confirm a write."""
     replication_timeout = 1.0
     """The time limit for the replicas, in seconds."""
 
@@ -71,28 +73,30 @@ class ReplicatedClient(Redis):
         within: Callable[[Any], AbstractContextManager[None]] | None = None,
         **options: Any,
     ) -> Any:
-        """Run a command. The most frequent ones skip what redis-py does around each for its own metrics.
+        """Run a command. Writes wait for the replicas, and frequent commands skip the overhead of redis-py's metrics.
 
-        For `after` and `meanwhile`, see DirectExecutor.run. Other commands don't call `meanwhile`. `within` gets the
-        connection of a blocking command; if it swallows an error, the answer is None.
+        `after` is a blocking command to run first. `meanwhile` is called while the server works, but only for
+        RAW_REPLY_COMMANDS. `within` wraps a blocking command and gets its connection; if it swallows an error,
+        the reply is None.
         """
         if within:
             with self.direct.connection() as connection, within(connection):
                 connection.send_command(*args)
                 return connection.read_response()
             return None  # type: ignore[unreachable]
+        name = args[0]
         # Reads name their keys for redis-py's cache, which is not used.
-        if args[0] in RAW_REPLY_COMMANDS and (not options or options.keys() == {"keys"}) and not self.connection:
+        if name in RAW_REPLY_COMMANDS and (not options or options.keys() == {"keys"}) and not self.connection:
             return self.direct.run(args, after, meanwhile)
         if after:
             super().execute_command(*after)  # type: ignore[no-untyped-call]
-        if self.copies and len(args) > 1 and str(args[0]).upper() in WRITE_COMMANDS:
-            return _confirmed(self, args[1], args, **options)
-        if args[0] in DIRECT_COMMANDS and NEVER_DECODE not in options and not self.connection:
+        if self.copies and len(args) > 1 and str(name).upper() in WRITE_COMMANDS:
+            return _run_one_confirmed(self, args[1], args, **options)
+        if name in DIRECT_COMMANDS and NEVER_DECODE not in options and not self.connection:
             options.pop("keys", None)
-            answer = self.direct.run(args)
-            convert = self.response_callbacks.get(args[0])  # type: ignore[no-untyped-call]
-            return convert(answer, **options) if convert else answer
+            reply = self.direct.run(args)
+            convert = self.response_callbacks.get(name)  # type: ignore[no-untyped-call]
+            return convert(reply, **options) if convert else reply
         return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
 
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> Pipeline:
@@ -107,7 +111,7 @@ class ReplicatedClient(Redis):
         return "cluster_enabled:1" in str(self.direct.run(("INFO", "cluster")))
 
     def execute_all(self, commands: Sequence[Sequence[Any]]) -> list[Any]:
-        """Run commands in one round trip, like a pipeline that converts no answers. See DirectExecutor.run_all."""
+        """Run commands in one round trip, like a pipeline that converts no replies. See DirectExecutor.run_all."""
         return self.direct.run_all(commands)
 
 
@@ -127,12 +131,12 @@ def split_replicas_option(url: str) -> tuple[str, int]:
 
 
 def run_script(client: ReplicatedClient, sha: str, text: str, keys: list[str], args: list[Any]) -> Any:
-    """Run a script in one round trip, and return its answer when enough replicas have its changes.
+    """Run a script in one round trip, and return its reply when enough replicas have its changes.
 
     Raises Unanswered if they don't: the changes exist, but would be lost with this server.
     """
     try:
-        return _confirmed(client, keys[0] if keys else "", ("EVALSHA", sha, len(keys), *keys, *args))
+        return _run_one_confirmed(client, keys[0] if keys else "", ("EVALSHA", sha, len(keys), *keys, *args))
     except NoScriptError:
         client.script_load(text)
         return run_script(client, sha, text, keys, args)
@@ -145,19 +149,19 @@ def await_replicas(redis: Redis, key: str) -> None:
     """
     if isinstance(redis, ReplicatedClient) and redis.copies:
         with redis_errors():
-            _confirmed(redis, key, ("EXISTS", key))
+            _run_one_confirmed(redis, key, ("EXISTS", key))
 
 
-def _confirmed(client: ReplicatedClient, key: str, command: Sequence[Any], **options: Any) -> Any:
-    """Run a command, and return its answer when enough replicas have all that it wrote or read."""
-    (answer,) = run_confirmed(client, key, [command], **options)
-    if isinstance(answer, Exception):
-        raise answer
-    return answer
+def _run_one_confirmed(client: ReplicatedClient, key: str, command: Sequence[Any], **options: Any) -> Any:
+    """Run a command, and return its reply when enough replicas have all that it wrote or read."""
+    (reply,) = run_confirmed(client, key, [command], **options)
+    if isinstance(reply, Exception):
+        raise reply
+    return reply
 
 
 def run_confirmed(client: ReplicatedClient, key: str, commands: Sequence[Sequence[Any]], **options: Any) -> list[Any]:
-    """Internal. Run commands, and wait once for the replicas. The answer of a refused command is its ResponseError.
+    """Internal. Run commands, and wait once for the replicas. The reply to a refused command is its ResponseError.
 
     Raises Unanswered if too few replicas confirm them.
     """
@@ -165,29 +169,30 @@ def run_confirmed(client: ReplicatedClient, key: str, commands: Sequence[Sequenc
     for command in commands:
         pipe.execute_command(*command, **options)  # type: ignore[no-untyped-call]
     if client.copies == AS_PRIMARY_SAYS:
-        answers, marked, copies, needed = _wait_as_primary_says(client, pipe)
+        replies, marker_reply, copies, needed = _wait_as_primary_says(client, pipe)
     else:
-        pipe.execute_command(*_marker(client, f"{key}:replicated"))  # type: ignore[no-untyped-call]
-        pipe.wait(needed := client.copies, int(client.replication_timeout * 1000))
-        *answers, marked, copies = pipe.execute(raise_on_error=False)
-    if _all_refused(answers):
-        return answers
-    refused = next((reply for reply in (copies, marked) if isinstance(reply, ResponseError)), None)
+        pipe.execute_command(*_marker_command(client, f"{key}:replicated"))  # type: ignore[no-untyped-call]
+        needed = client.copies
+        pipe.wait(needed, int(client.replication_timeout * 1000))
+        *replies, marker_reply, copies = pipe.execute(raise_on_error=False)
+    if _all_refused(replies):
+        return replies
+    refused = next((reply for reply in (copies, marker_reply) if isinstance(reply, ResponseError)), None)
     if refused or copies < needed:
-        _leave(client)
+        _suspect_master(client)
         raise Unanswered(
             f"the change is stored, but {needed} of its replicas must confirm it, and "
             f"{refused or f'{copies} did'}; check that they run, and that this server is still the master"
         )
-    return answers
+    return replies
 
 
-def _all_refused(answers: Sequence[Any]) -> bool:
-    return all(isinstance(answer, Exception) for answer in answers)
+def _all_refused(replies: Sequence[Any]) -> bool:
+    return all(isinstance(reply, Exception) for reply in replies)
 
 
 def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any], Any, Any, int]:
-    """Return the answers to the pipeline's commands, to the marker and to WAIT, and how many replicas are needed.
+    """Return the replies to the pipeline's commands, to the marker and to WAIT, and how many replicas are needed.
 
     That number is read after the change, so a new value applies to all clients from the same moment on.
     """
@@ -196,24 +201,25 @@ def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any
         pipe.connection_pool = SimpleNamespace(get_connection=lambda: connection, release=lambda _: None)
         epoch = getattr(connection, "epoch", 0)
         pipe.eval(_COUNT_CHANGE, 0, epoch).config_get("min-replicas-to-write")
-        *answers, marked, setting = pipe.execute(raise_on_error=False)
-        refused = next((reply for reply in (marked, setting) if isinstance(reply, Exception)), None)
-        if refused or _all_refused(answers):
-            return answers, refused, 0, 1
-        if not (needed := int(setting["min-replicas-to-write"])):
-            return answers, marked, 0, 0
+        *replies, marker_reply, setting = pipe.execute(raise_on_error=False)
+        refused = next((reply for reply in (marker_reply, setting) if isinstance(reply, Exception)), None)
+        if refused or _all_refused(replies):
+            return replies, refused, 0, 1
+        needed = int(setting["min-replicas-to-write"])
+        if not needed:
+            return replies, marker_reply, 0, 0
         try:
             if getattr(connection, "epoch", 0) != epoch:
                 # The pipeline was repeated on a new primary.
                 connection.send_command("EVAL", _COUNT_CHANGE, 0, connection.epoch)
                 connection.read_response()
             connection.send_command("WAIT", needed, int(client.replication_timeout * 1000))
-            return answers, marked, connection.read_response(), needed
+            return replies, marker_reply, connection.read_response(), needed
         except ResponseError as error:
-            return answers, marked, error, needed
+            return replies, marker_reply, error, needed
 
 
-def _marker(client: ReplicatedClient, name: str) -> Sequence[Any]:
+def _marker_command(client: ReplicatedClient, name: str) -> Sequence[Any]:
     """Return a command that is sent to the replicas, and changes no data.
 
     From Redis 7.2 on, WAIT covers only what its own connection has sent to the replicas. A repeated script finds its
@@ -223,7 +229,7 @@ def _marker(client: ReplicatedClient, name: str) -> Sequence[Any]:
     return ("EVAL", _WRITE_TO_REPLICAS, 1, name) if client.in_cluster else ("PUBLISH", name, "")
 
 
-def _leave(client: ReplicatedClient) -> None:
+def _suspect_master(client: ReplicatedClient) -> None:
     """Reconnect, because a master without replicas may have been replaced by another one."""
     mark_suspect = getattr(client.connection_pool, "doubt", None)
     if mark_suspect:

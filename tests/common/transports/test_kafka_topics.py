@@ -65,11 +65,11 @@ def test_a_sender_whose_producer_is_given_up_by_another_thread_is_told_to_try_ag
     inbox: Inbox, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     message = [(inbox.topic.name, None, b"word", [])]
-    producer = inbox.link._sending()
+    producer = inbox.link._shared_producer()
     wait = producer._wait_on_metadata
 
     def given_up_meanwhile(topic: str, within: int) -> None:
-        inbox.link._renew(producer)
+        inbox.link._discard_producer(producer)
         until(lambda: producer._sender._client._net._closed, WITHIN)
         wait(topic, within)
 
