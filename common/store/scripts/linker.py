@@ -15,6 +15,8 @@ from importlib.resources.abc import Traversable
 from itertools import takewhile
 from typing import NamedTuple
 
+from common.moved.lua import RENAMED_IN_LUA
+
 CORE = __name__.rpartition(".")[0]
 _REQUIRE = re.compile(r"""^local +(\w+) *= *require[ (]*['"]([\w.]+)['"]\)?""", re.MULTILINE)
 _OFFERS = re.compile(r"^return *\{((?:\s*(\w+) *= *\2\b,?)+)\s*\}\s*\Z", re.MULTILINE)
@@ -45,6 +47,7 @@ class File:
     def __init__(self, folder: str, name: str) -> None:
         path = f"{folder}.{name}".replace(".", "/") + ".lua"
         text = snapshot(folder)[name.replace(".", "/")].decode().replace("\r\n", "\n")
+        self._folder = folder
         self.requires = dict(_REQUIRE.findall(text))
         text = _TOKEN.sub(self._resolve, _REQUIRE.sub("", text))
         # hooks.lua defines its hooks as members of `Hooks`. As locals, they are definitions like those of any module,
@@ -80,8 +83,18 @@ class File:
         text = re.sub(r"^(Hooks\.\w+)\.", r"\1_", text)
         variable, dot, member = text.partition(".")
         if dot and variable in self.requires:
-            return f"modules['{self.requires[variable]}'].{member}"
+            module = self.requires[variable]
+            return f"modules['{module}'].{self._present_name(module, member)}"
         return text
+
+    def _present_name(self, module: str, member: str) -> str:
+        """Return the name that a member of a core module has now. Only other packages may use its old name."""
+        is_built_in = self._folder.startswith((CORE, "stage5_ops."))
+        has_own_module = module != "hooks" and module.replace(".", "/") in snapshot(self._folder)
+        if is_built_in or has_own_module:
+            return member
+        name, dot, rest = member.partition(".")
+        return RENAMED_IN_LUA.get(module, {}).get(name, name) + dot + rest
 
 
 def _definitions(code: list[Line]) -> dict[str, list[Line]]:

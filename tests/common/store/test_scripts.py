@@ -10,6 +10,7 @@ from redis.exceptions import ResponseError
 
 from common.domain.errors import CorruptTask
 from common.domain.status import FINAL
+from common.moved.lua import RENAMED_IN_LUA
 from common.store.keys import Keys
 from common.store.scripts import Scripts, source
 from common.store.scripts.linker import CORE, read
@@ -135,8 +136,8 @@ def test_a_module_is_loaded_once_and_only_if_it_is_used(redis: Redis, plugin: Pa
 
 
 def test_a_name_that_is_not_offered_is_refused(redis: Redis, plugin: Path) -> None:
-    with pytest.raises(LookupError, match=r"own uses rung, which lib\.queue does not offer"):
-        call(redis, plugin, "local Queue = require 'lib.queue'\nreturn Queue.rung")
+    with pytest.raises(LookupError, match=r"own uses has_sent_wakeup, which lib\.queue does not offer"):
+        call(redis, plugin, "local Queue = require 'lib.queue'\nreturn Queue.has_sent_wakeup")
 
 
 def test_linking_changes_no_string(redis: Redis, plugin: Path) -> None:
@@ -161,6 +162,15 @@ def test_a_script_for_the_former_prelude_still_runs(redis: Redis, plugin: Path) 
     text = "local names = {}\nfor name in pairs(final) do table.insert(names, name) end\ntable.sort(names)\n"
     text += "return { twice(fields(KEYS[8], 'a')[1]), instant(stamp) - now, by_json, names }"
     assert call(redis, plugin, text) == [4, 0, '"ann"', sorted(FINAL)]
+
+
+def test_a_plug_in_can_use_the_old_names_of_a_module(redis: Redis, plugin: Path) -> None:
+    text = "local Queue = require 'lib.queue'\nlocal Status = require 'lib.status'\n"
+    text += "Queue.ring('bell:needs')\nreturn { Queue.LOOK_AGAIN, Status.begin.SCHEDULED }"
+    assert call(redis, plugin, text) == [5000, 1]
+    assert redis.llen("bell:needs") == 1
+    for module, names in RENAMED_IN_LUA.items():
+        assert set(names.values()) <= read(CORE, module).offers
 
 
 def test_a_plug_in_can_have_a_script_named_hooks(redis: Redis, plugin: Path) -> None:
