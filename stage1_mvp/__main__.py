@@ -24,10 +24,10 @@ from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.inbox import TaskInbox
 from stage1_mvp.agent.intake import Intake, open_submission_queue
 from stage1_mvp.agent.process import AgentProcess
-from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan, RecoveryScan
+from stage1_mvp.agent.store_report import StoreReport
 
 
 def compose(
@@ -45,13 +45,14 @@ def compose(
     # A claim may wait in Redis and must never be repeated, so it needs a blocking client.
     blocking_store = BasicStore(resources.redis(blocking=True), resources.keys, limits_of(settings))
     report = StoreReport(store, agent_id)
-    # A function that returns the attempts that this boot runs or has not reported yet.
     in_flight = agent_process.running_attempts.in_flight_keys
     spooler, reporter = agent_process.create_reporting_services(report)
     inbox = TaskInbox(
         blocking_store, agent_id, resources.boot_id, in_flight=in_flight, clock=resources.clock, reporter=reporter
     )
     boot_recovery = BootRecovery(agent_process.work_directory, agent_process.spool, report)
+    dependencies_wakeup = WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup)
+    submissions = open_submission_queue(resources, resources.redis(blocking=True), agent_id)
     # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
     # cancellations arrive, and results are reported.
     return agent_process.with_services(
@@ -62,17 +63,11 @@ def compose(
         PurgeScan(store, agent_id),
         PromotionScan(store, agent_id),
         ExpiryScan(store, agent_id),
-        DependencyScan(
-            store,
-            agent_id,
-            WakeupSignal(resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup).wait,
-        ),
+        DependencyScan(store, agent_id, dependencies_wakeup.wait),
         boot_recovery,
         RecoveryScan(store, agent_id, resources.boot_id, boot_recovery.done),
         agent_process.create_task_runner(inbox),
-        Intake(
-            open_submission_queue(resources, resources.redis(blocking=True), agent_id), store, agent_id, resources.ids
-        ),
+        Intake(submissions, store, agent_id, resources.ids),
     )
 
 

@@ -24,10 +24,10 @@ from common.startup.resources import Resources
 from stage1_mvp.agent.command import ASSIGNED_AGENT_HELP, agent
 from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.process import AgentProcess
-from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage1_mvp.agent.scans import RecoveryScan
+from stage1_mvp.agent.store_report import StoreReport
 from stage2_zk.agent.inbox import AssignedInbox, QueuedAssignments
 from stage2_zk.agent.registration import AgentRegistration, release_assigned
 from stage2_zk.scheduler.leader import Leader, scheduler_process

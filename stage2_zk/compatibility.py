@@ -22,7 +22,7 @@ from common.startup.resources import Resources
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.strategies.lookup import check_strategy, load_strategies
-from stage1_mvp.agent.reporter import StoreReport
+from stage1_mvp.agent.store_report import StoreReport
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox, QueuedAssignments
 from stage2_zk.agent.registration import release_assigned
 from stage2_zk.scheduler.scans.due import DueTaskScans
@@ -211,9 +211,9 @@ class Activity:
     def __init__(self, store: TaskStore) -> None:
         self.under_way = threading.Event()
         self.under_way.set()
-        self.begin = self.stir = self.under_way.set
+        self.begin = self.stir = self.wake = self.under_way.set
         self.look = partial(store.any_in, [Status.PENDING, *IN_PROGRESS])
-        self.quiet = lambda: False
+        self.quiet = self.is_idle = lambda: False
 
 
 class SlowWhenQuiet(Service):

@@ -8,6 +8,7 @@ import dts_start.first  # noqa: F401  # first, so that no file in the current fo
 
 # isort: split
 
+import threading
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
@@ -31,6 +32,7 @@ from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage2_zk.agent.inbox import AssignedAttempts
+from stage2_zk.scheduler.batching import BatchHooks
 from stage2_zk.scheduler.leader import Leader, scheduler_process
 from stage2_zk.scheduler.scans.rebalance import RebalanceScan
 from stage3_kafka.agent.process import bus_agent
@@ -119,7 +121,7 @@ def compose_agent(
         # A cancel must also stop its task while Kafka is down.
         runs = agent_process.running_attempts
         first.append(CancelListener(resources.redis(), resources.store(), resources.member, runs, resources.clock))
-    bus_agent(
+    return bus_agent(
         agent_process,
         assigned,
         wait.start,
@@ -127,10 +129,8 @@ def compose_agent(
         on_deadline=seen.recording(wait.on_deadline),
         first=first,
         reporting=wait.reporting,
+        output_pacing=pace,
     )
-    agent_process.reporter.output_is_due = pace.is_due
-    agent_process.reporter.may_be_watched = pace.may_be_watched
-    return agent_process
 
 
 def compose_scheduler(
@@ -145,16 +145,21 @@ def compose_scheduler(
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
+    rates_wakeup = threading.Event()
+    batch_hooks = BatchHooks(
+        start_capacity=joined.start_limit.free_capacity,
+        delay=Gathering(joined.store, resources.clock).pause_after,
+        on_throttled=rates_wakeup.set,
+    )
     leader = Leader(
         resources,
         joined.control_sender,
         StoreMetrics(metrics),
         add_required_labels=SecretLabels,
         delays_dispatched_mark=True,
+        batch_hooks=batch_hooks,
+        server_delay=joined.server_delay,
     )
-    leader.batch_delay = Gathering(leader.store, resources.clock).pause_after
-    leader.start_capacity = joined.start_limit.free_capacity
-    leader.server_delay = joined.server_delay
     rate_lines = resources.waker.work(resources.keys.rate_wait_queues)
 
     def duties(term: Term) -> Sequence[Service]:
@@ -168,8 +173,7 @@ def compose_scheduler(
             server_delay=joined.server_delay,
         )
         absence, unstarted, inventory = joined.scans(leader.store, term)
-        rates = RateScan(leader.store, term.leader)
-        leader.on_throttled = rates.wakeup.set
+        rates = RateScan(leader.store, term.leader, rates_wakeup)
         return [
             *joined.sending(leader.store, term, live),
             leader.activity.wakes(absence, 4, standalone_sleep=4),

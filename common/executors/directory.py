@@ -159,7 +159,8 @@ def _rename_without_replacing(old: str | Path, new: str) -> bool:
     """
     if _renameat2 is None:
         return False
-    return _renameat2(_AT_FDCWD, os.fsencode(old), _AT_FDCWD, os.fsencode(new), _NOREPLACE) == 0
+    status: int = _renameat2(_AT_FDCWD, os.fsencode(old), _AT_FDCWD, os.fsencode(new), _NOREPLACE)
+    return status == 0
 
 
 def _is_unchanged(directory: str | Path) -> bool:

@@ -57,7 +57,7 @@ def _alias_members(cls: type[Any], new_names: dict[str, str]) -> None:
                 setattr(subclass, new, vars(subclass)[old])
         _alias_methods(subclass, new_names)
 
-    cls.__init_subclass__ = classmethod(init_subclass)
+    cls.__init_subclass__ = classmethod(init_subclass)  # type: ignore[assignment]
 
 
 def _alias_methods(cls: type[Any], new_names: dict[str, str]) -> None:

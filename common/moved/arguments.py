@@ -52,7 +52,6 @@ RENAMED_ARGUMENTS = {
         "ScheduleOperations.put_schedule": {"by": "actor"},
         "ScheduleOperations.put_schedules": {"by": "actor"},
     },
-    "common.features.workflows.expansion": {"Agent.__init__": {"shut": "cordon_reason"}},
     "common.features.workflows.store": {
         "WorkflowOperations.cancel_together": {"by": "actor"},
         "WorkflowOperations.cancel_workflow": {"by": "actor"},
@@ -177,7 +176,7 @@ RENAMED_ARGUMENTS = {
     "simulation.machine": {"SimulatedFence.send_boot_id": {"boot": "boot_id"}},
     "simulation.rpc": {"FakeRpcConnection.call": {"within": "timeout"}},
     "stage1_mvp.__main__": {"compose": {"client": "connect_redis"}},
-    "stage1_mvp.agent.batching": {"Reporter.__init__": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.reporter": {"Reporter.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.command": {"run_agent": {"client": "connect_redis"}},
     "stage1_mvp.agent.control": {"CancelListener.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.inbox": {"TaskInbox.__init__": {"boot": "boot_id", "held": "in_flight"}},
@@ -188,8 +187,8 @@ RENAMED_ARGUMENTS = {
         "Outbox.wait_until_empty": {"seconds": "timeout"},
         "split_by_size": {"enough": "target_size", "size": "size_of"},
     },
-    "stage1_mvp.agent.reporter": {
-        "Spooler.__init__": {"runs": "running_attempts"},
+    "stage1_mvp.agent.safety.spooler": {"Spooler.__init__": {"runs": "running_attempts"}},
+    "stage1_mvp.agent.store_report": {
         "log_report_outcomes": {"answers": "outcomes", "ends": "results"},
         "stored_result_log_entries": {"answers": "store_outcomes", "ends": "results"},
     },

@@ -100,7 +100,6 @@ RENAMED_MEMBERS = {
         }
     },
     "common.features.queries.reader": {"TaskReader": {"lingering": "in_status_longer_than"}},
-    "common.features.workflows.expansion": {"Agent": {"shut": "cordon_reason"}},
     "common.messaging.memory": {"MemoryBroker": {"held": "in_flight"}},
     "common.process.running": {"Signals": {"obey": "install_handlers"}},
     "common.registries.campaign": {
@@ -200,7 +199,7 @@ RENAMED_MEMBERS = {
     "common.transports.redis.replication": {"ReplicatedClient": {"copied_within": "replication_timeout"}},
     "dts_tools.doctor.keyspace": {"KeyKind": {"OFFICE": "ELECTION"}},
     "simulation.rpc": {"FakeRpcConnection": {"ask": "call"}},
-    "stage1_mvp.agent.batching": {
+    "stage1_mvp.agent.reporter": {
         "Reporter": {"claim_follows": "piggybacking", "deliver": "report_results", "deliver_by": "piggyback_results"}
     },
     "stage1_mvp.agent.outbox": {
@@ -225,7 +224,7 @@ RENAMED_MEMBERS = {
             "workplace": "work_directory",
         }
     },
-    "stage1_mvp.agent.reporter": {"Spooler": {"offer": "try_write_results", "write": "write_results"}},
+    "stage1_mvp.agent.safety.spooler": {"Spooler": {"offer": "try_write_results", "write": "write_results"}},
     "stage1_mvp.agent.running_tasks": {
         "RunningAttempt": {"began": "started_at", "ended": "ended_at", "seconds": "elapsed_seconds"},
         "RunningAttempts": {
@@ -290,6 +289,7 @@ RENAMED_MEMBERS = {
         }
     },
     "stage2_zk.agent.registration": {"AgentRegistration": {"follow": "link_readiness", "proved_until": "live_until"}},
+    "stage2_zk.scheduler.assigner": {"Assigner": {"batches": "queue"}},
     "stage2_zk.scheduler.leader": {
         "Leader": {
             "duties": "create_services",

@@ -1,7 +1,6 @@
 """TaskInbox: without a scheduler, the agent takes ready tasks itself.
 
-To claim is to ask Redis for ready tasks. Redis grants them: it makes them RUNNING for this boot. A boot is one run of
-an agent, from its start until it stops or loses its lease. Each boot has a new id.
+The agent claims tasks, and Redis grants them: it makes them RUNNING for this boot.
 """
 
 import logging
@@ -15,8 +14,8 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.store import SCRIPT_BATCH_SIZE
-from stage1_mvp.agent.batching import Reporter
-from stage1_mvp.agent.reporter import log_report_outcomes
+from stage1_mvp.agent.reporter import Reporter
+from stage1_mvp.agent.store_report import log_report_outcomes
 
 if TYPE_CHECKING:
     from common.store.core import CoreStore
@@ -24,7 +23,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("dts.inbox")
 
 LOST_GRANT_CHECK_INTERVAL = 2.0
-"""Seconds between two searches for tasks that Redis gave to this agent in an answer that never arrived."""
+"""Seconds between two searches for tasks that Redis gave to this agent in a reply that never arrived."""
 YIELD_SECONDS = 0.001
 """Seconds for which the claiming thread pauses before its next claim if the queue is empty.
 
@@ -36,11 +35,10 @@ Without the pause, the two threads would take turns and delay the result.
 class TaskInbox:
     """Claims ready tasks for one boot.
 
-    If no task is ready, the claim waits in Redis for the bell, a list that gets an entry with each new task. Redis then
-    grants the new tasks at once.
+    If no task is ready, the claim waits in Redis for a wake-up signal. Redis then grants the new tasks at once.
 
     The client of `store` must be a blocking one, which never repeats a command: a repeated claim would grant tasks that
-    nobody runs. `in_flight` returns the attempts that the agent runs or has not reported yet.
+    nobody runs.
 
     While tasks wait in the queue, the agent claims another task whenever one ends. That claim also carries the results
     of `reporter` to Redis, which saves a round trip. Only the thread that calls `take` ever claims.
@@ -66,24 +64,26 @@ class TaskInbox:
         self._queue_empty = False
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
+        """Claim up to `limit` ready tasks from Redis. Waits up to `timeout` seconds if the queue is empty."""
         if self._clock.monotonic() >= self._next_lost_grant_check:
             self._recover_lost_grants()
             self._next_lost_grant_check = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
         if self._queue_empty:
-            # Sleep for a moment, so that the tasks that were just claimed get the processor first.
-            self._clock.wait(threading.Event(), YIELD_SECONDS)
-        # One claim grants at most SCRIPT_BATCH_SIZE tasks. Ask for no more, so that a shorter answer means that the queue is empty.
-        limit = min(limit, SCRIPT_BATCH_SIZE)
+            self._yield_to_new_tasks()
         try:
-            granted = self._claim(limit, timeout)
+            granted = self._claim(min(limit, SCRIPT_BATCH_SIZE), timeout)
         except Exception:
-            # Redis may have granted tasks although no answer arrived, so the next call searches for them.
+            # Redis may have granted tasks although no reply arrived, so the next call searches for them.
             self._next_lost_grant_check = 0.0
             self._queue_empty = False
             raise
-        # `_claim` has updated `_queue_empty`. While tasks wait, another claim follows soon, and can carry results.
+        # While tasks wait, another claim follows soon, and can carry the results.
         self._set_piggybacking(enabled=not self._queue_empty)
         return granted
+
+    def _yield_to_new_tasks(self) -> None:
+        """Sleep for a moment, so that the tasks that were just claimed get the processor first."""
+        self._clock.wait(threading.Event(), YIELD_SECONDS)
 
     def _claim(self, limit: int, timeout: float) -> list[Task]:
         """Claim up to `limit` tasks. If possible, the same request reports the waiting results."""
@@ -98,6 +98,7 @@ class TaskInbox:
         return self._accept_grant(granted, limit)
 
     def _report_and_claim(self, results: Sequence[FinishedAttempt], limit: int) -> list[Task]:
+        """Store these results and claim up to `limit` new tasks, in one request to Redis."""
         outcomes, granted = self._store.report_and_claim(results, self._agent, self._boot_id, limit)
         log_report_outcomes(results, outcomes)
         return self._accept_grant(granted, limit)
@@ -107,6 +108,7 @@ class TaskInbox:
         if granted is None:
             # The lease is over, and the LeaseKeeper will end this boot.
             granted = []
+        # `limit` is at most what one claim can grant, so fewer tasks mean that no more are ready.
         self._queue_empty = len(granted) < limit
         if granted:
             failpoint("start-granted")
@@ -124,7 +126,7 @@ class TaskInbox:
     def _recover_lost_grants(self) -> None:
         """Requeue tasks that are RUNNING here according to the store, but that the agent does not have."""
         # Read the agent's attempts first and the store afterwards, so that a task that ends in between still counts as
-        # held. No claim is under way, because this is the thread that claims. If the agent still holds an earlier
+        # in flight. No claim is under way, because this is the thread that claims. If the agent still has an earlier
         # attempt of a task, the lost attempt is found after the earlier one has been reported.
         in_flight_ids = {attempt.task_id for attempt in self._in_flight()}
         tasks = self._store.in_flight_tasks(self._agent, limit=100_000, exclude=in_flight_ids)
@@ -133,7 +135,7 @@ class TaskInbox:
 
 
 def requeue_lost_grants(store: "CoreStore", tasks: Sequence[Task], agent: str) -> None:
-    """Requeue tasks that Redis gave to this agent in an answer that never arrived.
+    """Requeue tasks that Redis gave to this agent in a reply that never arrived.
 
     Each task gets a new attempt, because the granted attempt may have run already: when Redis crashes, it loses the
     last second of writes, which may include the result.

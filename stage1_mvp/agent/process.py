@@ -1,8 +1,4 @@
-"""AgentProcess: holds what the parts of an agent share, publishes the agent's details, and starts and ends a boot.
-
-A boot is one run of an agent, from its start until it stops or loses its lease. Each boot has a new id. The fence is
-the agent's parent process, which kills the tasks if the agent freezes or dies.
-"""
+"""AgentProcess: holds what the parts of an agent share, publishes the agent's details, and starts and ends a boot."""
 
 import json
 import os
@@ -33,15 +29,15 @@ from common.process.running import Signals
 from common.process.service import Service, ServiceHost
 from common.startup.resources import Resources
 from stage1_mvp.agent.backend import Backend, RedisBackend
-from stage1_mvp.agent.batching import Reporter
 from stage1_mvp.agent.outbox import Outbox
 from stage1_mvp.agent.readiness import Readiness
-from stage1_mvp.agent.reporter import Spooler
+from stage1_mvp.agent.reporter import OutputPacing, Reporter
 from stage1_mvp.agent.runner import TaskRunner
 from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper, Survivor
 from stage1_mvp.agent.safety.spool import Spool
+from stage1_mvp.agent.safety.spooler import Spooler
 from stage1_mvp.agent.safety.watchdog import Watchdog
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 
@@ -97,11 +93,9 @@ class AgentProcess:
         self._watchdog = Watchdog(self.running_attempts, custom_types(executors), settings.grace)
         if users:
             executors = dict(users.around(executors, context))
-        installed_executors = executors.values()
-        self._call_executors = [executor for executor in installed_executors if isinstance(executor, CallExecutor)]
-        self._script_executors = [
-            executor for executor in installed_executors if isinstance(executor, PythonScriptExecutor)
-        ]
+        installed = executors.values()
+        self._call_executors = [executor for executor in installed if isinstance(executor, CallExecutor)]
+        self._script_executors = [executor for executor in installed if isinstance(executor, PythonScriptExecutor)]
         self.executors = traced(executors, resources.member, resources.close_later)
         self.info = registered_info(resources, list(self.executors), fence_link)
         self.readiness = Readiness(self._backend.leases, resources.member, resources.boot_id, settings.slots)
@@ -202,15 +196,20 @@ class AgentProcess:
             inbox, self.running_attempts, self.executors, settings, self.signals, ready=ready, watchdog=self._watchdog
         )
 
-    def create_reporting_services(self, report: Report) -> tuple[Spooler, Reporter]:
+    def create_reporting_services(self, report: Report, pacing: OutputPacing | None = None) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""
         outbox = Outbox(self.progress_files)
         spooler = Spooler(self.running_attempts, self.spool, outbox)
         reporter = Reporter(
-            self.running_attempts, report, outbox, spooler, clock=self.resources.clock, hurry=self.signals.hurry
+            self.running_attempts,
+            report,
+            outbox,
+            spooler,
+            clock=self.resources.clock,
+            hurry=self.signals.hurry,
+            pacing=pacing,
         )
         self.running_attempts.report_results = reporter.report_results
-        self.reporter = reporter
         return spooler, reporter
 
     def with_services(self, *services: Service) -> "AgentProcess":
@@ -248,6 +247,7 @@ class AgentProcess:
         return True
 
     def end(self) -> None:
+        """Shut down cleanly: wait for the running tasks, stop the services, and remove what this boot has created."""
         self.service_host.stop()
         self._close_warm_interpreters()
         self.process_groups.close()
@@ -257,6 +257,7 @@ class AgentProcess:
         self.resources.close()
 
     def abandon(self) -> None:
+        """Stop as if this process had crashed. The processes of its tasks keep running."""
         self.service_host.abandon()
         self._close_warm_interpreters()
         self.work_directory.unlock()

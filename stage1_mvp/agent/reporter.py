@@ -1,131 +1,168 @@
-"""Reports the results of an agent's tasks, and keeps them until they are stored.
+"""Reporter: sends the results and the output of an agent's tasks, and keeps them until they are stored.
 
-This is the last `hset` of tiny_agent.py in three steps: the Spooler writes a result to disk, the ResultSender sends the
-result until that succeeds, and StoreReport writes it to Redis. batching.py calls these three classes with many results
-at once.
-
-The spool is the file with the results that are not stored yet. The outbox holds the same results in memory. A
-`failpoint` does nothing, except in tests that crash the process there.
+This is the last `hset` of tiny_agent.py in three steps: the Spooler writes a result to disk, the Reporter sends it
+until that succeeds, and StoreReport writes it to Redis. Begin with `report_results`. A `failpoint` does nothing, except
+in tests that crash the process there.
 """
 
 import logging
 import threading
-from collections.abc import Callable, Iterable, Sequence
-from itertools import chain
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Protocol, TypeVar
 
+from common.clock import Clock
 from common.contracts import Report
-from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
-from common.domain.result import Result
-from common.domain.status import Answer, Status
-from common.domain.task import Task
+from common.domain.attempt import FinishedAttempt, LogChunk
+from common.domain.errors import Unavailable
 from common.process.failpoints import failpoint
-from common.process.logs import log_by_outcome, task_fields
 from common.process.service import SLEEP_UNTIL_WOKEN, Service
+from common.store import SCRIPT_BATCH_SIZE
+from stage1_mvp.agent.live_tails import LiveTails
 from stage1_mvp.agent.outbox import MAX_COMMAND_CHARACTERS, Outbox, chunk_length, split_by_size
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
-from stage1_mvp.agent.safety.spool import Spool
-
-if TYPE_CHECKING:
-    from common.store.core import CoreStore
+from stage1_mvp.agent.safety.spooler import Spooler
 
 log = logging.getLogger("dts.reporter")
 
 T = TypeVar("T")
-TRUNCATE_INTERVAL = 0.3
-"""Seconds between two steps of the Spooler."""
-EMPTY_OUTBOX_TIMEOUT = 0.05
-"""Seconds that the Spooler waits for the outbox to become empty if the spool file is large, so that it can empty the
-file.
-"""
+LIVE_OUTPUT_INTERVAL = 0.1
+"""Seconds between two reports of the output of running tasks."""
+IDLE_TIMEOUT = 0.3
+"""Seconds that one step waits if the agent has no tasks. The wait is short, so that the process can stop soon."""
+SLOW_REPORT_SECONDS = 0.02
+"""After a report has taken this long, other threads write their results to disk without waiting for it."""
+CLOSE_TIMEOUT = 5.0
+"""Seconds for which a stopping agent tries to report its last results if the store is unavailable."""
+HURRIED_CLOSE_TIMEOUT = 1.0
+"""The same limit after a second signal to stop."""
 
 
-class Spooler(Service):
-    """Writes results to disk before it adds them to the outbox, so that no crash loses them.
+class OutputPacing(Protocol):
+    """Lets output wait while nobody watches it. Only stage 5 has that. Internal."""
 
-    The Spooler never calls the store, because the store may accept a request and never answer it.
+    def is_due(self, chunks: Sequence[LogChunk]) -> bool:
+        """Return whether to report this output now. If not, it stays in the outbox."""
+        ...
+
+    def may_be_watched(self) -> bool:
+        """Return False if it is known that nobody follows this agent's output."""
+        ...
+
+
+class Reporter(Service):
+    """Reports output while tasks run, and results when they end.
+
+    The thread that ran a task calls `report_results`. The service's own steps report starts and output, and repeat the
+    reports that have failed. Results are sent under a lock, and output without it, so that no result waits for output.
+
+    While the store is unavailable, output and results stay in the outbox. The Spooler must run until `close` has
+    returned.
     """
 
-    name = "spooler"
+    name = "reporter"
+    wakeup: threading.Event
 
-    def __init__(self, running_attempts: RunningAttempts, spool: Spool, outbox: Outbox) -> None:
-        self._running_attempts = running_attempts
-        self._spool = spool
-        self._outbox = outbox
-        self._lock = threading.Lock()
-        self.wakeup = threading.Event()
-
-    def write_results(self) -> None:
-        """Write the results of ended attempts to disk, and add them to the outbox. Thread-safe."""
-        with self._lock:
-            self._spool_results(self._running_attempts.take_ended_attempts())
-        # Other threads may have left their results to this one while it held the lock.
-        self.try_write_results()
-
-    def _spool_results(self, ended: Sequence[tuple[RunningAttempt, Result]]) -> None:
-        """Append results to the spool, and empty it when all earlier ones are stored. The caller holds the lock."""
-        timeout = EMPTY_OUTBOX_TIMEOUT if self._spool.is_oversized else 0
-        # Only the thread that holds the lock adds results. So if the outbox is empty now, all results in the file are
-        # stored.
-        if self._outbox.wait_until_empty(timeout):
-            self._spool.mark_all_stored()
-        if not ended:
-            self._spool.truncate_if_all_stored()
-            return
-        failpoint("task-ended")
-        results = {attempt: self._outbox.build_finished_attempt(attempt, result) for attempt, result in ended}
-        self._spool.append(list(results.values()))
-        # (3) The results are on disk. If the agent dies here, its next boot reports them.
-        self._outbox.add_results(results)
-
-    def try_write_results(self) -> None:
-        """Like `write_results`, but return at once if another thread is writing.
-
-        That thread then writes the new results too.
-        """
-        while self._running_attempts.has_ended_attempts():
-            acquired = self._lock.acquire(blocking=False)
-            if not acquired:
-                return
-            try:
-                self._spool_results(self._running_attempts.take_ended_attempts())
-            finally:
-                self._lock.release()
-
-    def step(self) -> float:
-        # Check this before `write_results`, so that `write_results` empties the file before the service sleeps.
-        may_sleep = self._running_attempts.may_sleep(self.wakeup)
-        self.write_results()
-        return SLEEP_UNTIL_WOKEN if may_sleep else TRUNCATE_INTERVAL
-
-    def close(self) -> None:
-        with self._lock:
-            self._spool_results(self._running_attempts.take_ended_attempts())
-            self._spool.close()
-
-    def after_crash(self) -> None:
-        # The next boot reads the file only after it is unlocked.
-        with self._lock:
-            self._spool.close()
-
-
-class ResultSender:
-    """Internal. Sends results, and only then removes them from the outbox. After an error they are sent again."""
-
-    def __init__(self, running_attempts: RunningAttempts, report: Report, outbox: Outbox) -> None:
+    def __init__(
+        self,
+        running_attempts: RunningAttempts,
+        report: Report,
+        outbox: Outbox,
+        spooler: Spooler,
+        *,
+        clock: Clock,
+        hurry: threading.Event,
+        pacing: OutputPacing | None = None,
+    ) -> None:
         self._running_attempts = running_attempts
         self._report = report
         self._outbox = outbox
+        self._spooler = spooler
+        self._live_tails = LiveTails(clock)
+        self._clock = clock
+        self._hurry = hurry
+        self._pacing = pacing
+        self.wakeup = threading.Event()
+        self._report_lock = threading.Lock()
+        self._report_started_at = 0.0
+        self._service_wants_lock = False
+        """Whether the service's thread holds the lock or waits for it. Other threads then leave their results to it."""
+        self.piggybacking = False
+        """While this is True, results wait for `piggyback_results`. Steps reset it, so results never wait for long."""
+        self._piggybacked = False
+        """Whether `piggyback_results` has reported results since the last step."""
 
-    def send_all(self) -> None:
+    def report_results(self) -> None:
+        """Write the results of ended attempts to disk, and report them.
+
+        If another thread is reporting already, this call returns, and that thread reports the new results too. So a
+        busy agent reports many results at once.
+        """
+        while self._has_results():
+            if self.piggybacking or not self._try_acquire_report_lock():
+                self._spool_if_report_is_slow()
+                return
+            try:
+                self._wait_for_more_results()
+                self._spooler.write_results()
+                self._send_all_results()
+            except Exception:  # noqa: BLE001  # the next step gets the same error, and logs it
+                return
+            finally:
+                self._report_lock.release()
+
+    def step(self) -> float:
+        """Report the starts and the output of running tasks, and all results that still wait."""
+        has_attempts = self._running_attempts.wait_for_attempt(IDLE_TIMEOUT)
+        if self._can_leave_results_to_piggybacking():
+            self._spooler.try_write_results()
+            return LIVE_OUTPUT_INTERVAL / 2
+        running = self._report_starts_and_results()
+        # Other threads may have left their results to this one while it held the lock.
+        self.report_results()
+        self._report_output(running)
+        if has_attempts:
+            return LIVE_OUTPUT_INTERVAL
+        if self._running_attempts.may_sleep(self.wakeup):
+            return SLEEP_UNTIL_WOKEN
+        # No pause is needed, because the next step begins by waiting for an attempt.
+        return 0
+
+    def close(self) -> None:
+        """Report the last results. If the store is unavailable for too long, leave them on disk for the next boot."""
+        started_at = self._clock.monotonic()
+        while self._running_attempts.in_flight():
+            try:
+                self.step()
+                self._sleep(0.01)
+            except Unavailable as error:
+                time_limit = HURRIED_CLOSE_TIMEOUT if self._hurry.is_set() else CLOSE_TIMEOUT
+                if self._clock.monotonic() > started_at + time_limit:
+                    self._log_unreported_results(error)
+                    return
+                self._sleep(0.2)
+
+    def _has_results(self) -> bool:
+        """Return whether any result waits to be written to disk or to be reported."""
+        return self._running_attempts.has_ended_attempts() or self._outbox.has_results()
+
+    def _try_acquire_report_lock(self) -> bool:
+        """Take the lock unless another thread holds it or waits for it. After True, the caller must release it."""
+        if self._service_wants_lock:
+            return False
+        acquired = self._report_lock.acquire(blocking=False)
+        if acquired:
+            self._report_started_at = self._clock.monotonic()
+        return acquired
+
+    def _send_all_results(self) -> None:
         """Report all results in the outbox. Raises Unavailable."""
         for batch in self._outbox.result_batches():
-            self.send(batch, self._report.finished)
+            self._send_results(batch, self._report.finished)
 
-    def send(
+    def _send_results(
         self, results: Sequence[tuple[RunningAttempt, FinishedAttempt]], send: Callable[[Sequence[FinishedAttempt]], T]
     ) -> T:
-        """Report these results by calling `send`, and return its answer."""
+        """Report results by calling `send`, and return its reply. If it raises, they stay in the outbox."""
         failpoint("end-spooled")
         reply = send([finished for _, finished in results])
         failpoint("end-reported")
@@ -134,65 +171,108 @@ class ResultSender:
         self._running_attempts.remove(attempts)
         return reply
 
+    def _report_starts_and_results(self) -> list[RunningAttempt]:
+        """Report new starts and waiting results under the lock. Returns the attempts whose output to report."""
+        self._service_wants_lock = True
+        try:
+            with self._report_lock:
+                self._report_started_at = self._clock.monotonic()
+                running = self._long_running_attempts()
+                self._report_starts([attempt for attempt in running if not attempt.start_reported])
+                self._send_all_results()
+                return running
+        finally:
+            self._service_wants_lock = False
+            self.piggybacking = False
 
-class StoreReport:
-    """A Report that writes directly to the store (stages 1 and 2)."""
+    def _report_starts(self, attempts: Sequence[RunningAttempt]) -> None:
+        if attempts:
+            self._report.started([(attempt.task, attempt.elapsed_seconds) for attempt in attempts])
+            for attempt in attempts:
+                attempt.start_reported = True
 
-    def __init__(self, store: "CoreStore", agent: str) -> None:
-        self._store = store
-        self._agent = agent
+    def _report_output(self, running: Sequence[RunningAttempt]) -> None:
+        """Report the new output of running attempts: all of its beginning, and of long output the newest part."""
+        is_watched = self._pacing is None or self._pacing.may_be_watched()
+        chunks = self._outbox.collect_output(running) + self._live_tails.read(running, watched=is_watched)
+        if not chunks:
+            return
+        if self._pacing and not self._pacing.is_due(chunks):
+            return
+        failpoint("output-read")
+        # Each chunk stays in the outbox until it is reported. Reporting a chunk twice does no harm.
+        for batch in split_by_size(chunks, chunk_length):
+            self._report.logs(batch)
+            self._outbox.remove_output(batch)
+            self._live_tails.mark_reported(batch)
 
-    def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
-        """Do nothing: the store has recorded the start when it allowed the attempt to start."""
+    def _log_unreported_results(self, error: Unavailable) -> None:
+        count = len(self._running_attempts.in_flight())
+        log.error("%d results are not reported; the next boot will report them: %s", count, error)
 
-    def returned(self, attempts: Sequence[Task | Attempt]) -> None:
-        for task, answer, new_status in self._store.release_unstarted(attempts, self._agent):
-            if answer is Answer.OK:
-                log.info("returned: now %s", new_status, extra={"task_id": task.task_id, "attempt": task.attempt})
+    def _sleep(self, seconds: float) -> None:
+        self._clock.wait(threading.Event(), seconds)
 
-    def logs(self, chunks: Sequence[LogChunk]) -> None:
-        pieces = chain.from_iterable(chunk.pieces(MAX_COMMAND_CHARACTERS) for chunk in chunks)
-        for batch in split_by_size(pieces, chunk_length, MAX_COMMAND_CHARACTERS):
-            self._store.log(batch, self._agent)
+    # The remaining methods are tuning: they let many results share one request.
 
-    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
-        """Store results. Long output is stored before its result, so that an ended task has all its output."""
-        long_logs = []
-        short_results = []
-        for finished in ends:
-            if chunk_length(finished.log) > MAX_COMMAND_CHARACTERS:
-                long_logs.append(finished.log)
-                short_results.append(finished.without_log())
-            else:
-                short_results.append(finished)
-        if long_logs:
-            self.logs(long_logs)
-        outcomes = self._store.report(short_results, self._agent)
-        log_report_outcomes(short_results, outcomes)
+    def piggyback_results(self, send: Callable[[Sequence[FinishedAttempt]], T]) -> T | None:
+        """Let another request carry the waiting results: write them to disk, call `send`, and return its reply.
+
+        Returns None without calling `send` if there are no results, if they don't fit into one command, or if another
+        thread is reporting.
+        """
+        if not self._try_acquire_report_lock():
+            return None
+        try:
+            self._spooler.write_results()
+            results = self._outbox.results()
+            if not results or not _fit_in_one_command(results):
+                self._piggybacked = False
+                return None
+            reply = self._send_results(results, send)
+            self._piggybacked = True
+            return reply
+        finally:
+            self._report_lock.release()
+
+    def hold_results(self, *, hold: bool) -> None:
+        """Let results wait for `piggyback_results`, or else wake the service to report them. Never blocks. Internal."""
+        self.piggybacking = hold
+        if not hold and self._has_results():
+            self.wakeup.set()
+
+    def _can_leave_results_to_piggybacking(self) -> bool:
+        """Return whether requests for new tasks keep carrying the results, and nothing else is due for a report.
+
+        A report of its own would then only split the next batch. If no such request follows, the next step reports.
+        """
+        has_piggybacked = self._piggybacked
+        self._piggybacked = False
+        return has_piggybacked and self.piggybacking and not self._long_running_attempts()
+
+    def _long_running_attempts(self) -> list[RunningAttempt]:
+        """Return the running attempts, except those that have just started.
+
+        Most of those end before the next step, and their result then includes their start and their output.
+        """
+        running = self._running_attempts.running()
+        return [attempt for attempt in running if attempt.elapsed_seconds >= LIVE_OUTPUT_INTERVAL]
+
+    def _wait_for_more_results(self) -> None:
+        """Wait briefly for attempts that are about to start, because they may end at once.
+
+        That pays off: sending a message costs as much as adding fifty results to it.
+        """
+        self._running_attempts.wait_until_started(SLOW_REPORT_SECONDS)
+
+    def _spool_if_report_is_slow(self) -> None:
+        """Write new results to disk now if the thread that will report them is waiting for a slow store."""
+        if self._clock.monotonic() > self._report_started_at + SLOW_REPORT_SECONDS:
+            self._spooler.try_write_results()
 
 
-def log_report_outcomes(results: Sequence[FinishedAttempt], outcomes: Sequence[tuple[Answer, Status | None]]) -> None:
-    """Log the store's answer to each of these results."""
-    if log.isEnabledFor(logging.INFO):
-        log_by_outcome(log, "reported", stored_result_log_entries(results, outcomes))
-    for finished, (answer, status) in zip(results, outcomes, strict=True):
-        if answer not in (Answer.OK, Answer.SAME):
-            # Another attempt has begun, or the task was cancelled. This result does not count.
-            log_fields = task_fields([(finished.task.task_id, finished.task.attempt)])
-            log.warning("report refused: %s, the task is %s", answer, status, extra=log_fields)
-
-
-def stored_result_log_entries(
-    results: Iterable[FinishedAttempt], store_outcomes: Iterable[tuple[Answer, Status | None]]
-) -> list[tuple[str, str, int]]:
-    """Return (outcome, task id, attempt) of each stored result, for log_by_outcome."""
-    outcomes = []
-    for finished, (answer, status) in zip(results, store_outcomes, strict=True):
-        if answer is not Answer.OK:
-            continue
-        outcome: str = finished.result.status
-        # The task's status can differ from its attempt's: a failed attempt with retries left makes it PENDING.
-        if status != finished.result.status:
-            outcome = f"{finished.result.status}, now {status}"
-        outcomes.append((outcome, finished.task.task_id, finished.task.attempt))
-    return outcomes
+def _fit_in_one_command(results: Sequence[tuple[RunningAttempt, FinishedAttempt]]) -> bool:
+    if len(results) > SCRIPT_BATCH_SIZE:
+        return False
+    output_length = sum(chunk_length(finished.log) for _, finished in results)
+    return output_length <= MAX_COMMAND_CHARACTERS

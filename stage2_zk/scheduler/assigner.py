@@ -1,6 +1,6 @@
 """Assigner: gives ready tasks to agents. It stores each assignment before sending it, so that no assignment is lost.
 
-`_assign` is `assign` of tiny/scheduler.py. batching.py decides when `_assign` is called, and with how many tasks.
+`step` is `assign` of tiny/scheduler.py. batching.py only decides how many tasks to read, and how long to pause.
 """
 
 import logging
@@ -12,7 +12,6 @@ from common.contracts import Dispatches
 from common.domain.attempt import Attempt
 from common.domain.messages import Dispatch
 from common.domain.status import Answer
-from common.domain.task import Task
 from common.domain.term import Term
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
@@ -20,18 +19,19 @@ from common.process.service import Service
 from common.startup.waker import Work
 from common.store.assign import Assignment
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.batching import ReadyBatches
+from stage2_zk.scheduler.batching import NO_HOOKS, BatchHooks, BatchPacer, DispatchMarker
 from stage2_zk.scheduler.placement import Placement
+from stage2_zk.scheduler.ready_queue import ReadyQueue
 
 log = logging.getLogger("dts.assigner")
 
 
 class Assigner(Service):
-    """Assigns ready tasks while its term lasts. `wait_for_wakeup` waits until a task is ready."""
+    """Assigns ready tasks to agents while its term lasts."""
 
     name = "assigner"
 
-    def __init__(
+    def __init__(  # noqa: PLR0913  all but the last two are released
         self,
         store: TaskStore,
         dispatches: Dispatches,
@@ -42,55 +42,66 @@ class Assigner(Service):
         clock: Clock,
         on_assigned: Callable[[], None] = lambda: None,
         activity: Work | None = None,
+        hooks: BatchHooks = NO_HOOKS,
+        delays_dispatched_mark: bool = False,
     ) -> None:
-        """`on_assigned` is called whenever agents may have got tasks. `activity.stir` is called when the bell rings."""
+        """`wait_for_wakeup` waits for up to so many seconds until a task is ready, and returns whether one is.
+
+        `on_assigned` is called whenever agents may have got tasks. The arguments after it are tuning (batching.py).
+        """
         self._store = store
         self._dispatches = dispatches
         self._term = term
         self._placement = placement
         self._on_assigned = on_assigned
-        self.batches = ReadyBatches(
-            store, term, placement, wait_for_wakeup=wait_for_wakeup, clock=clock, activity=activity
-        )
+        self.queue = ReadyQueue(store, term, placement, clock)
+        self._pacer = BatchPacer(placement, wait_for_wakeup, clock, activity, hooks)
+        self._marker = DispatchMarker(store, term, clock, always_delays=delays_dispatched_mark)
         self._unsent: list[Attempt] = []
         """Attempts that are stored, but not sent to their agents yet."""
 
     def step(self) -> float:
-        self._send_dispatches()  # in case the last step could not send its assignments
-        return self.batches.offer_next(self._assign, interruptible=bool(self.interrupt))
-
-    def _assign(self, ready_tasks: Sequence[Task]) -> list[Answer]:
-        """Choose agents for these tasks, store the choice, then send it. Returns the answers of the store."""
-        assignments, deferrals = self._placement.choose_agents(ready_tasks)
-        self.batches.store_deferrals(deferrals)
-        if not assignments:
-            return []
-        answers = self._store_assignments(assignments)
-        # If the leader dies here, the store has the assignments, and the next leader's StuckTaskScan sends them.
-        self._send_dispatches()
-        return answers
+        """Read ready tasks, choose their agents, store the assignments, and send them. Returns the seconds to pause."""
+        self._send_dispatches()  # in case the last step could not send them
+        batch = self._pacer.plan_batch(interruptible=bool(self.interrupt))
+        for tasks in self.queue.read(batch):
+            assignments, deferrals = self._placement.choose_agents(tasks)
+            self.queue.defer(deferrals, batch)
+            batch.answers += self._store_assignments(assignments)
+            # If the leader dies here, the store has the assignments, and the next leader's StuckTaskScan sends them.
+            self._send_dispatches()
+        self._marker.flush(is_queue_drained=batch.is_whole_queue)
+        return self._pacer.finish_batch(batch)
 
     def _store_assignments(self, assignments: Sequence[Assignment]) -> list[Answer]:
-        """Make the tasks SCHEDULED. The store refuses that if a leader with a newer epoch exists."""
+        """Make the tasks SCHEDULED, and remember their new attempts for sending. Returns the store's answers."""
+        if not assignments:
+            return []
         failpoint("agent-chosen")
         try:
             outcomes = self._store.assign(assignments, self._term.leader, self._term.epoch)
         finally:
-            # Also after an error, because the store may have made the change and only its answer may be lost.
+            # Also after an error, because the store may have made the change and only its reply may be lost.
             self._on_assigned()
         failpoint("assignment-stored")
         answers = [answer for answer, _ in outcomes]
         self._placement.record_refusals(assignments, answers)
         if Answer.FENCED in answers:
-            # Either this term or an agent's lease has ended. A command without tasks checks the epoch alone.
-            self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])
+            # Either this term or an agent's lease has ended.
+            self._end_term_if_replaced()
         self._unsent = [
-            Attempt(assignment.task_id, attempt, assignment.agent, assignment.boot_id)
-            for assignment, (answer, attempt) in zip(assignments, outcomes, strict=True)
+            Attempt(assignment.task_id, attempt_number, assignment.agent, assignment.boot_id)
+            for assignment, (answer, attempt_number) in zip(assignments, outcomes, strict=True)
             if answer.done
         ]
         self._log_attempts(logging.DEBUG, "assigned", self._unsent)
         return answers
+
+    def _end_term_if_replaced(self) -> None:
+        """End this leader's term if the store has seen a newer leader."""
+        # Without tasks, the script only checks the epoch.
+        answer = self._store.defer([], self._term.leader, self._term.epoch)
+        self._term.check([answer])
 
     def _send_dispatches(self) -> None:
         """Send each agent one message with its new attempts."""
@@ -107,7 +118,7 @@ class Assigner(Service):
             self._log_attempts(logging.INFO, "dispatched", agent_attempts, agent=agent)
         self._unsent = []
         failpoint("assignment-logged")
-        self.batches.mark_dispatched_later(attempts)
+        self._marker.add(attempts)
 
     def _log_attempts(self, level: int, event: str, attempts: Iterable[Attempt], **extra_fields: str) -> None:
         if log.isEnabledFor(level):

@@ -1,10 +1,7 @@
-"""ReadyBatches: decides when the Assigner reads ready tasks, and how many, in order to save round trips. Internal.
-
-The bell is a Redis list that gets an element when a task is ready. While there are no tasks, the leader is quiet: its
-scans rest until `stir` wakes them. Parked tasks wait outside the queue until an agent can take them (parking.py).
-"""
+"""Tuning for the Assigner: how many tasks it reads at once, how long it pauses, and which writes can wait. Internal."""
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from common.clock import Clock
@@ -14,143 +11,125 @@ from common.domain.task import Task
 from common.domain.term import Term
 from common.process.service import INTERRUPTIBLE_WAIT
 from common.startup.waker import Work
-from common.store.assign import Deferral
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.overtaking import Overtaking
-from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Placement
 
 MAX_BATCH_SIZE = 500
-"""The most tasks to assign in one step.
-
-Each agent gets one message per step, and sending a message costs as much as adding fifty tasks to it.
-"""
-WAKEUP_TIMEOUT = 0.25
-"""How long one step waits for the bell, in seconds.
-
-The step waits longer if there have been no tasks for a while and the wait can be interrupted.
-"""
-EMPTY_QUEUE_POLL_INTERVAL = 0.5
-"""Seconds after which an empty queue is read again even if the bell has not rung.
-
-Another process may have consumed the bell's signal.
-"""
+"""Each agent gets one message for a batch, and sending a message costs as much as adding fifty tasks to it."""
 MIN_BATCH_SIZE = 20
-"""The fewest tasks to read at once."""
+WAKEUP_TIMEOUT = 0.25
+"""Seconds that one step waits for a wake-up signal, unless the cluster is idle and the wait can be interrupted."""
+EMPTY_QUEUE_POLL_INTERVAL = 0.5
+"""Seconds after which an empty queue is read again without a wake-up signal, which another process may have taken."""
 FULL_AGENTS_READ_INTERVAL = 0.5
 """Seconds between two reads of the queue while all agents are full."""
 SLOT_POLL_INTERVAL = 0.02
 """Seconds between two checks for free slots while all agents are full."""
 SLOT_POLL_DURATION = 0.5
-"""For how many seconds after an assignment those checks continue.
-
-After that, each check waits until a task ends or becomes ready.
-"""
+"""For how many seconds those checks continue. After that, each check waits until a task ends or becomes ready."""
 MARK_DISPATCHED_DELAY = 0.3
-"""After how many seconds to mark sent tasks as DISPATCHED while more tasks are ready. Most have started by then."""
+"""Seconds until sent tasks are marked as DISPATCHED while more tasks are ready. Most have started by then."""
 
 
-Assign = Callable[[Sequence[Task]], Sequence[Answer]]
-"""A function that assigns the tasks for which an agent has room, and returns the store's answer for each of them."""
+@dataclass(frozen=True, slots=True)
+class BatchHooks:
+    """The functions with which stage 5 tunes the batches. The defaults change nothing."""
 
-
-class _SentBatch(NamedTuple):
-    """Attempts that were sent to their agents, and are not marked as DISPATCHED yet."""
-
-    mark_at: float
-    """The monotonic time at which to mark them."""
-    attempts: list[Attempt]
-
-
-class ReadyBatches:
-    """Reads ready tasks in batches, and delays or skips the writes that no task waits for."""
-
-    delays_dispatched_mark = False
-    """Whether tasks are marked as DISPATCHED only after MARK_DISPATCHED_DELAY seconds, even if no more tasks are ready.
-
-    If the store syncs each write to disk, an early mark delays the start of the task.
-    """
-    batch_delay: Callable[[Sequence[Task]], float] | None = None
-    """Returns the seconds to rest after all ready tasks were assigned, so that the next batch is larger."""
-    start_capacity: Callable[[], int] | None = None
+    start_capacity: Callable[[], int] = lambda: MAX_BATCH_SIZE
     """Returns how many more tasks can start soon, if the free slots are not the only limit."""
-    on_throttled: Callable[[], None] | None = None
-    """Called when the store may have parked tasks instead of assigning them."""
+    delay: Callable[[Sequence[Task]], float] = lambda _: 0.0
+    """Gets the tasks that have emptied the queue. Returns the seconds to pause, so that the next batch is larger."""
+    on_throttled: Callable[[], None] = lambda: None
+    """Called when the store may have parked tasks because of a limit or a rate, instead of assigning them."""
+
+
+NO_HOOKS = BatchHooks()
+
+
+@dataclass(slots=True)
+class Batch:
+    """One step of the Assigner: first its plan, then what has happened to its tasks."""
+
+    size: int = 0
+    """How many tasks to read from the front of the queue. With 0, the step only pauses."""
+    pause: float = 0.0
+    """The seconds of that pause."""
+    max_assignments: int = 0
+    planned_at: float = 0.0
+    tasks: Sequence[Task] = ()
+    """The tasks that were read from the front of the queue."""
+    answers: list[Answer] = field(default_factory=list)
+    """The store's answer to each assignment."""
+    parked_count: int = 0
+    is_search_unfinished: bool = False
+    """Whether the front of the queue is blocked, and a part of the queue was not searched for other tasks yet."""
+
+    @property
+    def is_whole_queue(self) -> bool:
+        """Whether the queue had fewer tasks than were asked for, so that all of them were read."""
+        return len(self.tasks) < self.size
+
+
+class BatchPacer:
+    """Plans batches so that the Assigner needs few round trips to Redis. Only the Assigner's thread may use it."""
 
     def __init__(
         self,
-        store: TaskStore,
-        term: Term,
         placement: Placement,
-        *,
         wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
-        activity: Work | None = None,
+        activity: Work | None,
+        hooks: BatchHooks,
     ) -> None:
-        self._store = store
-        self._term = term
+        """`activity` lets the leader's other services sleep while there are no tasks."""
         self._placement = placement
         self._wait_for_wakeup = wait_for_wakeup
         self._clock = clock
         self._activity = activity
-        self.parking = Parking(store, term, placement)
-        self._overtaking = Overtaking(store, placement, clock, self.parking)
-        self._parked_count = 0
-        """How many tasks were parked since the queue was last read. More of their kind may follow."""
-        self._next_read_at = 0.0
-        self._poll_slots_until = 0.0
-        self._agents_are_full = False
-        """Whether the last step found no free slot for any task."""
+        self._hooks = hooks
         self._assume_empty_until = 0.0
-        """The monotonic time until which the queue is assumed to be empty, unless the bell rings."""
-        self._unmarked_batches: list[_SentBatch] = []
-        self._stored_reasons: dict[str, str] = {}
+        self._got_wakeup = False
+        self._agents_are_full = False
+        self._poll_slots_until = 0.0
+        self._next_read_at = 0.0
+        self._last_parked_count = 0
 
-    def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
-        """Wait for ready tasks, and call `assign` if there are any. Returns the seconds to rest afterwards."""
+    def plan_batch(self, *, interruptible: bool) -> Batch:
+        """Wait until tasks may be ready, and return how many to read. Raises Unavailable.
+
+        `interruptible` says that a stopping process can end the wait, which may then be longer.
+        """
+        if not self._wait_for_tasks(interruptible=interruptible):
+            return Batch()
+        self._wait_for_free_slot()
+        self._placement.refresh()
+        return self._size_batch(self._placement.capacity)
+
+    def finish_batch(self, batch: Batch) -> float:
+        """Note how a batch has gone, and return the seconds to pause before the next one."""
+        pause = batch.pause
+        if batch.size:
+            self._last_parked_count = batch.parked_count
+            pause = self._choose_pause(batch)
+        if Answer.STALE_STATE in batch.answers:
+            self._hooks.on_throttled()
+        self._wake_other_services(batch)
+        return pause
+
+    def _wait_for_tasks(self, *, interruptible: bool) -> bool:
+        """Return whether the queue may have tasks. If it is assumed to be empty, first wait for a wake-up signal."""
         is_idle = interruptible and self._activity and self._activity.is_idle()
-        waits_for_wakeup = is_idle or self._clock.monotonic() < self._assume_empty_until
-        if waits_for_wakeup:
+        is_assumed_empty = is_idle or self._clock.monotonic() < self._assume_empty_until
+        if is_assumed_empty:
             timeout = INTERRUPTIBLE_WAIT if is_idle else WAKEUP_TIMEOUT
             was_woken = self._wait_for_wakeup(timeout)
             if not was_woken:
-                return 0
+                return False
+            self._got_wakeup = True
         self._assume_empty_until = 0.0
-        self._wait_for_slot()
-        try:
-            return self._offer(assign)
-        finally:
-            # Stir only after the assignment, so that the first task after a quiet time doesn't wait for the scans that
-            # `stir` wakes.
-            # If the step waited, the bell has rung. `_offer` sets `_assume_empty_until` again if it leaves the queue empty, so
-            # 0 means that tasks may still wait.
-            may_have_work = waits_for_wakeup or not self._assume_empty_until
-            if self._activity and may_have_work:
-                self._activity.wake()
+        return True
 
-    def mark_dispatched_later(self, sent: list[Attempt]) -> None:
-        """Mark these attempts as DISPATCHED when no more tasks are ready, or after MARK_DISPATCHED_DELAY seconds."""
-        self._unmarked_batches.append(_SentBatch(self._clock.monotonic() + MARK_DISPATCHED_DELAY, sent))
-
-    def store_deferrals(self, deferrals: Sequence[Deferral]) -> None:
-        """Park the tasks that no agent fits. Store why the others wait, if the reason has changed."""
-        # Only a task that no agent fits has a digest, which names the line to park it in.
-        unplaceable = [deferral for deferral in deferrals if deferral.requirements_digest]
-        self.parking.park(unplaceable)
-        self._parked_count += len(unplaceable)
-        others = [deferral for deferral in deferrals if not deferral.requirements_digest]
-        to_store = []
-        for deferral in others:
-            has_new_reason = self._stored_reasons.get(deferral.task_id) != deferral.why
-            # With `aside`, the same call takes the task out of the queue for a while, so it can't be skipped.
-            if deferral.delay or has_new_reason:
-                to_store.append(deferral)
-        self._stored_reasons = {deferral.task_id: deferral.why for deferral in others}
-        if to_store:
-            answer = self._store.defer(to_store, self._term.leader, self._term.epoch)
-            self._term.check([answer])
-
-    def _wait_for_slot(self) -> None:
+    def _wait_for_free_slot(self) -> None:
         """Block until a slot may be free, if all agents have been full for SLOT_POLL_DURATION seconds."""
         if not self._agents_are_full:
             self._poll_slots_until = self._clock.monotonic() + SLOT_POLL_DURATION
@@ -158,103 +137,91 @@ class ReadyBatches:
             self._placement.slot_watch.wait(WAKEUP_TIMEOUT)
         self._agents_are_full = False
 
-    def _offer(self, assign: Assign) -> float:
-        """Assign ready tasks if that is worth a read of the queue. Returns the seconds to rest afterwards."""
-        self._placement.refresh()
+    def _size_batch(self, capacity: int) -> Batch:
+        """Return a batch for agents that can take `capacity` tasks, or a pause if reading the queue would not pay."""
         now = self._clock.monotonic()
-        capacity = self._placement.capacity
-        self._mark_due_batches(now)
-        # If tasks were just parked, more of their kind may follow, and parking them needs no free slot.
-        has_work = capacity or self._parked_count
+        # After tasks that no agent fits, more of them may follow. Parking them outside the queue needs no free slot.
+        has_work = capacity or self._last_parked_count
         if not has_work and now < self._next_read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             self._agents_are_full = True
-            return SLOT_POLL_INTERVAL
+            return Batch(pause=SLOT_POLL_INTERVAL)
         self._next_read_at = now + FULL_AGENTS_READ_INTERVAL
-        max_tasks = self.start_capacity() if self.start_capacity else MAX_BATCH_SIZE
-        # Too few tasks can start soon. Wait until a larger batch can.
-        if max_tasks < MIN_BATCH_SIZE:
-            return 2 * SLOT_POLL_INTERVAL
-        return self._offer_ready(assign, capacity, max_tasks, now)
+        max_assignments = self._hooks.start_capacity()
+        if max_assignments < MIN_BATCH_SIZE:
+            return Batch(pause=2 * SLOT_POLL_INTERVAL)
+        # Read no more than can be assigned or parked: with short tasks, reading is most of the work.
+        useful_size = max(capacity, MIN_BATCH_SIZE, 2 * self._last_parked_count)
+        return Batch(size=min(useful_size, max_assignments), max_assignments=max_assignments, planned_at=now)
 
-    def _offer_ready(self, assign: Assign, capacity: int, max_tasks: int, now: float) -> float:
-        """Read ready tasks and assign them. Returns the seconds to rest afterwards.
-
-        `capacity` is how many tasks the agents can take, and `max_tasks` is the most that this step may assign.
-        """
-        # Read no more than can be assigned: with short tasks, reading is most of the work.
-        limit = min(max_tasks, max(capacity, MIN_BATCH_SIZE, 2 * self._parked_count))
-        self._parked_count = 0
-        self.parking.unpark(limit)
-        ready_tasks = self._store.ready_tasks(limit)
-        is_whole_queue = len(ready_tasks) < limit
-        if is_whole_queue:
-            self._overtaking.clear_cache()
-        if not ready_tasks:
-            self._mark_all_batches()
-            self._assume_empty_until = now + EMPTY_QUEUE_POLL_INTERVAL
-            return 0
-        answers = assign(self._prepare_batch(ready_tasks, is_whole_queue=is_whole_queue))
-        # The front of the queue blocks later tasks if some of it still waits although an agent has room.
-        has_unassigned = len(answers) + self._parked_count < len(ready_tasks)
-        is_blocked = has_unassigned and not is_whole_queue and self._placement.capacity > 0
-        if is_blocked:
-            answers = [*answers, *self._assign_later_tasks(assign, ready_tasks, max_tasks - len(answers))]
-        # The store also answers STALE_STATE if it parks a task for a limit or a rate.
-        if self.on_throttled and Answer.STALE_STATE in answers:
-            self.on_throttled()
-        if not answers and not self._parked_count:
-            is_still_searching = is_blocked and self._overtaking.is_searching
-            self._agents_are_full = not is_still_searching
+    def _choose_pause(self, batch: Batch) -> float:
+        """Return the seconds to pause after a read. Also note whether the queue is empty, or the agents are full."""
+        all_assigned = batch.answers.count(Answer.OK) == len(batch.tasks)
+        if batch.is_whole_queue and all_assigned:
+            self._assume_empty_until = batch.planned_at + EMPTY_QUEUE_POLL_INTERVAL
+            return self._hooks.delay(batch.tasks) if batch.tasks else 0
+        made_progress = batch.answers or batch.parked_count
+        if not made_progress:
+            self._agents_are_full = not batch.is_search_unfinished
             return SLOT_POLL_INTERVAL
-        if is_whole_queue:
-            self._mark_all_batches()
-        return self._plan_next_read(ready_tasks, answers, now, is_whole_queue=is_whole_queue)
-
-    def _prepare_batch(self, ready_tasks: Sequence[Task], *, is_whole_queue: bool) -> Sequence[Task]:
-        """Return the tasks to assign first, with all fields that the choice of their agents needs."""
-        # Some agents don't understand all fields, and `ready_tasks` was read without most fields.
-        if self._placement.needs_task_details:
-            ready_tasks = self._store.read_details(ready_tasks)
-        if is_whole_queue:
-            return ready_tasks
-        return self._overtaking.replace_blocked_tasks(ready_tasks)
-
-    def _assign_later_tasks(self, assign: Assign, front: Sequence[Task], limit: int) -> Sequence[Answer]:
-        """Let up to `limit` tasks overtake the blocked front of the queue."""
-        later_tasks = self._overtaking.next_tasks(front)
-        if not later_tasks:
-            return []
-        return assign(later_tasks[:limit])
-
-    def _plan_next_read(
-        self, ready_tasks: Sequence[Task], answers: Sequence[Answer], now: float, *, is_whole_queue: bool
-    ) -> float:
-        """Note whether the assignments have emptied the queue, and return the seconds to rest."""
-        if is_whole_queue and answers.count(Answer.OK) == len(ready_tasks):
-            self._assume_empty_until = now + EMPTY_QUEUE_POLL_INTERVAL
-            return self.batch_delay(ready_tasks) if self.batch_delay else 0
-        if Answer.FENCED in answers:
+        if Answer.FENCED in batch.answers:
+            # An agent's lease has ended. Give the list of live agents time to notice that.
             return SLOT_POLL_INTERVAL
         return 0
 
-    def _mark_due_batches(self, now: float) -> None:
-        """Mark the attempts that were sent about MARK_DISPATCHED_DELAY seconds ago, unless they have started meanwhile."""
-        if not self._unmarked_batches or now < self._unmarked_batches[0].mark_at:
+    def _wake_other_services(self, batch: Batch) -> None:
+        """Wake the leader's sleeping scans if there are tasks.
+
+        This comes after the assignments, so that the first task after an idle time doesn't wait for the scans.
+        """
+        has_checked_for_work = batch.size or batch.pause
+        tasks_may_wait = has_checked_for_work and not self._assume_empty_until
+        if self._activity and (self._got_wakeup or tasks_may_wait):
+            self._activity.wake()
+        self._got_wakeup = False
+
+
+class _SentBatch(NamedTuple):
+    """Attempts that were sent to their agents, and the monotonic time at which to mark them as DISPATCHED."""
+
+    mark_at: float
+    attempts: list[Attempt]
+
+
+class DispatchMarker:
+    """Marks sent attempts as DISPATCHED. No task waits for that write, so it is delayed, and often saved."""
+
+    def __init__(self, store: TaskStore, term: Term, clock: Clock, *, always_delays: bool) -> None:
+        """`always_delays` is for a store that syncs each write to disk, where an early mark delays the task's start."""
+        self._store = store
+        self._term = term
+        self._clock = clock
+        self._always_delays = always_delays
+        self._unmarked: list[_SentBatch] = []
+
+    def add(self, sent: list[Attempt]) -> None:
+        """Remember attempts that were just sent to their agents."""
+        self._unmarked.append(_SentBatch(self._clock.monotonic() + MARK_DISPATCHED_DELAY, sent))
+
+    def flush(self, *, is_queue_drained: bool) -> None:
+        """Store the marks that are due, or all marks if no further task is ready that the write could delay."""
+        self._mark_due_batches()
+        if is_queue_drained and not self._always_delays:
+            self._mark_dispatched(_attempts_of(self._unmarked))
+            self._unmarked.clear()
+
+    def _mark_due_batches(self) -> None:
+        """Mark the attempts that were sent about MARK_DISPATCHED_DELAY seconds ago and have not started since."""
+        now = self._clock.monotonic()
+        if not self._unmarked or now < self._unmarked[0].mark_at:
             return
         # Marks that are due soon share this round trip.
-        due = [batch for batch in self._unmarked_batches if batch.mark_at < now + MARK_DISPATCHED_DELAY / 3]
+        due = [batch for batch in self._unmarked if batch.mark_at < now + MARK_DISPATCHED_DELAY / 3]
         self._mark_dispatched(self._store.still_scheduled(_attempts_of(due)))
-        del self._unmarked_batches[: len(due)]
-
-    def _mark_all_batches(self) -> None:
-        """Mark all sent attempts now, because no further task is ready that the write could delay."""
-        if self.delays_dispatched_mark:
-            return
-        self._mark_dispatched(_attempts_of(self._unmarked_batches))
-        self._unmarked_batches.clear()
+        del self._unmarked[: len(due)]
 
     def _mark_dispatched(self, attempts: Sequence[Attempt]) -> None:
+        """Change the tasks of these attempts from SCHEDULED to DISPATCHED. Ends the term if a newer leader exists."""
         if attempts:
             answers = self._store.mark_dispatched(attempts, self._term.leader, self._term.epoch)
             self._term.check(answers)

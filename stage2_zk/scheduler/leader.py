@@ -1,7 +1,6 @@
 """Leader: the services that a scheduler runs while it leads.
 
-A term lasts from a scheduler's election until it stops leading. A bell is a Redis list on which a service waits for
-work. Services without work rest until the Waker finds some in the store (common/startup/waker.py).
+Services without work sleep until the Waker finds some in the store (common/startup/waker.py).
 """
 
 from collections.abc import Callable, Sequence
@@ -22,6 +21,7 @@ from common.transports.redis.key_watch import KeyWatch
 from stage1_mvp.agent.intake import Intake, open_submission_queue
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
+from stage2_zk.scheduler.batching import NO_HOOKS, BatchHooks
 from stage2_zk.scheduler.foreign_epoch import ForeignEpoch
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import AddRequiredLabels, Placement
@@ -50,21 +50,17 @@ class Leader:
         has_task_managers: bool = True,
         add_required_labels: Callable[[TaskStore], AddRequiredLabels] | None = None,
         delays_dispatched_mark: bool = False,
+        batch_hooks: BatchHooks = NO_HOOKS,
+        server_delay: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`dispatches` sends orders to agents. For `observer` see TaskStore.
+        """`dispatches` sends messages to agents, and `observer` gets the answers of the store's scripts.
 
-        `has_task_managers` means that task-managers store the results, and not the agents themselves. `add_required_labels` is called with the
-        store, and returns the `add_required_labels` argument of Placement. For `delays_dispatched_mark` see ReadyBatches.
+        With `has_task_managers`, task-managers store the results, and not the agents themselves. Only stage 5 passes
+        the other arguments: see Placement, Assigner and OverdueTaskScan.
         """
         self._delays_dispatched_mark = delays_dispatched_mark
-        self.batch_delay: Callable[[Sequence[Task]], float] | None = None
-        """Internal. See ReadyBatches."""
-        self.start_capacity: Callable[[], int] | None = None
-        """Internal. See ReadyBatches."""
-        self.on_throttled: Callable[[], None] | None = None
-        """Internal. See ReadyBatches."""
-        self.server_delay: Callable[[], float] = lambda: 0.0
-        """Internal. See OverdueTaskScan."""
+        self._batch_hooks = batch_hooks
+        self._server_delay = server_delay
         self._unneeded_fields = STORED_BY_AGENT if has_task_managers else frozenset()
         # Report a mistake in the settings now, and not only when this scheduler is elected.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
@@ -72,18 +68,14 @@ class Leader:
         self.store = resources.store(observer=observer)
         self._dispatches = dispatches
         self._leases = Leases(resources.redis(), resources.keys)
-        self._pending_wakeup = WakeupSignal(resources.redis(blocking=True), resources.keys)
+        keys = resources.keys
+        self._pending_wakeup = WakeupSignal(resources.redis(blocking=True), keys)
         self._intake_client = resources.redis(blocking=True)
-        self._dependencies_wakeup = WakeupSignal(
-            resources.redis(blocking=True), resources.keys, resources.keys.needs_wakeup
-        )
-        self._schedules_wakeup = WakeupSignal(
-            resources.redis(blocking=True), resources.keys, resources.keys.schedules_wakeup
-        )
+        self._dependencies_wakeup = WakeupSignal(resources.redis(blocking=True), keys, keys.needs_wakeup)
+        self._schedules_wakeup = WakeupSignal(resources.redis(blocking=True), keys, keys.schedules_wakeup)
         self._key_watch = resources.close_later(KeyWatch(self.store.redis, resources.clock))
         self._placement: Placement | None = None
         self._add_required_labels = add_required_labels(self.store) if add_required_labels else None
-        keys = resources.keys
         waker = resources.waker
         # Three kinds of work wake the services: tasks that are ready or with an agent, tasks that no agent can run,
         # and tasks whose time has come.
@@ -98,18 +90,18 @@ class Leader:
         return LiveAgents(self.resources.registry, self.store.leases, self.resources.clock, self._unneeded_fields)
 
     def pause_prefetch(self, agent: str) -> None:
-        """Note that tasks which wait at this agent are about to be taken back. See Placement."""
+        """Give an agent no tasks beyond its slots for a moment, because its waiting tasks are being taken back."""
         if self._placement:
             self._placement.pause_prefetch(agent)
 
     def sleep_when_idle(self, scan: Service, idle_interval: float = 1.0) -> Service:
-        """Let a scan rest while no task is ready or with an agent. `idle_interval` is ignored."""
+        """Let a scan sleep while no task is ready or in flight, and return it. `idle_interval` is ignored."""
         return self.activity.wakes(scan)
 
     def slow_when_idle(self, service: Service, idle_interval: float = 4.0) -> Service:
-        """Like `sleep_when_idle`, for a service that also has to check other processes every `idle_interval` seconds.
+        """Let a service run only every `idle_interval` seconds while no task is ready or in flight, and return it.
 
-        If `idle_interval` is 0, the service rests only in a server that is the only user of its store.
+        With 0, it keeps its own pace, except in a standalone server, where it sleeps.
         """
         return self.activity.wakes(service, idle_interval)
 
@@ -123,91 +115,107 @@ class Leader:
         *,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> list[Service]:
-        """Return the services of one term.
+        """Return the services of one term: the assigner, the intake, and the scans that repair and clean up.
 
-        `machine_load` is passed to Placement, `may_have_started` to StuckTaskScan, and `without_pending_results` to LostAgentScan. For `may_blame` see
-        OverdueTaskScan.
+        From stage 3 on, the four functions contribute what the agents' heartbeats show.
         """
-        resources = self.resources
         store = self.store
-        dispatches = self._dispatches
-        settings = self.resources.settings
-        # Create new strategies for each term, because a strategy may keep data about its term.
-        strategies = load_strategies(settings.strategies)
-        placement = Placement(
-            store,
-            live_agents.agents,
-            strategies,
-            settings.strategy,
-            resources.clock,
-            machine_load=machine_load,
-            add_required_labels=self._add_required_labels,
-        )
-        self._placement = placement
-        # Drop the connection of the last term, because another Redis may answer now.
-        self._key_watch.close()
-        placement.slot_watch = SlotWatch(store.keys, resources.clock, self._key_watch)
+        clock = self.resources.clock
+        agents = live_agents.agents
+        assigner = self._create_assigner(term, self._create_placement(live_agents, machine_load))
         lost_agent_scan = LostAgentScan(
-            store, resources.registry, term, agents=live_agents.agents, without_pending_results=without_pending_results
+            store, self.resources.registry, term, agents=agents, without_pending_results=without_pending_results
+        )
+        stuck_scan = StuckTaskScan(
+            store, self._dispatches, term, may_have_started=may_have_started, may_blame=may_blame
         )
         overdue_scan = OverdueTaskScan(
-            store, term, grace=settings.grace, server_delay=self.server_delay, may_blame=may_blame
+            store, term, grace=self.resources.settings.grace, server_delay=self._server_delay, may_blame=may_blame
         )
-        dependency_scan = DependencyScan(store, term.leader, self._wait_for_dependencies)
-        due_scans = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
-        schedule_scan = ScheduleScan(store, term, resources.clock, self._schedules_wakeup.wait)
-        assigner = Assigner(
-            store,
-            dispatches,
-            term,
-            placement=placement,
-            wait_for_wakeup=self._pending_wakeup.wait,
-            clock=resources.clock,
-            activity=self.activity,
-        )
-        assigner.batches.delays_dispatched_mark = self._delays_dispatched_mark
-        assigner.batches.batch_delay = self.batch_delay
-        assigner.batches.start_capacity = self.start_capacity
-        assigner.batches.on_throttled = self.on_throttled
         parked_scan = ParkedTaskScan(
             store,
             term,
-            assigner.batches.parking,
-            agents=live_agents.agents,
-            clock=resources.clock,
+            assigner.queue.parking,
+            agents=agents,
+            clock=clock,
             add_required_labels=self._add_required_labels,
         )
-        dependency_scan.interrupt = self._dependencies_wakeup.interrupt
-        schedule_scan.interrupt = self._schedules_wakeup.interrupt
-        assigner.interrupt = self._pending_wakeup.interrupt
-        intake = Intake(
-            open_submission_queue(resources, self._intake_client, "leader"), store, term.leader, resources.ids
-        )
-        # The numbers are seconds between two steps while a service has no work. For 0 see `slow_when_idle`. `alone` applies
-        # instead in a server that is the only user of its store.
+        due_scans = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
+        # Each service sleeps for so many seconds at a time while it has no work. With 0, it keeps its own pace.
         return [
-            self.slow_when_idle(RedisFailoverScan(self._leases, term), 2),
-            self.activity.wakes(live_agents, 4, standalone_sleep=4),
+            self.slow_when_idle(RedisFailoverScan(self._leases, term), idle_interval=2),
+            self.activity.wakes(live_agents, idle_sleep=4, standalone_sleep=4),
             self.activity.wakes(lost_agent_scan, standalone_sleep=8),
-            self.sleep_when_idle(
-                StuckTaskScan(store, dispatches, term, may_have_started=may_have_started, may_blame=may_blame)
-            ),
+            self.sleep_when_idle(stuck_scan),
             self.activity.wakes(overdue_scan, standalone_sleep=8),
-            self.slow_when_idle(CrashLoopScan(store, term, agents=live_agents.agents, clock=resources.clock), 0),
+            self.slow_when_idle(CrashLoopScan(store, term, agents=agents, clock=clock), idle_interval=0),
             self._unplaceable_work.wakes(parked_scan),
-            self._unplaceable_work.wakes(PinnedTaskScan(store, term, agents=live_agents.agents, clock=resources.clock)),
-            self.slow_when_idle(dependency_scan, 0),
-            self._due_work.wakes(due_scans, 4, standalone_sleep=8),
-            resources.waker.schedules.wakes(schedule_scan, 0),
-            self.activity.wakes(PurgeScan(store, term.leader), 0, standalone_sleep=16),
-            self.slow_when_idle(intake, 0),
-            self.slow_when_idle(assigner, 0),
+            self._unplaceable_work.wakes(PinnedTaskScan(store, term, agents=agents, clock=clock)),
+            self.slow_when_idle(self._create_dependency_scan(term), idle_interval=0),
+            self._due_work.wakes(due_scans, idle_sleep=4, standalone_sleep=8),
+            self.resources.waker.schedules.wakes(self._create_schedule_scan(term), idle_sleep=0),
+            self.activity.wakes(PurgeScan(store, term.leader), idle_sleep=0, standalone_sleep=16),
+            self.slow_when_idle(self._create_intake(term), idle_interval=0),
+            self.slow_when_idle(assigner, idle_interval=0),
         ]
 
-    def _wait_for_dependencies(self, seconds: float) -> bool:
-        """Wait for `bell:needs`, and return whether it rang. It also rings when the first delayed task is added."""
-        was_woken = self._dependencies_wakeup.wait(seconds)
+    def _create_placement(self, live_agents: LiveAgents, machine_load: Callable[[Candidate], float]) -> Placement:
+        """Return the Placement of a new term, which chooses an agent for each task."""
+        settings = self.resources.settings
+        clock = self.resources.clock
+        # Create new strategies for each term, because a strategy may keep data about its term.
+        strategies = load_strategies(settings.strategies)
+        placement = Placement(
+            self.store,
+            live_agents.agents,
+            strategies,
+            settings.strategy,
+            clock,
+            machine_load=machine_load,
+            add_required_labels=self._add_required_labels,
+        )
+        # Drop the connection of the last term, because another Redis may answer now.
+        self._key_watch.close()
+        placement.slot_watch = SlotWatch(self.store.keys, clock, self._key_watch)
+        self._placement = placement
+        return placement
+
+    def _create_assigner(self, term: Term, placement: Placement) -> Assigner:
+        assigner = Assigner(
+            self.store,
+            self._dispatches,
+            term,
+            placement=placement,
+            wait_for_wakeup=self._pending_wakeup.wait,
+            clock=self.resources.clock,
+            activity=self.activity,
+            hooks=self._batch_hooks,
+            delays_dispatched_mark=self._delays_dispatched_mark,
+        )
+        assigner.interrupt = self._pending_wakeup.interrupt
+        return assigner
+
+    def _create_dependency_scan(self, term: Term) -> DependencyScan:
+        scan = DependencyScan(self.store, term.leader, self._wait_for_dependencies)
+        scan.interrupt = self._dependencies_wakeup.interrupt
+        return scan
+
+    def _create_schedule_scan(self, term: Term) -> ScheduleScan:
+        scan = ScheduleScan(self.store, term, self.resources.clock, self._schedules_wakeup.wait)
+        scan.interrupt = self._schedules_wakeup.interrupt
+        return scan
+
+    def _create_intake(self, term: Term) -> Intake:
+        """Return the service that submits the tasks which people push into queue:tasks."""
+        # All leaders use one consumer name, so that each gets the messages that the last one has not acknowledged.
+        queue = open_submission_queue(self.resources, self._intake_client, "leader")
+        return Intake(queue, self.store, term.leader, self.resources.ids)
+
+    def _wait_for_dependencies(self, timeout: float) -> bool:
+        """Wait for the signal that a task has ended which others depend on. Returns whether it came."""
+        was_woken = self._dependencies_wakeup.wait(timeout)
         if was_woken:
+            # The store sends the same signal when the first delayed task is added.
             self._due_work.wake()
         return was_woken
 
@@ -217,11 +225,12 @@ def scheduler_process(
 ) -> RegisteredProcess:
     """Return one boot of a scheduler.
 
-    `leader_services` creates the services of one term. The services in `permanent_services` also run while the scheduler does not lead.
+    `leader_services` creates the services of each term. `permanent_services` also run while another scheduler leads.
     """
     store = resources.store()
 
     def services(term: Term) -> Sequence[Service]:
+        """Return the services of a term, or only one that reports the conflict if the store has a foreign epoch."""
         foreign_epoch = ForeignEpoch(store, term, resources.zookeeper)
         if foreign_epoch.has_conflict():
             return [foreign_epoch]

@@ -53,7 +53,7 @@ def _crashing(*points: str) -> tuple[str, ...]:
 GUARDS = (
     Guard(
         "a result is on disk before it is sent",
-        "stage1_mvp/agent/reporter.py",
+        "stage1_mvp/agent/safety/spooler.py",
         (("self._spool.append(list(results.values()))", "pass"),),
         _crashing("kill-end-spooled"),
     ),

@@ -2,6 +2,7 @@
 
 import threading
 from collections.abc import Callable, Sequence
+from typing import Any
 
 import pytest
 from redis import Redis
@@ -72,15 +73,26 @@ class LeaderHarness:
         self.registry, self.told = FakeRegistry(), RecordingDispatch()
         self.term = Term("scheduler-1", EPOCH)
         self.live = LiveAgents(self.registry, self.store.leases, self.clock)
-        self.assigner = self.assigner_with(LeastLoad())
-        parking = self.assigner.batches.parking
-        self.parked = ParkedTaskScan(self.store, self.term, parking, agents=self.live.agents, clock=self.clock)
         self.ids = IdGenerator(self.clock)
+        self.use_assigner(self.assigner_with(LeastLoad()))
 
-    def assigner_with(self, strategy: Strategy, wait_for_wakeup: Callable[[float], bool] = lambda _: True) -> Assigner:
-        choices = Placement(self.store, self.live.agents, {"this": strategy}, "this", self.clock)
+    def use_assigner(self, assigner: Assigner) -> None:
+        self.assigner = assigner
+        parking = assigner.queue.parking
+        self.parked = ParkedTaskScan(self.store, self.term, parking, agents=self.live.agents, clock=self.clock)
+
+    def assigner_with(
+        self, strategy: Strategy, wait_for_wakeup: Callable[[float], bool] = lambda _: True, **tuning: Any
+    ) -> Assigner:
+        placement = Placement(self.store, self.live.agents, {"this": strategy}, "this", self.clock)
         return Assigner(
-            self.store, self.told, self.term, placement=choices, wait_for_wakeup=wait_for_wakeup, clock=self.clock
+            self.store,
+            self.told,
+            self.term,
+            placement=placement,
+            wait_for_wakeup=wait_for_wakeup,
+            clock=self.clock,
+            **tuning,
         )
 
     def agent(self, name: str, boot: str = "b", slots: int = 4, lease: float = 60, **info: object) -> None:

@@ -168,7 +168,7 @@ def test_a_leader_that_marks_late_also_waits_with_a_single_task(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_DISPATCHED_DELAY", 100)
-    harness.assigner.batches.delays_dispatched_mark = True
+    harness.use_assigner(harness.assigner_with(LeastLoad(), delays_dispatched_mark=True))
     harness.agent("agent-1")
     harness.look()
     (task_id,) = harness.submit(1)

@@ -17,7 +17,7 @@ from common.messaging.redis.list import RedisDispatches, RedisListQueue
 from common.store.assign import Assignment
 from common.store.keys import Keys
 from stage1_mvp.agent.inbox import LOST_GRANT_CHECK_INTERVAL
-from stage1_mvp.agent.reporter import StoreReport
+from stage1_mvp.agent.store_report import StoreReport
 from stage2_zk.agent.inbox import AssignedInbox, QueuedAssignments
 from tests.stage2.conftest import EPOCH, LeaderHarness
 

@@ -198,6 +198,6 @@ def test_tasks_with_different_labels_are_parked_in_batches_and_all_counted(harne
     waiting = [Deferral(task_id, UNPLACEABLE, requirements_digest=task_id) for task_id in harness.submit(1001)]
     calls = []
     harness.store._observer = lambda name, _: calls.append(name)
-    harness.assigner.batches.parking.park(waiting)
+    harness.assigner.queue.parking.park(waiting)
     assert calls == ["park"] * 6
     assert harness.store.unplaceable_waits()[0] == 1001

@@ -19,8 +19,8 @@ from common.store.assign import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.fence_link import FenceLink
+from stage1_mvp.agent.store_report import StoreReport
 from stage1_mvp.compatibility import Equipment
 from stage2_zk.compatibility import DispatchInbox, GatedInbox, HandBack, SchedulerBoot, Tenure, Told
 from stage3_kafka.compatibility import HeardInbox, ManagerBoot

@@ -32,7 +32,7 @@ class Agent:
     labels: Mapping[str, str] = field(default_factory=dict)
     types: Sequence[str] = ()
     """What it runs; empty if unknown."""
-    cordon_reason: str = ""
+    shut: str = ""
     """Why it gets no tasks, like "gone" or "drained"."""
     refused: frozenset[str] = frozenset()
     """The kinds of tasks that it refuses (common.features.stage5.trust)."""
@@ -41,8 +41,8 @@ class Agent:
         """Return why the task can't run here, or ''."""
         lacking = [f"{name}={value}" for name, value in task.labels.items() if self.labels.get(name) != value]
         # A drained agent with other labels has missed nothing.
-        if self.cordon_reason and not (self.cordon_reason == "drained" and self.labels and lacking):
-            return self.cordon_reason
+        if self.shut and not (self.shut == "drained" and self.labels and lacking):
+            return self.shut
         if NOT_TRUSTED in self.refused & trust.kinds:
             return "refuses untrusted tasks"
         for needed in task.job_on_each.types if task.job_on_each else [task.type]:

@@ -26,11 +26,7 @@ def allowed_agents(store: TaskStore, job_id: str, parameters: Parameters) -> dic
     wanted = agent_labels(parameters)
     agents = sorted(_known_agents(store, read_project_of(store.redis, store.keys, job_id)).items()) if wanted else []
     return {
-        name: [
-            {"agent": agent_id, "available": not agent.cordon_reason}
-            for agent_id, agent in agents
-            if _has(agent, labels)
-        ]
+        name: [{"agent": agent_id, "available": not agent.shut} for agent_id, agent in agents if _has(agent, labels)]
         for name, labels in wanted.items()
     }
 
@@ -85,7 +81,7 @@ def _known_agents(store: TaskStore, project: str) -> dict[str, Agent]:
     leases = store.leases(store.agents())
     agents |= {name: agent_of(name, lease, cordoned.get(name, "")) for name, lease in leases.items() if lease}
     for identity in Identities(store.redis, store.keys).all():
-        agent = agents.pop(identity.agent, Agent(identity.agent, cordon_reason="gone"))
+        agent = agents.pop(identity.agent, Agent(identity.agent, shut="gone"))
         if not identity.revoked:
             agents[identity.agent] = replace(agent, labels=identity.labels)
     machines = store.ownerships()

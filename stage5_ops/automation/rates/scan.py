@@ -12,11 +12,11 @@ class RateScan(Service):
 
     name = "rates"
 
-    def __init__(self, store: TaskStore, by: str) -> None:
+    def __init__(self, store: TaskStore, by: str, wakeup: threading.Event) -> None:
         self._lines = RateLines(store)
         self._by = by
         self._has_lines = False
-        self.wakeup: threading.Event = threading.Event()
+        self.wakeup: threading.Event = wakeup
 
     def step(self) -> float:
         wait = self._lines.wake(self._by)

@@ -11,7 +11,7 @@ from common.domain.output import TailPart, as_text
 from common.domain.result import Reason, failure
 from common.domain.status import Status
 from common.store.leases import Leases
-from stage1_mvp.agent.reporter import StoreReport
+from stage1_mvp.agent.store_report import StoreReport
 from stage2_zk.agent.inbox import AssignedInbox
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, Tasks, ended
 

@@ -59,10 +59,10 @@ class JoinedAttempts:
         results = yield from self._read_results(request.ends, who.agent)
         outcomes, answers = yield from self._store.report_and_start(results, attempts, who.agent, request.boot)
         reported = self._record(results, outcomes, who.agent) if results else []
-        outcomes = [
+        log_entries = [
             (answer, attempt.task_id, attempt.attempt) for attempt, (answer, _) in zip(attempts, answers, strict=True)
         ]
-        log_by_outcome(log, "asked to start", outcomes, agent=who.agent, boot=request.boot)
+        log_by_outcome(log, "asked to start", log_entries, agent=who.agent, boot=request.boot)
         needed = yield from self._needs.of_granted([task for _, task in answers if task])
         grants = [_grant(answer, task) for answer, task in answers]
         return protocol.StartAnswer(grants=grants, ends=reported, needed=needed)

@@ -94,7 +94,7 @@ class LeftOutMachines(Operations):
             self._check_child_runs(run, machine)
             english = "{} is not a machine that {} left out because it was off, drained or in quarantine"
             raise InvalidWorkflow(phrase("later.not-left-out", english, repr(machine[:100]), run.workflow_id))
-        if agent.cordon_reason == "gone":
+        if agent.shut == "gone":
             english = "{} is still not connected; start its agent, and try again"
             raise InvalidWorkflow(phrase("later.off", english, machine))
         found: dict[str, Task] = {}

@@ -9,8 +9,8 @@ from common.domain.errors import BadSetting, Rejected
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from dts_client.tls import certificates_in
-from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.spool import Spool
+from stage1_mvp.agent.store_report import StoreReport
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.base.agent_api.protocol import credential_hash
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity, read_identity, write_identity

@@ -13,11 +13,11 @@ from redis import Redis
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.result import Result, success
 from common.domain.status import Status
-from stage1_mvp.agent.batching import Reporter
 from stage1_mvp.agent.outbox import Outbox
-from stage1_mvp.agent.reporter import Spooler
+from stage1_mvp.agent.reporter import Reporter
 from stage1_mvp.agent.running_tasks import RunningAttempts
 from stage1_mvp.agent.safety.spool import Spool
+from stage1_mvp.agent.safety.spooler import Spooler
 from stage2_zk.agent.inbox import AssignedInbox
 from stage5_ops.agents.joined.exchange import Exchange
 from stage5_ops.agents.joined.http import Response

@@ -17,12 +17,12 @@ from common.domain.status import Status
 from common.features.stage5.output_pace import SMALL_FLEET, WATCHED_FOR, output_every
 from common.service.store_service import StoreService
 from dts_tools.lab.until import until
-from stage1_mvp.agent.batching import Reporter
 from stage1_mvp.agent.outbox import Outbox
-from stage1_mvp.agent.reporter import Spooler
+from stage1_mvp.agent.reporter import Reporter
 from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
 from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage1_mvp.agent.safety.spool import Spool
+from stage1_mvp.agent.safety.spooler import Spooler
 from stage4_api.api.output import WITH_HINTS
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.joined.http import Response
@@ -48,13 +48,12 @@ class Member(Joined):
         self.runs = RunningAttempts()
         self.outbox = Outbox()
         spooler = Spooler(self.runs, spool, self.outbox)
-        self.reporter = Reporter(
-            self.runs, self.report, self.outbox, spooler, clock=self.clock, hurry=threading.Event()
-        )
-        self.runs.report_results = self.reporter.report_results
         self.poller = DesiredStatePoller(self.client, BOOT, lambda _: None, self.clock)
         pacer = OutputPacer(lambda: self.leases.output_every, lambda: self.poller.watched, self.clock)
-        self.reporter.output_is_due = pacer.is_due
+        self.reporter = Reporter(
+            self.runs, self.report, self.outbox, spooler, clock=self.clock, hurry=threading.Event(), pacing=pacer
+        )
+        self.runs.report_results = self.reporter.report_results
         self.a, self.b = self.runs.add(map(self.running, "ab"))
         self.a.started_at = self.b.started_at = self.a.started_at - 1
         self.sent.clear()

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from itertools import cycle
+from threading import Event
 from typing import Any
 
 from redis import Redis
@@ -32,7 +33,7 @@ class Paced:
         self.store = TaskStore(redis)
         self.now = 1_900_000_000.0
         self.starts: list[float] = []
-        self.scan = RateScan(self.store, "leader")
+        self.scan = RateScan(self.store, "leader", Event())
         self._agents = cycle(AGENTS)
         self._ids = IdGenerator(SystemClock())
 

@@ -1,5 +1,7 @@
 """What counts as a start, and how far apart starts are."""
 
+from threading import Event
+
 import pytest
 
 from common.domain.result import Reason, failure
@@ -96,7 +98,7 @@ def test_each_task_obeys_its_own_rate_from_the_last_start_of_any(paced: Paced) -
 def test_a_new_leader_goes_on_with_the_stored_time(paced: Paced) -> None:
     _, second = paced.submit(2, rates=HOURLY)
     paced.after(0)
-    paced.scan = RateScan(paced.store, "next")
+    paced.scan = RateScan(paced.store, "next", Event())
     assert paced.after(HOUR - 1) == []
     assert paced.after(1) == [second]
 

@@ -1,16 +1,13 @@
 """The leader searches a project's backlog only when that can help the project."""
 
-from collections.abc import Sequence
-
 import pytest
 
 from common.clock import SystemClock
-from common.domain.status import Answer
-from common.domain.task import Task
 from common.domain.term import Term
-from stage2_zk.scheduler.batching import ReadyBatches
+from stage2_zk.scheduler.batching import NO_HOOKS, BatchPacer
 from stage2_zk.scheduler.overtaking import Overtaking
 from stage2_zk.scheduler.prefetch import PrefetchCredits
+from stage2_zk.scheduler.ready_queue import ReadyQueue
 from tests.stage5.agents.ownership import conftest
 from tests.stage5.agents.ownership.conftest import Teams
 
@@ -53,13 +50,11 @@ def test_the_owner_of_a_lent_machine_does_not_wait_for_its_guests_backlog(teams:
     teams.submit("own", "billing")
     store, placement, chosen = teams.store, teams._placement, list[str]()
 
-    def choose(ready: Sequence[Task]) -> list[Answer]:
-        chosen.extend(assignment.task_id for assignment in placement.choose_agents(ready)[0])
-        return []
-
     # Nothing is stored, so each round draws anew which project gets the one free slot.
-    batches = ReadyBatches(store, Term("leader", 1), placement, wait_for_wakeup=bool, clock=SystemClock())
+    queue = ReadyQueue(store, Term("leader", 1), placement, SystemClock())
+    pacer = BatchPacer(placement, bool, SystemClock(), None, NO_HOOKS)
     for _ in range(30):
         placement._credits = PrefetchCredits()
-        batches.offer_next(choose, interruptible=False)
+        for tasks in queue.read(pacer.plan_batch(interruptible=False)):
+            chosen.extend(assignment.task_id for assignment in placement.choose_agents(tasks)[0])
     assert set(chosen) == {"own", "shop-0"}

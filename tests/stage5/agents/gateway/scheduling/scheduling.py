@@ -20,6 +20,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.strategies.built_in import LeastLoad
 from stage2_zk.scheduler.assigner import Assigner
+from stage2_zk.scheduler.batching import BatchHooks
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
@@ -81,11 +82,13 @@ class JoinedLeader:
         self.live = live = LiveAgents(registry, registry.leases, clock)
         bus = RedisBus(lambda **_: self.redis, self.keys, self._ids, 10)
         self.heartbeats = beats = HeartbeatsWithJoined(bus, store, term.leader, clock, roster)
-        choices = Placement(store, live.agents, {"least": LeastLoad()}, "least", clock, machine_load=beats.machine_load)
-        self.assigner = Assigner(
-            store, self.orders, term, placement=choices, wait_for_wakeup=lambda _: True, clock=clock
+        placement = Placement(
+            store, live.agents, {"least": LeastLoad()}, "least", clock, machine_load=beats.machine_load
         )
-        self.assigner.batches.start_capacity = StartLimit(store, roster).free_capacity
+        hooks = BatchHooks(start_capacity=StartLimit(store, roster).free_capacity)
+        self.assigner = Assigner(
+            store, self.orders, term, placement=placement, wait_for_wakeup=lambda _: True, clock=clock, hooks=hooks
+        )
         self._services = [
             # First, because it must be right before any other has run.
             LostAgentScan(store, registry, term, agents=live.agents),

@@ -5,6 +5,8 @@ from redis import Redis
 
 from common.domain.status import Status
 from common.store.keys import Keys
+from common.strategies.built_in import LeastLoad
+from stage2_zk.scheduler.batching import BatchHooks
 from stage5_ops.agents.gateway.scheduling.gathering import BACKOFF, PAUSE, STREAM, Gathering
 from tests.stage2.conftest import LeaderHarness
 
@@ -14,7 +16,8 @@ def leader(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> LeaderHarness:
     # The age of tasks is measured with the store's real clock.
     monkeypatch.setattr("stage5_ops.agents.gateway.scheduling.gathering.RECENT", 60)
     leader = LeaderHarness(redis, Keys())
-    leader.assigner.batches.batch_delay = Gathering(leader.store, leader.clock).pause_after
+    hooks = BatchHooks(delay=Gathering(leader.store, leader.clock).pause_after)
+    leader.use_assigner(leader.assigner_with(LeastLoad(), hooks=hooks))
     leader.agent("agent-1", slots=100)
     leader.look()
     return leader

@@ -18,7 +18,7 @@ MOST = 20
 
 @pytest.fixture
 def leader(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> JoinedLeader:
-    for name, value in {"MOST": MOST, "COUNTS_FOR": 6, "TAKE_BACK": 60, "OVERLOAD_LASTS": 10}.items():
+    for name, value in {"MOST": MOST, "COUNTS_FOR": 6, "REQUEUE_AFTER": 60, "OVERLOAD_LASTS": 10}.items():
         monkeypatch.setattr(start_limit_store, name, value)
     leader = JoinedLeader(redis)
     leader.join("db1", slots=100)

@@ -255,7 +255,7 @@ def test_running_tasks_are_read_again_only_when_a_heartbeat_differs(
     leader.renew("db1", held=[(task, 1)])
     leader.step()
     agents = leader.live.agents()
-    reads = record_calls(monkeypatch, leader.store, "with_agent")
+    reads = record_calls(monkeypatch, leader.store, "in_flight_tasks")
     leader.renew("db1", held=[(task, 1)])
     leader.step()
     assert (reads, leader.live.agents() is agents) == ([], True)

@@ -1,0 +1,92 @@
+"""Spooler: writes each result to disk before it is reported.
+
+The spool is the file with the results that are not stored in Redis yet. The outbox holds the same results in memory.
+"""
+
+import threading
+from collections.abc import Sequence
+
+from common.domain.result import Result
+from common.process.failpoints import failpoint
+from common.process.service import SLEEP_UNTIL_WOKEN, Service
+from stage1_mvp.agent.outbox import Outbox
+from stage1_mvp.agent.running_tasks import RunningAttempt, RunningAttempts
+from stage1_mvp.agent.safety.spool import Spool
+
+TRUNCATE_INTERVAL = 0.3
+"""Seconds between two checks whether the spool file can be emptied."""
+EMPTY_OUTBOX_TIMEOUT = 0.05
+"""Seconds to wait for the last results to be stored if the spool file is large, so that it can be emptied."""
+
+
+class Spooler(Service):
+    """Writes results to disk before it adds them to the outbox, so that no crash loses them.
+
+    The Spooler never calls the store, because the store may accept a request and never answer it.
+    """
+
+    name = "spooler"
+
+    def __init__(self, running_attempts: RunningAttempts, spool: Spool, outbox: Outbox) -> None:
+        self._running_attempts = running_attempts
+        self._spool = spool
+        self._outbox = outbox
+        self._lock = threading.Lock()
+        self.wakeup = threading.Event()
+
+    def write_results(self) -> None:
+        """Write the results of ended attempts to disk, and add them to the outbox. Thread-safe."""
+        with self._lock:
+            self._spool_results(self._running_attempts.take_ended_attempts())
+        # Other threads may have left their results to this one while it held the lock.
+        self.try_write_results()
+
+    def _spool_results(self, ended: Sequence[tuple[RunningAttempt, Result]]) -> None:
+        """Append the results of ended attempts to the spool file and to the outbox. The caller holds the lock."""
+        self._mark_spool_if_all_stored()
+        if not ended:
+            self._spool.truncate_if_all_stored()
+            return
+        failpoint("task-ended")
+        results = {attempt: self._outbox.build_finished_attempt(attempt, result) for attempt, result in ended}
+        self._spool.append(list(results.values()))
+        # (3) The results are on disk. If the agent dies here, its next boot reports them.
+        self._outbox.add_results(results)
+
+    def _mark_spool_if_all_stored(self) -> None:
+        """Mark the results in the spool file as stored if none is left in the outbox. The caller holds the lock."""
+        timeout = EMPTY_OUTBOX_TIMEOUT if self._spool.is_oversized else 0
+        # Only the thread that holds the lock adds results, so an empty outbox stays empty.
+        if self._outbox.wait_until_empty(timeout):
+            self._spool.mark_all_stored()
+
+    def try_write_results(self) -> None:
+        """Like `write_results`, but return at once if another thread is writing.
+
+        That thread then writes the new results too.
+        """
+        while self._running_attempts.has_ended_attempts():
+            acquired = self._lock.acquire(blocking=False)
+            if not acquired:
+                return
+            try:
+                self._spool_results(self._running_attempts.take_ended_attempts())
+            finally:
+                self._lock.release()
+
+    def step(self) -> float:
+        """Write waiting results, or empty the spool file. Sleeps until it is woken if the agent has no tasks."""
+        # Check this before `write_results`, so that `write_results` empties the file before the service sleeps.
+        may_sleep = self._running_attempts.may_sleep(self.wakeup)
+        self.write_results()
+        return SLEEP_UNTIL_WOKEN if may_sleep else TRUNCATE_INTERVAL
+
+    def close(self) -> None:
+        with self._lock:
+            self._spool_results(self._running_attempts.take_ended_attempts())
+            self._spool.close()
+
+    def after_crash(self) -> None:
+        # The next boot reads the file only after it is unlocked.
+        with self._lock:
+            self._spool.close()

@@ -1,0 +1,82 @@
+"""StoreReport: writes an agent's reports directly to Redis, and logs what became of them."""
+
+import logging
+from collections.abc import Iterable, Sequence
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
+from common.domain.status import Answer, Status
+from common.domain.task import Task
+from common.process.logs import log_by_outcome, task_fields
+from stage1_mvp.agent.outbox import MAX_COMMAND_CHARACTERS, chunk_length, split_by_size
+
+if TYPE_CHECKING:
+    from common.store.core import CoreStore
+
+log = logging.getLogger("dts.reporter")
+
+
+class StoreReport:
+    """A Report that writes directly to the store (stages 1 and 2)."""
+
+    def __init__(self, store: "CoreStore", agent: str) -> None:
+        self._store = store
+        self._agent = agent
+
+    def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
+        """Do nothing: the store has recorded the start when it allowed the attempt to start."""
+
+    def returned(self, attempts: Sequence[Task | Attempt]) -> None:
+        """Make tasks PENDING again that this agent will not start."""
+        for task, answer, new_status in self._store.release_unstarted(attempts, self._agent):
+            if answer is Answer.OK:
+                log.info("returned: now %s", new_status, extra={"task_id": task.task_id, "attempt": task.attempt})
+
+    def logs(self, chunks: Sequence[LogChunk]) -> None:
+        """Store output, in commands that are small enough to be answered in time."""
+        pieces = chain.from_iterable(chunk.pieces(MAX_COMMAND_CHARACTERS) for chunk in chunks)
+        for batch in split_by_size(pieces, chunk_length, MAX_COMMAND_CHARACTERS):
+            self._store.log(batch, self._agent)
+
+    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+        """Store results. Long output is stored before its result, so that an ended task has all its output."""
+        long_logs = []
+        short_results = []
+        for finished in ends:
+            if chunk_length(finished.log) > MAX_COMMAND_CHARACTERS:
+                long_logs.append(finished.log)
+                short_results.append(finished.without_log())
+            else:
+                short_results.append(finished)
+        if long_logs:
+            self.logs(long_logs)
+        outcomes = self._store.report(short_results, self._agent)
+        log_report_outcomes(short_results, outcomes)
+
+
+def log_report_outcomes(results: Sequence[FinishedAttempt], outcomes: Sequence[tuple[Answer, Status | None]]) -> None:
+    """Log which of these results the store has accepted, and warn of those that it has refused."""
+    if log.isEnabledFor(logging.INFO):
+        log_by_outcome(log, "reported", stored_result_log_entries(results, outcomes))
+    for finished, (answer, status) in zip(results, outcomes, strict=True):
+        if answer not in (Answer.OK, Answer.SAME):
+            # Another attempt has begun, or the task was cancelled. This result does not count.
+            log_fields = task_fields([(finished.task.task_id, finished.task.attempt)])
+            log.warning("report refused: %s, the task is %s", answer, status, extra=log_fields)
+
+
+def stored_result_log_entries(
+    results: Iterable[FinishedAttempt], store_outcomes: Iterable[tuple[Answer, Status | None]]
+) -> list[tuple[str, str, int]]:
+    """Return (outcome, task id, attempt) of each stored result, for log_by_outcome."""
+    outcomes = []
+    for finished, (answer, status) in zip(results, store_outcomes, strict=True):
+        if answer is not Answer.OK:
+            continue
+        outcome: str = finished.result.status
+        # The task's status can differ from its attempt's: a failed attempt with retries left makes it PENDING.
+        if status != finished.result.status:
+            outcome = f"{finished.result.status}, now {status}"
+        outcomes.append((outcome, finished.task.task_id, finished.task.attempt))
+    return outcomes

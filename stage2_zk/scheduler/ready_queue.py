@@ -1,0 +1,84 @@
+"""ReadyQueue: reads ready tasks for the Assigner, and sets aside those that have to wait. Internal."""
+
+from collections.abc import Iterator, Sequence
+
+from common.clock import Clock
+from common.domain.task import Task
+from common.domain.term import Term
+from common.store.assign import Deferral
+from common.store.tasks import TaskStore
+from stage2_zk.scheduler.batching import Batch
+from stage2_zk.scheduler.overtaking import Overtaking
+from stage2_zk.scheduler.parking import Parking
+from stage2_zk.scheduler.placement import Placement
+
+
+class ReadyQueue:
+    """The leader's view of queue:pending. Only the Assigner's thread may use it. Its methods raise Unavailable."""
+
+    def __init__(self, store: TaskStore, term: Term, placement: Placement, clock: Clock) -> None:
+        self._store = store
+        self._term = term
+        self._placement = placement
+        self.parking = Parking(store, term, placement)
+        self._overtaking = Overtaking(store, placement, clock, self.parking)
+        self._stored_reasons: dict[str, str] = {}
+
+    def read(self, batch: Batch) -> Iterator[Sequence[Task]]:
+        """Yield the tasks at the front of the queue, for the caller to assign.
+
+        If some of them wait for full agents while other agents are free, then also yield later tasks for those agents.
+        """
+        if not batch.size:
+            return
+        self._read_front(batch)
+        if not batch.tasks:
+            return
+        yield self._prepare_for_placement(batch)
+        if self._is_front_blocked(batch):
+            later_tasks = self._overtaking.next_tasks(batch.tasks)
+            batch.is_search_unfinished = self._overtaking.is_searching
+            if later_tasks:
+                yield later_tasks[: batch.max_assignments - len(batch.answers)]
+
+    def defer(self, deferrals: Sequence[Deferral], batch: Batch) -> None:
+        """Park the tasks that no agent fits outside the queue, and store why the other tasks wait."""
+        unplaceable = [deferral for deferral in deferrals if deferral.requirements_digest]
+        self.parking.park(unplaceable)
+        batch.parked_count += len(unplaceable)
+        self._store_reasons([deferral for deferral in deferrals if not deferral.requirements_digest])
+
+    def _read_front(self, batch: Batch) -> None:
+        """Read the batch's tasks. Parked tasks that an agent can take now return to the queue first."""
+        self.parking.unpark(batch.size)
+        batch.tasks = self._store.ready_tasks(batch.size)
+        if batch.is_whole_queue:
+            self._overtaking.clear_cache()
+
+    def _prepare_for_placement(self, batch: Batch) -> Sequence[Task]:
+        """Return the tasks to assign first, with all fields that the choice of their agents needs."""
+        tasks = batch.tasks
+        # The tasks were read without most fields. Those matter only if some agents don't support all of them.
+        if self._placement.needs_task_details:
+            tasks = self._store.read_details(tasks)
+        if batch.is_whole_queue:
+            return tasks
+        return self._overtaking.replace_blocked_tasks(tasks)
+
+    def _is_front_blocked(self, batch: Batch) -> bool:
+        """Return whether tasks of the batch still wait at the front of a longer queue, although an agent is free."""
+        has_waiting_tasks = len(batch.answers) + batch.parked_count < len(batch.tasks)
+        return has_waiting_tasks and not batch.is_whole_queue and self._placement.capacity > 0
+
+    def _store_reasons(self, deferrals: Sequence[Deferral]) -> None:
+        """Store why these tasks wait, except for reasons that are stored already."""
+        to_store = []
+        for deferral in deferrals:
+            has_new_reason = self._stored_reasons.get(deferral.task_id) != deferral.why
+            # With a delay, the same call takes the task out of the queue for a while, so it can't be skipped.
+            if deferral.delay or has_new_reason:
+                to_store.append(deferral)
+        self._stored_reasons = {deferral.task_id: deferral.why for deferral in deferrals}
+        if to_store:
+            answer = self._store.defer(to_store, self._term.leader, self._term.epoch)
+            self._term.check([answer])
