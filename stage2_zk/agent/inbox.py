@@ -61,10 +61,11 @@ class AssignedAttempts:
         return len(self._waiting)
 
     def add(self, tasks: Iterable[tuple[str, int]]) -> list[Attempt]:
-        """Add attempts, each given as (task id, attempt number), unless they are waiting, started or released.
+        """Queue attempts to be started, each given as (task id, attempt number).
 
-        Returns those that the agent has released, so that the caller can report them again: the leader may not know of
-        the release yet.
+        Messages can repeat, so this skips attempts that have started, or whose start is being requested. It also skips
+        released attempts: those that the agent has given back to the scheduler. It returns the released ones, so that
+        the caller can report their release again.
         """
         already_released: list[Attempt] = []
         with self._changed:

@@ -29,6 +29,11 @@ class ForeignEpoch(Service):
     name = "scheduler"
 
     def __init__(self, store: TaskStore, term: Term, zookeeper: "ZooKeeperRegistry | None" = None) -> None:
+        """Set up the handling of a store that refuses this leader, because it has seen a larger epoch (term number).
+
+        With `zookeeper`, which numbers the terms, the numbering can be raised past the stored epoch. Without it, the
+        conflict is only reported.
+        """
         self._store = store
         self._term = term
         self._zookeeper = zookeeper

@@ -53,9 +53,10 @@ class LiveAgents(Service):
         unneeded_fields: Set[str] = frozenset(),
         ownerships: Callable[[], Mapping[str, Ownership]] = dict,
     ) -> None:
-        """`unneeded_fields` are fields of tasks that agents of this stage don't have to understand.
+        """Set up a list of the agents that are in `registry` and have a lease. `leases` reads the leases by name.
 
-        `ownerships` returns which projects of stage 5 may use each agent.
+        An agent gets only tasks whose fields it supports. `unneeded_fields` are exempt, because a server handles them.
+        `ownerships` returns, by agent name, which projects may run their tasks on that agent.
         """
         self._read_ownerships = ownerships
         self._registry = registry
@@ -122,14 +123,20 @@ class LiveAgents(Service):
         if agent is None or lease.get("boot") != agent.boot:
             return None
         agent.ownership = record.ownership or agent.ownership
-        agent.takes_guests = takes_guests(lease)
-        unsupported_fields = fields_lacking(lease) - self._unneeded_fields
-        agent.lacks = unsupported_fields | kinds_refused(lease)
-        agent.users = frozenset(filter(None, lease.get("users", "").split(",")))
+        self._set_capabilities(agent, lease)
         agent.unready = lease.get("unready", "")
-        # An agent that is not ready is cordoned: it gets no tasks.
+        # An agent that is not ready is cordoned (`shut`): it gets no tasks.
         agent.shut = UNREADY if agent.unready else ""
         return agent
+
+    def _set_capabilities(self, agent: Candidate, lease: Mapping[str, str]) -> None:
+        """Record on the agent which tasks it can run, as its lease declares."""
+        # Guests are tasks of projects that don't own the agent.
+        agent.takes_guests = takes_guests(lease)
+        unsupported_task_fields = fields_lacking(lease) - self._unneeded_fields
+        refused_task_kinds = kinds_refused(lease)
+        agent.lacks = unsupported_task_fields | refused_task_kinds
+        agent.users = frozenset(filter(None, lease.get("users", "").split(",")))
 
     def _parse_registration(self, name: str, info: Info) -> Candidate | None:
         """Return the agent that this registration describes.

@@ -53,10 +53,10 @@ class LostAgentScan(Service):
         clock: Clock | None = None,
         without_pending_results: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """`without_pending_results` gets the tasks of lost boots, and returns the tasks that may be taken back now.
+        """Set up a scan that requeues the tasks of agents that have died or restarted.
 
-        From stage 3 on, results wait in a queue, and it leaves out each task whose result may still be there.
-        To find that out, it sends markers through the queue (BlameCheck).
+        `agents` returns the live agents. A dead agent's last results may still be on their way to the store, so
+        `without_pending_results` drops from a list the tasks for which a result may yet arrive.
         """
         self._without_pending_results = without_pending_results
         self._store = store
@@ -75,8 +75,8 @@ class LostAgentScan(Service):
 
         They need no further check, because they can't get tasks for another boot.
         """
-        self._waiting_attempts: dict[str, Task] = {}
-        """Running attempts with `onAgentLost: wait` whose boot is not live, in the order of their retries."""
+        self._deferred_requeues: dict[str, Task] = {}
+        """Tasks, by id, whose agent is lost, but which are configured to wait for its return for a while."""
         self._next_retry_at = 0.0
 
     def step(self) -> float:
@@ -84,21 +84,24 @@ class LostAgentScan(Service):
         live_agents = self._get_live_agents()
         live_boot_ids = {agent.agent: agent.boot for agent in live_agents}
         # The list stays the same object until an agent changes.
-        if live_agents is not self._live_agents or self._clock.monotonic() >= self._next_poll_at:
+        have_agents_changed = live_agents is not self._live_agents
+        if have_agents_changed or self._clock.monotonic() >= self._next_poll_at:
             self._update_agents_to_check(live_boot_ids)
             self._live_agents = live_agents
             self._next_poll_at = self._clock.monotonic() + KNOWN_AGENTS_POLL_INTERVAL
-        # Read the tasks before the leases. Otherwise a task that is assigned in between would count as lost.
+        # Read the tasks first, and confirm by the agents' leases afterwards. In the other order, a task that is
+        # assigned in between would count as lost.
         suspects = self._find_suspects(live_boot_ids) if self._agents_to_check else []
         if suspects:
             self._requeue(self._confirm_lost(suspects[:SCRIPT_BATCH_SIZE]))
-        if self._waiting_attempts and self._clock.monotonic() >= self._next_retry_at:
-            self._retry_waiting_attempts(live_boot_ids)
+        # Some tasks are configured to wait for their agent's return. They are requeued once that time is over.
+        if self._deferred_requeues and self._clock.monotonic() >= self._next_retry_at:
+            self._retry_deferred_requeues(live_boot_ids)
         return SCAN_INTERVAL
 
     def may_idle(self) -> bool:
         """Return whether no agent remains to be checked, and no attempt remains to be requeued."""
-        return not (self._agents_to_check or self._waiting_attempts)
+        return not (self._agents_to_check or self._deferred_requeues)
 
     def _update_agents_to_check(self, live_boot_ids: Mapping[str, str]) -> None:
         """Select all known agents, except those that were found healthy and have not died or restarted since."""
@@ -108,38 +111,46 @@ class LostAgentScan(Service):
         self._agents_to_check = [agent for agent in self._list_known_agents() if agent not in self._healthy_boot_ids]
 
     def _find_suspects(self, live_boot_ids: Mapping[str, str]) -> list[Task]:
-        """Return the tasks in flight whose boot id is not that of a live agent.
+        """Return the orphans: tasks in flight whose agent has died, or has restarted and so has a new boot id.
 
-        Agents without such tasks are removed from the agents to check.
+        Orphans that are configured to wait for their agent's return are put into `_deferred_requeues` instead.
+        Agents without orphans are not checked again.
         """
         suspects: list[Task] = []
-        without_orphans = set()
+        agents_without_orphans = set()
         counts = self._store.count_in_flight(self._agents_to_check)
         for agent, in_flight in zip(self._agents_to_check, counts, strict=True):
             if not in_flight:
-                without_orphans.add(agent)
+                agents_without_orphans.add(agent)
                 continue
-            tasks = self._store.in_flight_tasks(agent, exclude=self._waiting_attempts)
+            tasks = self._store.in_flight_tasks(agent, exclude=self._deferred_requeues)
             orphans = [task for task in tasks if task.boot != live_boot_ids.get(agent)]
-            # Only a running attempt with `onAgentLost: wait` has `wait_until`.
+            # `wait_until` is set only if the task waits for its agent's return.
             suspects += [task for task in orphans if not task.wait_until]
-            self._waiting_attempts |= {task.task_id: task for task in orphans if task.wait_until}
+            self._deferred_requeues |= {task.task_id: task for task in orphans if task.wait_until}
             if not orphans:
-                without_orphans.add(agent)
+                agents_without_orphans.add(agent)
             if len(suspects) >= SCRIPT_BATCH_SIZE:
                 break
-        self._healthy_boot_ids |= {agent: live_boot_ids[agent] for agent in without_orphans if agent in live_boot_ids}
-        self._agents_to_check = [agent for agent in self._agents_to_check if agent not in without_orphans]
+        self._stop_checking(agents_without_orphans, live_boot_ids)
         return suspects
 
-    def _retry_waiting_attempts(self, live_boot_ids: Mapping[str, str]) -> None:
-        """Try to take back the next batch of attempts with `onAgentLost: wait`. Refused ones go to the end."""
-        batch = list(islice(self._waiting_attempts.values(), SCRIPT_BATCH_SIZE))
+    def _stop_checking(self, agents: set[str], live_boot_ids: Mapping[str, str]) -> None:
+        """Remove these agents from the agents to check, and remember the live ones among them as healthy."""
+        self._healthy_boot_ids |= {agent: live_boot_ids[agent] for agent in agents if agent in live_boot_ids}
+        self._agents_to_check = [agent for agent in self._agents_to_check if agent not in agents]
+
+    def _retry_deferred_requeues(self, live_boot_ids: Mapping[str, str]) -> None:
+        """Try to requeue the next batch of tasks that wait for their lost agent's return (`onAgentLost: wait`).
+
+        The store refuses while a task may still wait. Such a task goes to the end of the list.
+        """
+        batch = list(islice(self._deferred_requeues.values(), SCRIPT_BATCH_SIZE))
         ended_ids = self._requeue(self._confirm_lost(batch))
         for task in batch:
-            del self._waiting_attempts[task.task_id]
+            del self._deferred_requeues[task.task_id]
             if task.task_id not in ended_ids and task.boot != live_boot_ids.get(task.agent):
-                self._waiting_attempts[task.task_id] = task
+                self._deferred_requeues[task.task_id] = task
         pause = WAITING_RETRY_INTERVAL if len(batch) < SCRIPT_BATCH_SIZE else 0
         self._next_retry_at = self._clock.monotonic() + pause
 

@@ -43,38 +43,46 @@ class OverdueTaskScan(Service):
         server_delay: Callable[[], float] = lambda: 0.0,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """`server_delay` returns for how many seconds an overloaded server may delay the reports of agents now.
+        """Set up a scan that evicts an agent if its task runs `grace + margin` seconds past its time limit.
 
-        From stage 3 on, `may_blame` leaves out the tasks whose reports the bus may have delayed (BlameCheck).
+        `grace` is the time that a task gets to exit before it is killed, and `margin` is extra time for the agent.
+
+        A finished task looks overdue if its result is late. So `server_delay` returns how many seconds late the server
+        stores results now, and `without_bus_delay` drops the tasks whose lateness may be the message bus's fault.
         """
         self._store = store
         self._term = term
-        self._may_blame = may_blame
+        self._without_bus_delay = may_blame
         self._allowed_overrun = grace + margin
         self._server_delay = server_delay
-        self._next_check_at: dict[tuple[str, float], float] = {}
-        """When to read each long task next, by its id and the start of its attempt."""
+        self._deadline_by_attempt: dict[tuple[str, float], float] = {}
+        """When each long attempt (task id, start time) becomes overdue; 0 until its task has been read."""
 
     def step(self) -> float:
         """Find the tasks that still run long after their time limit, and evict their agents."""
-        # While reports are delayed, a task that has ended still looks RUNNING, so the delay is not counted.
+        # While results are stored late, a task that has ended still looks RUNNING, so that delay is not counted.
         now = self._store.now() - self._server_delay()
         long_attempts = self._store.running_since(now - self._allowed_overrun)
-        self._next_check_at = {attempt: self._next_check_at.get(attempt, 0.0) for attempt in long_attempts}
-        due = [attempt for attempt, check_at in self._next_check_at.items() if check_at < now]
-        for start in range(0, len(due), SCRIPT_BATCH_SIZE):
-            overdue = self._find_overdue(due[start : start + SCRIPT_BATCH_SIZE], now)
-            self._evict_agents(self._may_blame(overdue))
-        return SCAN_INTERVAL + len(self._next_check_at) / TASKS_PER_EXTRA_SECOND
+        maybe_overdue = self._select_maybe_overdue(long_attempts, now)
+        for start in range(0, len(maybe_overdue), SCRIPT_BATCH_SIZE):
+            overdue = self._find_overdue(maybe_overdue[start : start + SCRIPT_BATCH_SIZE], now)
+            self._evict_agents(self._without_bus_delay(overdue))
+        # Listing many attempts is expensive, so the pause grows with their number.
+        return SCAN_INTERVAL + len(self._deadline_by_attempt) / TASKS_PER_EXTRA_SECOND
+
+    def _select_maybe_overdue(self, attempts: list[tuple[str, float]], now: float) -> list[tuple[str, float]]:
+        """Return the attempts whose deadline has passed or is not known yet. Forgets attempts that are not given."""
+        self._deadline_by_attempt = {attempt: self._deadline_by_attempt.get(attempt, 0.0) for attempt in attempts}
+        return [attempt for attempt, deadline in self._deadline_by_attempt.items() if deadline < now]
 
     def _find_overdue(self, attempts: list[tuple[str, float]], now: float) -> list[Task]:
-        """Read these tasks, note when their time limits end, and return the overdue ones."""
+        """Read these tasks, remember their deadlines, and return the overdue ones."""
         overdue = []
         tasks = self._store.get_many_or_errors([task_id for task_id, _ in attempts])
         for attempt, task in zip(attempts, tasks, strict=True):
             if isinstance(task, Task) and task.status is Status.RUNNING:
-                self._next_check_at[attempt] = overdue_at(task, self._allowed_overrun)
-                if self._next_check_at[attempt] < now:
+                self._deadline_by_attempt[attempt] = overdue_at(task, self._allowed_overrun)
+                if self._deadline_by_attempt[attempt] < now:
                     overdue.append(task)
         return overdue
 

@@ -42,6 +42,11 @@ class ParkedTaskScan(Service):
         clock: Clock,
         add_required_labels: AddRequiredLabels | None = None,
     ) -> None:
+        """Set up a scan that looks for agents for parked tasks, which are tasks that could not be assigned so far.
+
+        Parked tasks with the same requirements share a wait queue. `agents` returns the live agents.
+        `add_required_labels` adds the labels that an agent needs for a task, such as for its secrets.
+        """
         self._store = store
         self._term = term
         self._parking = parking
@@ -52,7 +57,8 @@ class ParkedTaskScan(Service):
             store, self._copy_live_agents, {}, "", clock, add_required_labels=add_required_labels
         )
         self._live_agents: Sequence[Candidate] = ()
-        self._agent_copies: Sequence[Candidate] = ()
+        self._live_agent_copies: Sequence[Candidate] = ()
+        """A Placement modifies its agents, so this scan's Placement gets copies."""
         self._cursor = ""
         """The last wait queue that the current round has checked; '' between two rounds."""
         self._next_check_at = 0.0
@@ -84,9 +90,9 @@ class ParkedTaskScan(Service):
             self._term.check([result.answer for result in results])
 
     def _check_placeability(self, wait_queues: Sequence[WaitQueue]) -> list[WakeRequest]:
-        """Mark the wait queues that an agent fits as placeable.
+        """Check for each queue of parked tasks whether an agent can run them, and return the changes to store.
 
-        Returns requests for the store, which unpark tasks or update why the tasks of a wait queue wait.
+        The tasks of a queue have the same requirements, so its first task stands for all.
         """
         first_tasks = self._read_first_tasks(wait_queues)
         unplaceable_reasons = self._placement.unplaceable_reasons(list(first_tasks.values()))
@@ -95,31 +101,35 @@ class ParkedTaskScan(Service):
         for queue in wait_queues:
             reason = unplaceable_reasons.get(queue.first.task_id)
             if queue.name not in first_tasks:
-                # Its first task has changed or left. The assigner parks the tasks again, in the right wait queues.
-                requests.append(WakeRequest(queue.name, wanted=SCRIPT_BATCH_SIZE, why=queue.why))
+                # Its first task has changed or left. Unparked tasks are parked again, in the right queues.
+                requests.append(_request_to_unpark_batch(queue))
+                # More such tasks may follow, so the next step checks again without the usual pause.
                 self._next_check_at = 0.0
             elif not reason:
                 self._parking.mark_placeable(queue.name, requirements[queue.first.task_id])
                 # One ready task makes the assigner run, which unparks as many more as can start.
-                requests.append(WakeRequest(queue.name, wanted=1))
+                requests.append(_request_to_unpark_one(queue))
             elif reason != queue.why:
-                # This only stores the new reason.
-                requests.append(WakeRequest(queue.name, wanted=0, why=reason))
+                requests.append(_request_to_update_reason(queue, reason))
         return requests
 
     def _read_first_tasks(self, wait_queues: Sequence[WaitQueue]) -> dict[str, Task]:
         """Return the first task of each wait queue, by the queue's name, if the task still belongs to that queue."""
-        # `since` is empty if the first task has left its wait queue.
-        queues = [queue for queue in wait_queues if queue.since]
+        queues = [queue for queue in wait_queues if _is_first_task_still_parked(queue)]
         first_tasks = {queue.name: queue.first for queue in queues if _belongs_to(queue.first, queue)}
-        # While some agents are old, the assigner parks tasks by all their fields. So try again with all fields.
+        # `queue.first` has only a task's main fields. If those don't match the queue, the full task still may.
         unmatched = [queue for queue in queues if queue.name not in first_tasks]
         if unmatched:
-            detailed_tasks = self._store.read_details([queue.first for queue in unmatched])
-            for queue, task in zip(unmatched, detailed_tasks, strict=True):
-                if _belongs_to(task, queue):
-                    first_tasks[queue.name] = task
+            first_tasks |= self._read_full_first_tasks(unmatched)
         return first_tasks
+
+    def _read_full_first_tasks(self, wait_queues: Sequence[WaitQueue]) -> dict[str, Task]:
+        """Read each queue's first task with all its fields. Returns those that belong to their queue, by its name.
+
+        Agents of older versions don't support all fields. While such agents run, any field can decide a task's queue.
+        """
+        tasks = self._store.read_details([queue.first for queue in wait_queues])
+        return {queue.name: task for queue, task in zip(wait_queues, tasks, strict=True) if _belongs_to(task, queue)}
 
     def _copy_live_agents(self) -> Sequence[Candidate]:
         """Return copies of the live agents, which are cached until an agent changes.
@@ -129,8 +139,26 @@ class ParkedTaskScan(Service):
         live_agents = self._get_live_agents()
         if live_agents is not self._live_agents:
             self._live_agents = live_agents
-            self._agent_copies = list(map(copy, live_agents))
-        return self._agent_copies
+            self._live_agent_copies = list(map(copy, live_agents))
+        return self._live_agent_copies
+
+
+def _request_to_unpark_one(queue: WaitQueue) -> WakeRequest:
+    return WakeRequest(queue.name, wanted=1)
+
+
+def _request_to_unpark_batch(queue: WaitQueue) -> WakeRequest:
+    return WakeRequest(queue.name, wanted=SCRIPT_BATCH_SIZE, why=queue.why)
+
+
+def _request_to_update_reason(queue: WaitQueue, reason: str) -> WakeRequest:
+    """Return a request that stores why the queue's tasks wait, and unparks none of them."""
+    return WakeRequest(queue.name, wanted=0, why=reason)
+
+
+def _is_first_task_still_parked(queue: WaitQueue) -> bool:
+    # `since` is the time since which the first task is due. It is empty once that task has left the queue.
+    return bool(queue.since)
 
 
 def _belongs_to(task: Task, wait_queue: WaitQueue) -> bool:

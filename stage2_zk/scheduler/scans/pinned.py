@@ -58,32 +58,40 @@ class PinnedTaskScan(Service):
     ) -> None:
         self._store = store
         self._term = term
-        self._agents = agents
+        self._get_live_agents = agents
         self._clock = clock
         self._grace_period = grace_period
         self._absent_since: dict[_Absence, float] = {}
 
     def step(self) -> float:
         """Fail the tasks that are pinned to an agent which has been away for longer than the grace period."""
-        # All tasks of a wait queue need the same agent, so one sample of each is enough. The others fail with it.
-        samples = self._store.unplaceable(per_project=MAX_SAMPLES_PER_PROJECT, per_line=1)
+        # Tasks with the same requirements wait in one group, so one sample shows which agent its whole group needs.
+        samples = self._sample_unplaceable_tasks()
         overdue = self._find_overdue(samples)
         if not overdue:
-            # Reading a thousand tasks each second would slow the leader's other work.
+            # Reading many samples each second would slow the leader's other work, so the pause grows with them.
             return SCAN_INTERVAL * (1 + len(samples) // SAMPLES_PER_INTERVAL)
-        tasks_per_wait_queue = 1 + MAX_TASKS_PER_SCAN // len(overdue)
+        self._fail_groups(overdue)
+        return SCAN_INTERVAL
+
+    def _sample_unplaceable_tasks(self) -> list[Task]:
+        """Return tasks that no agent can run: one from each group of tasks with the same requirements."""
+        return self._store.unplaceable(per_project=MAX_SAMPLES_PER_PROJECT, per_line=1)
+
+    def _fail_groups(self, overdue: Sequence[tuple[Task, str]]) -> None:
+        """Fail these tasks, each given with its lost agent, and other waiting tasks with the same requirements."""
+        tasks_per_group = 1 + MAX_TASKS_PER_SCAN // len(overdue)
         abandoned = []
         for task, agent in overdue:
-            task_ids = self._store.parked_with(task.task_id, tasks_per_wait_queue)
-            abandoned += [(task_id, agent) for task_id in task_ids]
+            ids_in_group = self._store.parked_with(task.task_id, tasks_per_group)
+            abandoned += [(task_id, agent) for task_id in ids_in_group]
         answers = self._store.abandon(abandoned, self._term.leader, self._term.epoch)
         self._term.check(answers)
         log.warning("%d tasks failed: the only agents that could run them are lost", answers.count(Answer.OK))
-        return SCAN_INTERVAL
 
     def _find_overdue(self, tasks: Sequence[Task]) -> list[tuple[Task, str]]:
-        """Return each task whose agent has been missing for the whole grace period, with that agent."""
-        live_agents = {agent.agent: agent for agent in self._agents()}
+        """Return each task whose only possible agent has been unavailable for the grace period, with that agent."""
+        live_agents = {agent.agent: agent for agent in self._get_live_agents()}
         now = self._clock.monotonic()
         absent_since = {}
         overdue = []
@@ -91,14 +99,21 @@ class PinnedTaskScan(Service):
             agent = _missing_agent(task, live_agents)
             if not agent:
                 continue
+            # An agent can be unavailable to some projects or kinds of task only, so each of them has its own timer.
             absence = _Absence(agent, task.project, task.trust.in_rollout)
             absent_since[absence] = self._absent_since.get(absence, now)
             if now - absent_since[absence] >= self._grace_period:
                 overdue.append((task, agent))
         self._absent_since = absent_since
-        # An agent that still has its lease is running, and only the registry misses it.
-        leases = self._store.leases({agent for _, agent in overdue} - live_agents.keys()) if overdue else {}
-        return [(task, agent) for task, agent in overdue if not leases.get(agent)]
+        if not overdue:
+            return []
+        still_running = self._find_unregistered_but_running({agent for _, agent in overdue}, live_agents)
+        return [(task, agent) for task, agent in overdue if agent not in still_running]
+
+    def _find_unregistered_but_running(self, agents: set[str], live_agents: Mapping[str, Candidate]) -> set[str]:
+        """Return those of `agents` that are not listed as live, but still have a lease and so are running."""
+        leases = self._store.leases(agents - live_agents.keys())
+        return {agent for agent, lease in leases.items() if lease}
 
 
 def _missing_agent(task: Task, live_agents: Mapping[str, Candidate]) -> str:

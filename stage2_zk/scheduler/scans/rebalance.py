@@ -46,16 +46,19 @@ class RebalanceScan(Service):
         add_required_labels: AddRequiredLabels = lambda _: {},
         server_delay: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`pause_prefetch` is called with each agent before its tasks are taken back.
+        """Set up a scan that moves prefetched tasks from busy agents back to the queue.
 
-        For `add_required_labels` see Placement. For `server_delay` see OverdueTaskScan. An agent seems full until its
-        results are stored.
+        `agents` returns the live agents. `pause_prefetch` stops an agent from prefetching, and is called before its
+        tasks are moved. `add_required_labels` adds the labels that an agent needs for a task, such as for its secrets.
+
+        `server_delay` returns how many seconds late an overloaded server stores results now. Tasks may wait that much
+        longer, because an agent looks busy until its results are stored.
         """
         self._server_delay = server_delay
         self._add_required_labels = add_required_labels
         self._store = store
         self._term = term
-        self._agents = agents
+        self._get_live_agents = agents
         self._pause_prefetch = pause_prefetch
 
     def step(self) -> float:
@@ -71,7 +74,7 @@ class RebalanceScan(Service):
 
     def _choose_tasks(self, waiting: Sequence[Task], full_agents: set[str]) -> list[Task]:
         """Return the waiting tasks of full agents that fit another agent, or have waited very long."""
-        other_agents = [agent for agent in self._agents() if agent.agent not in full_agents and not agent.shut]
+        other_agents = [agent for agent in self._get_live_agents() if agent.agent not in full_agents and not agent.shut]
         with_added_labels = self._add_required_labels(waiting)
         overdue = self._store.in_status_longer_than(Status.DISPATCHED, MAX_WAIT_WITHOUT_ALTERNATIVE, SCRIPT_BATCH_SIZE)
         overdue_ids = {task.task_id for task in overdue}
@@ -85,7 +88,7 @@ class RebalanceScan(Service):
         return chosen
 
     def _find_full_agents(self, names: set[str]) -> set[str]:
-        agents = [agent for agent in self._agents() if agent.agent in names]
+        agents = [agent for agent in self._get_live_agents() if agent.agent in names]
         counts = self._store.count_in_flight([agent.agent for agent in agents])
         # Counting an agent's tasks costs much less than reading them.
         prefetching = [agent for agent, in_flight in zip(agents, counts, strict=True) if in_flight > agent.slots]

@@ -29,18 +29,22 @@ class Rewinder:
     """
 
     def __init__(self, store: TaskStore, term: Term) -> None:
+        """Set up the correction of schedules after the clock was set back, which would otherwise stall them."""
         self._store = store
         self._term = term
         self._previous_store_time = math.inf
         """The store's time at the last step. It starts at infinity, so that the first step checks all schedules."""
         self._unchecked_ids: list[str] = []
+        """The schedules that remain to be checked for being ahead of the clock."""
 
     def step(self, now: float) -> bool:
-        """Rewind the next batch of schedules whose last handled time is after `now`, the store's time.
+        """Set back the next batch of schedules that are ahead of the clock. Returns whether to call again at once.
 
-        All schedules are checked again when the clock has gone back. Returns whether to call `step` again at once.
+        Each schedule stores up to which time it has run. After the clock was set back, that time may be later than
+        `now`, and the schedule would not run until the clock has caught up.
         """
-        if now < self._previous_store_time:
+        has_clock_gone_back = now < self._previous_store_time
+        if has_clock_gone_back:
             self._unchecked_ids = self._store.schedule_ids()
         self._previous_store_time = now
         if not self._unchecked_ids:
@@ -54,20 +58,27 @@ class Rewinder:
         return bool(ids_ahead or self._unchecked_ids)
 
     def undo_rewinds(self, all_due: Sequence[DueSchedule], now: float) -> bool:
-        """Undo the rewinding of schedules if the clock was set back by mistake and is right again.
+        """Restore the schedules that were set back with a wrong clock, now that the clock is right again.
 
-        Returns whether any schedule was moved. Without this, all scheduled times between the wrong time and now,
-        perhaps since 1970, would count as missed.
+        Without this, all scheduled times between the wrong time and now, perhaps since 1970, would count as missed.
+        Returns whether any schedule was restored.
         """
         ids_behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
-        moved = False
-        for stored in self._read_schedules(ids_behind):
-            rewound_from = stored.fields.get("rewoundFrom")
-            if rewound_from and stored.due.state.last < parse_time(rewound_from) <= now:
-                with suppress(InvalidSchedule):
-                    if self._set_last_time(stored, parse_time(rewound_from), []):
-                        moved = True
-        return moved
+        restored = [self._undo_rewind(stored, now) for stored in self._read_schedules(ids_behind)]
+        return any(restored)
+
+    def _undo_rewind(self, stored: StoredSchedule, now: float) -> bool:
+        """Move a schedule forward to the time from which it was set back. Returns whether it was moved."""
+        rewound_from = stored.fields.get("rewoundFrom")
+        if not rewound_from:
+            return False
+        original_time = parse_time(rewound_from)
+        is_still_set_back = stored.due.state.last < original_time
+        has_clock_caught_up = original_time <= now
+        if is_still_set_back and has_clock_caught_up:
+            with suppress(InvalidSchedule):
+                return self._set_last_time(stored, original_time, ran=[])
+        return False
 
     def _read_schedules(self, schedule_ids: list[str]) -> list[StoredSchedule]:
         """Return those of these schedules that still exist."""

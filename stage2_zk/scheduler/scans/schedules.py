@@ -42,7 +42,7 @@ class ScheduleScan(Service):
     """Starts the runs of schedules that are due by the store's clock.
 
     One script records the outcome and creates the task, so that a lost reply or a new leader neither loses nor repeats
-    a run. `wait_for_wakeup` waits until a schedule has changed.
+    a run.
     """
 
     name = "schedules"
@@ -50,26 +50,27 @@ class ScheduleScan(Service):
     def __init__(
         self, store: TaskStore, term: Term, clock: Clock, wait_for_wakeup: Callable[[float], bool] | None = None
     ) -> None:
+        """`wait_for_wakeup` blocks until a schedule changes, for at most the given seconds. Without it, this polls."""
         self._store = store
         self._term = term
         self._clock = clock
         self._wait_for_wakeup = wait_for_wakeup
         self._definitions: OrderedDict[tuple[str, str], Schedule] = OrderedDict()
+        """A cache of parsed schedules, by their id and revision."""
         self._ids_to_recompute: list[str] | None = None
         """Schedules whose next time has to be computed again; None before the first check."""
         self._next_recompute_at = 0.0
-        self._rewinder = Rewinder(store, term)
+        self._clock_jump_corrector = Rewinder(store, term)
 
     def step(self) -> float:
         """Start the runs of the schedules that are due. If none is due, wait for the next one."""
         now, next_due_at, due_schedules = self._store.due_schedules(self._term.leader)
-        # After a jump of the clock, correct the schedules first. That may change which are due, so read them again.
-        if self._rewinder.step(now):
-            return 0
-        if self._rewinder.undo_rewinds(due_schedules, now):
+        if self._correct_clock_jumps(due_schedules, now):
+            # Other schedules may be due after the correction, so read them again at once.
             return 0
         if due_schedules:
             self._run_due_schedules(due_schedules, now)
+            # The store refuses a former leader's writes, so the schedules stay due. The pause prevents a busy loop.
             return POLL_INTERVAL if self._term.lost.is_set() else 0
         if self._clock.monotonic() >= self._next_recompute_at:
             self._next_recompute_at = self._clock.monotonic() + RECOMPUTE_INTERVAL
@@ -80,19 +81,31 @@ class ScheduleScan(Service):
         """Return whether the service may sleep. It must not while next times remain to be computed again."""
         return not self._ids_to_recompute
 
+    def _correct_clock_jumps(self, due_schedules: Sequence[DueSchedule], now: float) -> bool:
+        """Set schedules back if the clock has jumped back, and forward again if it has returned.
+
+        Returns whether a correction was made or is still in progress.
+        """
+        return self._clock_jump_corrector.step(now) or self._clock_jump_corrector.undo_rewinds(due_schedules, now)
+
     def _wait_until_due(self, now: float, next_due_at: float | None) -> float:
-        """Wait for a wake-up signal, unless a schedule is due soon. Returns the seconds to sleep afterwards."""
-        longest_wait = WAKEUP_TIMEOUT
-        if self.interrupt and not self._ids_to_recompute:
-            longest_wait = INTERRUPTIBLE_WAIT
+        """Block until a schedule changes or is almost due. Returns how many seconds the caller sleeps afterwards."""
+        longest_wait = self._longest_wait()
         seconds_left = longest_wait
         if next_due_at is not None:
             seconds_left = max(0.001, next_due_at - now)
-        if self._wait_for_wakeup is None or seconds_left <= POLL_INTERVAL + REDIS_TIMEOUT_SLACK:
+        # Redis may end a blocking wait late, so the last moments before a schedule is due are slept instead.
+        is_almost_due = seconds_left <= POLL_INTERVAL + REDIS_TIMEOUT_SLACK
+        if is_almost_due or self._wait_for_wakeup is None:
             return min(POLL_INTERVAL, seconds_left)
-        # Stop waiting early, because Redis may end the wait late. The next step sleeps for the remaining time.
         self._wait_for_wakeup(min(longest_wait, seconds_left - REDIS_TIMEOUT_SLACK))
         return 0
+
+    def _longest_wait(self) -> float:
+        """Return for how many seconds one step may block: longer if it delays neither a shutdown nor other work."""
+        can_be_interrupted = bool(self.interrupt)
+        has_other_work = bool(self._ids_to_recompute)
+        return INTERRUPTIBLE_WAIT if can_be_interrupted and not has_other_work else WAKEUP_TIMEOUT
 
     def _run_due_schedules(self, due_schedules: Sequence[DueSchedule], now: float) -> None:
         """Decide what each due schedule does, and store that."""

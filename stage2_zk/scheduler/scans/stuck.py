@@ -49,14 +49,15 @@ class StuckTaskScan(Service):
         may_have_started: Callable[[Task], bool] = lambda _: False,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """`may_have_started` returns whether the agent may have started a task. Such a task is not taken back.
+        """Set after how many seconds a task that its agent has not started is sent again, and is requeued.
 
-        For `may_blame` see OverdueTaskScan.
+        A task is not requeued if `may_have_started` returns True for it. `without_bus_delay` drops from a list the
+        tasks whose lateness may be the message bus's fault, so those are not requeued either.
         """
         self._store = store
         self._dispatches = dispatches
         self._term = term
-        self._may_blame = may_blame
+        self._without_bus_delay = may_blame
         self._resend_after = resend_after
         self._requeue_after = requeue_after
         self._may_have_started = may_have_started
@@ -66,20 +67,21 @@ class StuckTaskScan(Service):
     def step(self) -> float:
         """Resend the assigned tasks that have not started in time, and requeue those that still don't start."""
         unsent = self._store.in_status_longer_than(Status.SCHEDULED, self._resend_after, SCRIPT_BATCH_SIZE)
-        unstarted = self._store.in_status_longer_than(Status.DISPATCHED, self._resend_after, SCRIPT_BATCH_SIZE)
-        sent_once = [task for task in unstarted if (task.task_id, task.attempt) not in self._resent]
+        late = self._store.in_status_longer_than(Status.DISPATCHED, self._resend_after, SCRIPT_BATCH_SIZE)
+        sent_once = [task for task in late if (task.task_id, task.attempt) not in self._resent]
         self._resend([*unsent, *sent_once])
-        self._resent = {(task.task_id, task.attempt) for task in unstarted}
-        self._requeue(self._find_stuck(unstarted))
+        self._resent = {(task.task_id, task.attempt) for task in late}
+        self._requeue(self._find_stuck(late))
         return SCAN_INTERVAL
 
-    def _find_stuck(self, unstarted: list[Task]) -> list[Task]:
-        """Return the tasks that have not started for `requeue_after` seconds through the fault of their agent."""
-        overdue = self._store.in_status_longer_than(Status.DISPATCHED, self._requeue_after, SCRIPT_BATCH_SIZE)
-        # Ruling out a delay of the bus takes some seconds, so that check begins before the tasks are overdue.
-        suspects = [task for task in unstarted + overdue if not self._may_have_started(task)]
-        confirmed = {Attempt.of(task) for task in self._may_blame(suspects)}
-        return [task for task in overdue if Attempt.of(task) in confirmed]
+    def _find_stuck(self, late: list[Task]) -> list[Task]:
+        """Return the tasks that their agents have not started for `requeue_after` seconds, although they could have."""
+        very_late = self._store.in_status_longer_than(Status.DISPATCHED, self._requeue_after, SCRIPT_BATCH_SIZE)
+        # A task also looks late if the message bus is slow. Testing the bus takes several steps of this scan, so
+        # the test already begins for the tasks that are only a little late.
+        not_started = [task for task in late + very_late if not self._may_have_started(task)]
+        delayed_by_agent = {Attempt.of(task) for task in self._without_bus_delay(not_started)}
+        return [task for task in very_late if Attempt.of(task) in delayed_by_agent]
 
     def _resend(self, tasks: Sequence[Task]) -> None:
         """Send each agent one dispatch with its tasks, and mark the tasks as DISPATCHED."""
