@@ -137,7 +137,7 @@ class BusReport:
         self._last_update_number = 0
         self._reported_running: set[tuple[str, int]] = set()
         """The attempts whose start was sent, and whose result was not."""
-        self._send_check = check or SendCheck(SystemClock())
+        self._outage_tracker = check or SendCheck(SystemClock())
         self.on_results_sent: Callable[[Sequence[FinishedAttempt], int], None] = lambda *_: None
         """Internal. Called with the results that were sent, and the number of the last update."""
 
@@ -148,7 +148,7 @@ class BusReport:
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
         """Report that these attempts are running, each with the seconds since its start."""
-        with self._send_check.sending("starts"):
+        with self._outage_tracker.sending("starts"):
             self._send([[StartedAttempt(task, seconds)] for task, seconds in attempts])
         self._reported_running.update([(task.task_id, task.attempt) for task, _ in attempts])
 
@@ -163,8 +163,8 @@ class BusReport:
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         """Send the results of finished attempts. Long output goes first, in messages of its own."""
         long_output, results = split_output(ends)
-        # A start that could not be sent goes with its result, so this also shows whether starts can be sent.
-        with self._send_check.sending("results"), self._send_check.sending("starts"):
+        # Record whether sending works. That also counts for starts, because unsent starts go with their results.
+        with self._outage_tracker.sending("results"), self._outage_tracker.sending("starts"):
             self.logs(long_output)
             self._send([self._updates_for_result(finished) for finished in results])
         if results:
@@ -178,9 +178,10 @@ class BusReport:
         self._send([[]])
 
     def _updates_for_result(self, finished: FinishedAttempt) -> list[Update]:
-        """Return the result, preceded by a start update if the attempt ended before one was sent (F-AGT-05)."""
+        """Return the result, preceded by a start update if the attempt ended before one was sent."""
         start_was_sent = (finished.task.task_id, finished.task.attempt) in self._reported_running
-        if start_was_sent or not finished.seconds:
+        never_ran = finished.seconds == 0
+        if start_was_sent or never_ran:
             return [finished]
         return [StartedAttempt(finished.task, finished.seconds), finished]
 

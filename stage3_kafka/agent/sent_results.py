@@ -27,7 +27,8 @@ class SentResult:
 @dataclass
 class _SpoolFile:
     spool: Spool
-    unstored: set[AttemptKey] = field(default_factory=set)
+    pending_keys: set[AttemptKey] = field(default_factory=set)
+    """The attempts in this file whose results have not reached the store yet."""
 
 
 class SentResults:
@@ -49,7 +50,10 @@ class SentResults:
         self.first_added = threading.Event()
 
     def add(self, results: Sequence[FinishedAttempt], update_number: int) -> None:
-        """Keep sent results in memory and on disk. `update_number` is the last status update that carried them."""
+        """Keep sent results in memory and on disk, so that they can be sent again if the bus loses them.
+
+        `update_number` is the last status update that carried them.
+        """
         now = self._clock.monotonic()
         with self._lock:
             if not self._results:
@@ -57,11 +61,11 @@ class SentResults:
             newer_file = self._files[-1]
             newer_file.spool.append(results)
             if self._closed:
-                # Appending after `close` has locked the file again, and then the next boot could not read it.
+                # `append` has reopened and locked the file. Unlock it, so that the agent can read it after a restart.
                 newer_file.spool.close()
             for finished in results:
                 key = (finished.task.task_id, finished.task.attempt)
-                newer_file.unstored.add(key)
+                newer_file.pending_keys.add(key)
                 earlier = self._results.get(key)
                 if earlier:
                     self._results[key] = SentResult(finished, update_number, earlier.first_sent_at, earlier.resends + 1)
@@ -73,19 +77,26 @@ class SentResults:
             return dict(self._results)
 
     def remove(self, keys: Iterable[AttemptKey]) -> None:
-        """Forget these results, and empty the files that have no others."""
+        """Forget these results, and free the disk space that is no longer needed."""
         with self._lock:
             for key in keys:
                 del self._results[key]
-            for file in self._files:
-                file.unstored.intersection_update(self._results)
-                if not file.unstored:
-                    file.spool.mark_all_stored()
-                    file.spool.truncate_if_all_stored()
-            older_file = self._files[0]
-            if not older_file.unstored:
-                # New results go to the empty file, so that the other one can be emptied next.
-                self._files.reverse()
+            self._truncate_unneeded_files()
+            self._rotate_files()
+
+    def _truncate_unneeded_files(self) -> None:
+        """Empty each file in which all results have been forgotten."""
+        for file in self._files:
+            file.pending_keys.intersection_update(self._results)
+            if not file.pending_keys:
+                file.spool.mark_all_stored()
+                file.spool.truncate_if_all_stored()
+
+    def _rotate_files(self) -> None:
+        """Write new results to the older file once it is empty, so that the other file can become empty, too."""
+        older_file, newer_file = self._files
+        if not older_file.pending_keys:
+            self._files = [newer_file, older_file]
 
     def close(self) -> None:
         """Leave the remaining results on disk for the next boot."""

@@ -36,11 +36,14 @@ class Manager(Service):
     def __init__(
         self, queue: Queue[StatusUpdate], store: TaskStore, manager: str, clock: Clock, *, gated: bool = False
     ) -> None:
-        """`gated` means that agents use the start gate. Results of attempts that were not granted are then refused."""
+        """Set up a consumer that writes the status updates in `queue` to the store. `manager` is this process's id.
+
+        `gated` means that agents ask the store before each start. Results of attempts without its consent are refused.
+        """
         self._queue = queue
         self._store = store
         self._actor = manager
-        self._gated = gated
+        self._agents_ask_before_start = gated
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
         self._ack_timer = AckTimer(clock)
         self.interrupt = interrupt_of(queue)
@@ -122,7 +125,9 @@ class Manager(Service):
 
     def _store_results(self, results: Sequence[FinishedAttempt], refusal_counts: Counter[Answer]) -> None:
         """Store the results of finished attempts, and count those that the store refuses."""
-        replies = self._store.report(results, self._actor, ungated=not self._gated)
+        # If agents start attempts without asking the store, a result may be the store's first news of the start.
+        result_implies_start = not self._agents_ask_before_start
+        replies = self._store.report(results, self._actor, ungated=result_implies_start)
         self._count_refusals(refusal_counts, [finished.task for finished in results], [answer for answer, _ in replies])
         log_by_outcome(log, "applied", stored_result_log_entries(results, replies))
 
@@ -134,8 +139,9 @@ class Manager(Service):
             if answer is Answer.OK:
                 continue
             refusal_counts[answer] += 1
-            # A repeated update is normal after a crash, so only the other refusals are logged.
-            if not answer.done:
+            # Repeated updates are normal after a crash, so they are not logged.
+            was_already_stored = answer.done
+            if not was_already_stored:
                 log.info("update of %s refused: %s", task.agent, answer, extra=task_fields([_id_and_attempt(task)]))
 
 

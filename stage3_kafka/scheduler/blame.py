@@ -33,7 +33,9 @@ PROBE_TTL = 30.0
 Suspect = TypeVar("Suspect", bound=Task | Candidate)
 
 
-class _Suspicion(NamedTuple):
+class _ProbeKey(NamedTuple):
+    """The agent's boot, or the attempt, whose report is missing."""
+
     agent: str
     boot: str
     attempt: tuple[str, int] | None = None
@@ -42,12 +44,12 @@ class _Suspicion(NamedTuple):
 
 @dataclass
 class _Probe:
-    """The markers for one suspicion. Times are monotonic."""
+    """The progress of one test of an agent's status queue. Times are monotonic."""
 
     expires_at: float = 0.0
     is_running: bool = True
     round_trips: int = 0
-    awaited_marker: int = 0
+    awaited_number: int = 0
     """The number of the marker that is on its way, or 0."""
     next_send_at: float = 0.0
 
@@ -67,40 +69,48 @@ class BlameCheck(Service):
     def __init__(
         self, status: Queue[StatusUpdate], store: TaskReader, heartbeats: HeartbeatReader, sender: str, clock: Clock
     ) -> None:
+        """Set up a check that sends numbered, empty updates through the queue `status`, to find out if it is delayed.
+
+        `sender` identifies this leader's term in those updates.
+        """
         self._status_queue = status
         self._store = store
         self._heartbeats = heartbeats
-        self._sender = sender
+        self._leader_id = sender
         self._clock = clock
         self._lock = threading.Lock()
-        self._probes: dict[_Suspicion, _Probe] = {}
-        self._marker_number = 0
+        self._probes: dict[_ProbeKey, _Probe] = {}
+        """One test of the queue for each agent or attempt whose report is missing."""
+        self._last_marker_number = 0
+        """The number of the last empty update."""
         self.wakeup: threading.Event = threading.Event()
 
     def may_blame(self, suspects: Sequence[Suspect]) -> list[Suspect]:
-        """Return the suspects (live agents, or their tasks) whose missing reports are not the fault of the bus.
+        """Return these late agents or tasks, without those whose lateness may be the message bus's fault.
 
-        That is known once enough markers (empty updates) have passed through the same queue as the agent's reports.
+        The bus is ruled out once several test messages have passed through the same queue as the agent's reports.
         """
         if not suspects:
             return []
         agents = {suspect.agent for suspect in suspects}
         agents_without_bus = self._heartbeats.agents_without_bus(agents)
         leases = self._store.leases(agents - agents_without_bus)
-        blamed = []
+        confirmed = []
         for suspect in suspects:
-            attempt = (suspect.task_id, suspect.attempt) if isinstance(suspect, Task) else None
-            suspicion = _Suspicion(suspect.agent, suspect.boot, attempt)
             if suspect.agent in agents_without_bus:
-                blamed.append(suspect)
-            elif leases[suspect.agent].get("unready") == CANT_SEND or not self._heartbeats.is_bus_delivering():
-                # Markers don't test the agent's own connections, or the topics of output and heartbeats. So begin
-                # again when those work.
+                # This agent sends its reports another way, so the bus can't have delayed them.
+                confirmed.append(suspect)
+                continue
+            attempt = (suspect.task_id, suspect.attempt) if isinstance(suspect, Task) else None
+            key = _ProbeKey(suspect.agent, suspect.boot, attempt)
+            agent_cannot_reach_bus = leases[suspect.agent].get("unready") == CANT_SEND
+            if agent_cannot_reach_bus or not self._heartbeats.is_bus_delivering():
+                # Test messages could pass despite these faults, so the test begins again when the faults are over.
                 with self._lock:
-                    self._probes.pop(suspicion, None)
-            elif self._has_completed_round_trips(suspicion, REQUIRED_ROUND_TRIPS):
-                blamed.append(suspect)
-        return blamed
+                    self._probes.pop(key, None)
+            elif self._has_completed_round_trips(key, REQUIRED_ROUND_TRIPS):
+                confirmed.append(suspect)
+        return confirmed
 
     def without_pending_results(self, tasks: Sequence[Task]) -> list[Task]:
         """Return the tasks for which no more reports are expected. The boots of all given tasks must be gone."""
@@ -115,7 +125,7 @@ class BlameCheck(Service):
                 without_pending.append(task)
                 continue
             # A boot that is gone sends nothing more, so one marker is enough.
-            if not self._has_completed_round_trips(_Suspicion(task.agent, task.boot, is_gone=True), required=1):
+            if not self._has_completed_round_trips(_ProbeKey(task.agent, task.boot, is_gone=True), required=1):
                 continue
             # But the next boot may have found the result on its disk. Its heartbeats then list it as in flight.
             next_boot_id = leases[task.agent].get("boot")
@@ -129,53 +139,62 @@ class BlameCheck(Service):
         return without_pending + self.may_blame(undecided)
 
     def step(self) -> float:
-        """Send markers (empty updates) through the status queue of each suspected agent, and count the stored ones."""
+        """Test whether the reports of late agents can arrive, by sending markers (empty updates) through their queue.
+
+        Each marker that a task-manager has stored counts as one round trip, and is followed by the next marker.
+        """
         now = self._clock.monotonic()
         with self._lock:
-            self._probes = {suspicion: probe for suspicion, probe in self._probes.items() if now < probe.expires_at}
-            probes = [(suspicion.agent, probe) for suspicion, probe in self._probes.items() if probe.is_running]
+            self._probes = {key: probe for key, probe in self._probes.items() if now < probe.expires_at}
+            probes = [(key.agent, probe) for key, probe in self._probes.items() if probe.is_running]
         if not probes:
             return SLEEP_UNTIL_WOKEN
-        last_applied = self._store.last_applied()
-        self._marker_number += 1
+        last_stored_updates = self._store.last_applied()
+        self._last_marker_number += 1
         due_agents = set()
         for agent, probe in probes:
-            if self._is_marker_stored(agent, probe, last_applied):
+            if self._is_marker_stored(agent, probe.awaited_number, last_stored_updates):
                 probe.round_trips += 1
-                probe.awaited_marker = 0
+                probe.awaited_number = 0
                 probe.next_send_at = now + ROUND_TRIP_PAUSE
             elif now >= probe.next_send_at:
-                probe.awaited_marker = probe.awaited_marker or self._marker_number
+                probe.awaited_number = probe.awaited_number or self._last_marker_number
                 probe.next_send_at = now + MARKER_RESEND_INTERVAL
                 due_agents.add(agent)
         if due_agents:
             self._status_queue.put(
-                [StatusUpdate(MARKER + agent, self._sender, self._marker_number, ()) for agent in sorted(due_agents)]
+                [
+                    StatusUpdate(MARKER + agent, self._leader_id, self._last_marker_number, ())
+                    for agent in sorted(due_agents)
+                ]
             )
         return CHECK_INTERVAL
 
-    def _is_marker_stored(self, agent: str, probe: _Probe, last_applied: Mapping[str, tuple[str, int]]) -> bool:
-        """Return whether a task-manager has stored the marker that the probe waits for, or a later one."""
-        # A marker is stored under the agent's id with a prefix, so it does not replace the agent's own number. It has
-        # the sender in place of a boot id, so markers of an earlier leader don't count.
-        sender, stored_number = last_applied.get(MARKER + agent, ("", 0))
-        return sender == self._sender and 0 < probe.awaited_marker <= stored_number
+    def _is_marker_stored(self, agent: str, number: int, last_stored_updates: Mapping[str, tuple[str, int]]) -> bool:
+        """Return whether the test message with this number, or a later one, has passed the agent's queue."""
+        was_sent = number > 0
+        # The prefix keeps test messages apart from the agent's own updates.
+        sent_by, stored_number = last_stored_updates.get(MARKER + agent, ("", 0))
+        # Each leader counts from 1, so the number of an earlier leader proves nothing.
+        return was_sent and sent_by == self._leader_id and stored_number >= number
 
-    def _has_completed_round_trips(self, suspicion: _Suspicion, required: int) -> bool:
-        """Return whether the required number of markers were sent and stored for this suspicion.
+    def _has_completed_round_trips(self, key: _ProbeKey, required: int) -> bool:
+        """Return whether `required` test messages have passed through the agent's queue to the store.
 
-        The first call starts a probe, whose markers `step` sends.
+        Never waits: the first call starts the test (a probe) in the background, and later calls read its progress.
         """
         now = self._clock.monotonic()
         with self._lock:
-            probe = self._probes.get(suspicion)
+            probe = self._probes.get(key)
             if probe is None or now >= probe.expires_at:
-                if suspicion.is_gone:
-                    log.info("waiting for the last reports of %s, which is gone", suspicion.agent)
+                if key.is_gone:
+                    log.info("waiting for the last reports of %s, which is gone", key.agent)
                 probe = _Probe()
-                self._probes[suspicion] = probe
+                self._probes[key] = probe
                 self.wakeup.set()
             if probe.is_running:
+                # Only an unfinished probe is kept alive, so that the result of a finished one expires.
                 probe.expires_at = now + PROBE_TTL
-            probe.is_running = probe.round_trips < required
-            return not probe.is_running
+            is_complete = probe.round_trips >= required
+            probe.is_running = not is_complete
+            return is_complete

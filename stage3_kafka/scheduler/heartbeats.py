@@ -23,52 +23,57 @@ class HeartbeatReader(Service):
     """Keeps the newest heartbeat of each agent. All methods except `step` can be called from many threads.
 
     The reader also sends heartbeats to itself. If these don't arrive, the bus is broken, and the agents are not to
-    blame for their silence. Such a heartbeat is an echo. In place of an agent's id, it has "~" and the leader's name.
+    blame for their silence. In place of an agent's id, such a test heartbeat has "~" and the leader's name.
     """
 
     name = "pulse"
 
     def __init__(self, bus: Bus, store: TaskReader, leader: str, clock: Clock) -> None:
+        """Set up a reader of the agents' heartbeats, which also tests the bus by sending heartbeats to itself."""
         self._bus = bus
         self._store = store
-        self._echo_name = f"~{leader}"
         self._clock = clock
-        self._boot_id = str(clock.monotonic())
-        self._reader: Beats | None = None
+        self._subscription: Beats | None = None
+        # No agent's id begins with "~", so a test heartbeat is never mistaken for that of an agent.
+        self._test_sender = f"~{leader}"
+        # Every heartbeat needs a boot id. Any text that differs after a restart will do.
+        self._test_boot_id = str(clock.monotonic())
+        self._test_number = 0
+        self._next_test_at = 0.0
         self._latest: Mapping[str, tuple[Heartbeat, float]] = {}
         """The newest heartbeat of each agent, and its age in seconds at the time `_read_at`."""
-        self._loads: Mapping[str, float] = {}
         self._read_at = self._clock.monotonic()
-        self._last_applied: Mapping[str, tuple[str, int]] = {}
-        self._next_echo_at = 0.0
-        self._echo_number = 0
+        self._loads: Mapping[str, float] = {}
+        self._last_stored_updates: Mapping[str, tuple[str, int]] = {}
+        """The boot id and the number of each agent's last status update that has reached the store."""
 
     def step(self) -> float:
-        """Read the newest heartbeats, and check which of the agents' updates are stored."""
-        if self._reader is None:
-            self._reader = self._bus.beats()
-        latest = self._reader.look(RECEIVE_TIMEOUT)
-        self._loads = agent_loads([beat for beat, _ in latest.values()])
+        """Poll for each agent's newest heartbeat, check which status updates are stored, and test the bus if due."""
+        if self._subscription is None:
+            self._subscription = self._bus.beats()
+        heartbeats_with_age = self._subscription.look(RECEIVE_TIMEOUT)
+        heartbeats = [heartbeat for heartbeat, _age in heartbeats_with_age.values()]
+        self._loads = agent_loads(heartbeats)
         now = self._clock.monotonic()
-        self._latest = latest
+        self._latest = heartbeats_with_age
         self._read_at = now
         # Read which updates are stored only while some agent has sent more than are known to be stored.
-        if not all(self.are_updates_stored(beat) for beat, _ in self._latest.values()):
-            self._last_applied = self._store.last_applied()
-        if now >= self._next_echo_at:
-            self._send_echo(now)
+        if not all(self.are_updates_stored(heartbeat) for heartbeat in heartbeats):
+            self._last_stored_updates = self._store.last_applied()
+        if now >= self._next_test_at:
+            self._send_test_heartbeat(now)
         return POLL_INTERVAL
 
     def close(self) -> None:
-        if self._reader:
-            self._reader.close()
+        if self._subscription:
+            self._subscription.close()
 
     def is_bus_delivering(self) -> bool:
         """Return whether a heartbeat that this reader sent to itself has arrived recently."""
-        return self._age_of_latest(self._echo_name) < MAX_HEARTBEAT_AGE
+        return self._age_of_latest(self._test_sender) < MAX_HEARTBEAT_AGE
 
     def agents_without_bus(self, agents: set[str]) -> set[str]:
-        """Return those of these agents that report without the bus. Only stage 5 has such agents. Internal."""
+        """Return the agents that send their reports without the bus: none, unless a subclass knows some. Internal."""
         return set()
 
     def age(self, agent: str, boot_id: str) -> float:
@@ -83,16 +88,16 @@ class HeartbeatReader(Service):
         return {
             agent: beat
             for agent, (beat, _) in self._latest.items()
-            if agent != self._echo_name and not agent.startswith("~") and self._age_of_latest(agent) < MAX_HEARTBEAT_AGE
+            if agent != self._test_sender
+            and not agent.startswith("~")
+            and self._age_of_latest(agent) < MAX_HEARTBEAT_AGE
         }
 
     def machine_load(self, candidate: Candidate) -> float:
         """Return the agent's load from 0 to 1, according to its heartbeat; 0 if the load is unknown."""
-        # Not `age`: in stage 5 that also answers for joined agents, which have no entry in `_loads`.
-        if (
-            not self._has_heartbeat(candidate.agent, candidate.boot)
-            or self._age_of_latest(candidate.agent) >= MAX_HEARTBEAT_AGE
-        ):
+        if not self._has_heartbeat(candidate.agent, candidate.boot):
+            return 0.0
+        if self._age_of_latest(candidate.agent) >= MAX_HEARTBEAT_AGE:
             return 0.0
         return self._loads[candidate.agent]
 
@@ -102,7 +107,7 @@ class HeartbeatReader(Service):
         if last_sent_number == 0:
             return True
         # Each boot numbers its updates from 1, so the number of another boot does not count.
-        stored_boot_id, last_stored_number = self._last_applied.get(beat.agent, ("", 0))
+        stored_boot_id, last_stored_number = self._last_stored_updates.get(beat.agent, ("", 0))
         return stored_boot_id == beat.boot and last_stored_number >= last_sent_number
 
     def may_have_started(self, task: Task) -> bool:
@@ -116,11 +121,11 @@ class HeartbeatReader(Service):
         is_at_agent = attempt in beat.waiting or attempt in beat.held
         return is_at_agent or not self.are_updates_stored(beat)
 
-    def _send_echo(self, now: float) -> None:
+    def _send_test_heartbeat(self, now: float) -> None:
         """Send a heartbeat to this reader itself. Its arrival shows that the bus delivers heartbeats."""
-        self._next_echo_at = now + ECHO_INTERVAL
-        self._echo_number += 1
-        self._bus.beat(_build_echo(self._echo_name, self._boot_id, self._echo_number))
+        self._next_test_at = now + ECHO_INTERVAL
+        self._test_number += 1
+        self._bus.beat(_build_test_heartbeat(self._test_sender, self._test_boot_id, self._test_number))
 
     def _has_heartbeat(self, agent: str, boot_id: str) -> bool:
         """Return whether the agent's newest heartbeat is from this boot."""
@@ -139,7 +144,7 @@ class HeartbeatReader(Service):
         return age_when_read + self._clock.monotonic() - self._read_at
 
 
-def _build_echo(name: str, boot_id: str, number: int) -> Heartbeat:
+def _build_test_heartbeat(name: str, boot_id: str, number: int) -> Heartbeat:
     """Return an empty heartbeat, which the leader sends to itself to test the bus."""
     return Heartbeat(
         agent=name,

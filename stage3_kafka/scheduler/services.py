@@ -14,34 +14,42 @@ from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 
 IDLE_SCAN_INTERVAL = 2.0
 """Seconds between two steps of a scan while the system is idle."""
+_KEEP_OWN_INTERVAL = 0
+"""The idle interval of a scan that does not slow down. In an idle standalone server, it still sleeps."""
 
 
 def bus_services(
     leader: Leader, sender: Orders, term: Term, live: LiveAgents, heartbeats: HeartbeatReader
 ) -> list[Service]:
-    """Return the services of one term: the services of every leader, and the services that need the bus."""
+    """Return the background services that a scheduler runs while it leads and reaches its agents over a message bus.
+
+    `sender` sends control messages to the agents.
+    """
     resources = leader.resources
     store = leader.store
     clock = leader.resources.clock
-    # Each term needs its own sender name, so that the markers of an earlier term don't count.
-    blame = BlameCheck(resources.status_updates, store, heartbeats, f"{resources.boot_id}-{term.epoch}", clock)
+    # The id differs in each term, so that the test messages of an earlier term are not counted.
+    term_id = f"{resources.boot_id}-{term.epoch}"
+    delay_check = BlameCheck(resources.status_updates, store, heartbeats, term_id, clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
     heartbeat_idle_interval = 1.0 if resources.settings.kafka else 3.0
-    reconciliation = ReconciliationScan(store, sender, term, heartbeats, clock, may_blame=blame.may_blame)
-    silent_agents = SilentAgentScan(store, term, heartbeats, agents=live.agents, clock=clock, may_blame=blame.may_blame)
+    reconciliation = ReconciliationScan(store, sender, term, heartbeats, clock, may_blame=delay_check.may_blame)
+    silent_agents = SilentAgentScan(
+        store, term, heartbeats, agents=live.agents, clock=clock, may_blame=delay_check.may_blame
+    )
     return [
         *leader.create_services(
             term,
             live,
             heartbeats.machine_load,
             heartbeats.may_have_started,
-            blame.without_pending_results,
-            may_blame=blame.may_blame,
+            delay_check.without_pending_results,
+            may_blame=delay_check.may_blame,
         ),
-        blame,
+        delay_check,
         leader.slow_when_idle(heartbeats, heartbeat_idle_interval),
         leader.slow_when_idle(QueueWarmer(sender, agents=live.agents), IDLE_SCAN_INTERVAL),
-        leader.slow_when_idle(reconciliation, 0),
+        leader.slow_when_idle(reconciliation, _KEEP_OWN_INTERVAL),
         leader.slow_when_idle(CommandSender(store, sender, heartbeats, clock), IDLE_SCAN_INTERVAL),
         leader.slow_when_idle(silent_agents, IDLE_SCAN_INTERVAL),
         QueueJanitor(resources.bus, store, agents=live.agents, delete_after=resources.settings.forget, clock=clock),

@@ -188,14 +188,10 @@ class KafkaQueue(Generic[T]):
         if self._consumer is None or not self._group:
             return
         with kafka_errors():
-            # Partitions that moved to another handle are acknowledged there.
+            # After a rebalance, only a partition's new consumer may commit its offset.
             self._unacked_partitions &= self._consumer.assignment()
-            # Don't use the remembered offset: another handle may have had the partition meanwhile and committed more.
-            timeout_ms = int(REQUEST_TIMEOUT * 1000)
-            positions = {
-                partition: self._consumer.position(partition, timeout_ms=timeout_ms)
-                for partition in self._unacked_partitions
-            }
+            positions = self._read_positions(self._consumer)
+            without_position = {partition for partition, offset in positions.items() if offset is None}
             new_offsets = {
                 partition: offset
                 for partition, offset in positions.items()
@@ -204,8 +200,16 @@ class KafkaQueue(Generic[T]):
             if new_offsets:
                 self._forget_acked_before(new_offsets)
                 self._commit(self._consumer, new_offsets)
-            # Cleared last, so that the next `ack` repeats commits that failed because of a rebalance.
-            self._unacked_partitions = {partition for partition, offset in positions.items() if offset is None}
+            # The next `ack` tries these partitions again. If the commit has raised, it tries all of them again.
+            self._unacked_partitions = without_position
+
+    def _read_positions(self, consumer: Consumer) -> dict[TopicPartition, int | None]:
+        """Return the next offset to read in each partition with unacknowledged messages, or None after a timeout."""
+        # The offsets of taken messages won't do: another consumer may have had the partition since, and committed more.
+        timeout_ms = int(REQUEST_TIMEOUT * 1000)
+        return {
+            partition: consumer.position(partition, timeout_ms=timeout_ms) for partition in self._unacked_partitions
+        }
 
     def _forget_acked_before(self, new_offsets: Mapping[TopicPartition, int]) -> None:
         """Forget the individually acknowledged offsets that a commit of `new_offsets` covers."""

@@ -35,7 +35,7 @@ BATCH_GROWTH_FACTOR = 4
 CHECK_AFTER_EMPTY_ACKS = 8
 """If there is nothing to acknowledge so many times in a row, check whether the server has taken messages."""
 MAX_WAIT_WITHOUT_TAKEOVER = 0.5
-"""A wait of so many seconds ends before another reader can take over."""
+"""A wait of so many seconds ends before another process can replace this reader."""
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
@@ -120,17 +120,24 @@ class RedisListQueue(Generic[T]):
             pipe.hlen(self._in_flight_key)
             in_flight_count = pipe.execute()[-1]
         self._unacked = {}
-        if in_flight_count != len(self._to_redeliver):
-            # Redis has in-flight messages that this handle never received: it ran a `take` after that had timed out.
+        # Now the hash should only have the messages that wait for redelivery. But if a request for messages timed out
+        # here and Redis still ran it, the hash also has messages that never arrived.
+        has_unknown_messages = in_flight_count != len(self._to_redeliver)
+        if has_unknown_messages:
             self._needs_recovery = True
 
     def _should_skip_ack(self) -> bool:
-        """Count the acks in a row that have no messages, and skip most. The others check the in-flight hash."""
+        """Return whether `ack` can save its request to Redis, because there is nothing to acknowledge.
+
+        Every few times the request is made anyway, because its reply reveals messages that were taken but never
+        arrived.
+        """
         if self._unacked:
             self._empty_acks = 0
             return False
         self._empty_acks = (self._empty_acks + 1) % CHECK_AFTER_EMPTY_ACKS
-        return self._empty_acks > 0
+        is_check_due = self._empty_acks == 0
+        return not is_check_due
 
     def reject(self, message: Message[T], reason: str) -> None:
         bodies = dict(self._to_redeliver) | self._unacked
@@ -179,7 +186,8 @@ class RedisListQueue(Generic[T]):
         with redis_errors():
             moved = self._blocking.move(self._name, self._moving_key, min(timeout, LONGEST_BLOCK))
             if moved is None and timeout > MAX_WAIT_WITHOUT_TAKEOVER:
-                # The last wait of a frozen or disconnected reader may have moved a message after this one took over.
+                # This process may have replaced a frozen one, whose blocking command is still open in Redis. That
+                # command may have moved a message to the same list meanwhile.
                 return bool(self._redis.exists(self._moving_key))
         return moved is not None
 

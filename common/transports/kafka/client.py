@@ -131,13 +131,14 @@ class KafkaConnections:
             for confirmation in confirmations:
                 confirmation.get(DELIVERY_TIMEOUT + 1)
         except KafkaError as error:
-            converted = translate_error(error)
-            # A too large message is refused by the client, or by the broker, which then misses its sequence number.
-            if not isinstance(converted, BadMessage) or sent == len(messages):
+            translated = translate_error(error)
+            # A failed message leaves a gap in the producer's sequence numbers, unless it was refused before it got one.
+            was_refused_locally = isinstance(translated, BadMessage) and sent < len(messages)
+            if not was_refused_locally:
                 self._discard_producer(producer)
-            if sent and type(converted) is Unavailable:
-                raise Unanswered(f"Kafka did not confirm: {converted}") from error
-            raise converted from error
+            if sent and type(translated) is Unavailable:
+                raise Unanswered(f"Kafka did not confirm: {translated}") from error
+            raise translated from error
 
     def load_metadata(self, topics: Collection[str]) -> None:
         """Load the metadata of these topics at once, so that their first messages are faster. Raises Unavailable."""

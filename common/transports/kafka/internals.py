@@ -75,8 +75,9 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
     def poll(self, timeout_ms: int = 0, **options: Any) -> Any:
         """Return new records, like KafkaConsumer.poll. While a fetch is pending, only wait for it, which is cheaper."""
         started_at = time.monotonic()
-        if self._last_poll_was_empty and timeout_ms and self._is_waiting_for_fetch():
-            if not self._fetch_replied.wait(timeout_ms / 1000):
+        pending_fetches = self._fetches_to_wait_for() if self._last_poll_was_empty and timeout_ms else []
+        if pending_fetches:
+            if not self._event_for_reply(pending_fetches).wait(timeout_ms / 1000):
                 return {}
             elapsed_ms = int(1000 * (time.monotonic() - started_at))
             timeout_ms = max(MIN_GROUP_WAIT_MS, timeout_ms - elapsed_ms)
@@ -84,29 +85,36 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         self._last_poll_was_empty = not records
         return records
 
-    def _is_waiting_for_fetch(self) -> bool:
-        """Return whether there is nothing to do until the broker replies to a fetch. That sets `_fetch_replied`."""
+    def _fetches_to_wait_for(self) -> list[Any]:
+        """Return the fetch requests that await the broker's reply, or [] if the consumer has other work to do."""
         coordinator = self._coordinator
         fetcher = self._fetcher
-        if coordinator is not None and (coordinator._join_task is not None or coordinator.need_rejoin()):  # noqa: SLF001
-            return False
-        pending = [*fetcher._fetch_futures]  # noqa: SLF001
+        must_join_group = coordinator is not None and (coordinator._join_task is not None or coordinator.need_rejoin())  # noqa: SLF001
+        if must_join_group:
+            return []
+        requests = [*fetcher._fetch_futures]  # noqa: SLF001
         offset_reset = fetcher._reset_task  # noqa: SLF001
-        if fetcher._completed_fetches or (offset_reset is not None and not offset_reset.is_done):  # noqa: SLF001
-            return False
-        if not pending or any(request.is_done for request in pending):
-            return False
-        if pending != self._pending_fetches:
-            self._pending_fetches = pending
+        has_unread_records = bool(fetcher._completed_fetches)  # noqa: SLF001
+        is_resetting_offsets = offset_reset is not None and not offset_reset.is_done
+        if has_unread_records or is_resetting_offsets or any(request.is_done for request in requests):
+            return []
+        return requests
+
+    def _event_for_reply(self, requests: Sequence[Any]) -> threading.Event:
+        """Return an event that is set when one of these fetch requests gets its reply, or fails."""
+        # Many polls wait for the same requests, and share one event, so that callbacks don't pile up.
+        if requests != self._pending_fetches:
+            self._pending_fetches = requests
             self._fetch_replied = threading.Event()
-            for request in pending:
+            for request in requests:
                 request.add_both(_callback_that_sets(self._fetch_replied))
-        return True
+        return self._fetch_replied
 
     def _poll_after_join(self, timeout_ms: int, **options: Any) -> Any:
         """Finish an unfinished join of the consumer group, then poll. Returns no records while the join goes on."""
         coordinator = self._coordinator
         if coordinator is not None and coordinator._join_task is not None:  # noqa: SLF001
+            # kafka-python handles the reply to a join request only while it believes that it needs to join.
             if not coordinator.need_rejoin():
                 coordinator.request_rejoin()
             self._net.run(self._resume_join, coordinator, max(timeout_ms, MIN_GROUP_WAIT_MS))
@@ -122,9 +130,10 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         async def await_reply() -> Any:
             return await join_request
 
-        # A join that has timed out itself is made again.
-        if join_request.is_done and not isinstance(join_request.exception, KafkaTimeoutError):
-            # kafka-python waits only for unfinished requests, so wrap the reply in a task that has not run yet.
+        has_reply = join_request.is_done and not isinstance(join_request.exception, KafkaTimeoutError)
+        if has_reply:
+            # kafka-python would discard a finished request, and join again. So replace the request with an unfinished
+            # task that returns the same reply.
             coordinator._join_task = self._manager.call_soon(await_reply)  # noqa: SLF001
         await coordinator.join_group_async(timeout_ms=timeout_ms)
 

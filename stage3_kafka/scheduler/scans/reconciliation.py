@@ -22,9 +22,9 @@ log = logging.getLogger("dts.scans")
 SCAN_INTERVAL = 1.0
 """Seconds between two checks."""
 GRACE_PERIOD = 6.0
-"""For how many seconds a difference must last before the scan acts. That is longer than a message can take."""
+"""For how many seconds a mismatch must last before the scan acts. That is longer than a message can take."""
 CONFIRMING_HEARTBEATS = 2
-"""How many more heartbeats must arrive after a difference was first seen, before the scan acts."""
+"""How many more heartbeats must arrive after a mismatch was first seen, before the scan acts."""
 
 Attempt = tuple[str, int]
 K = TypeVar("K")
@@ -48,14 +48,14 @@ class _StrayAttempt(NamedTuple):
 
 
 class _FirstSeen(NamedTuple):
-    """When a difference was first seen."""
+    """When a mismatch was first seen."""
 
     monotonic_time: float
     heartbeat_number: int
 
 
 class ReconciliationScan(Service):
-    """Corrects lasting differences between the store and the heartbeats.
+    """Corrects lasting mismatches between the store and the heartbeats.
 
     A task that is RUNNING in the store, but that its agent does not have, is requeued. A task that an agent still
     runs, although the task is no longer assigned to it, is stopped.
@@ -75,11 +75,14 @@ class ReconciliationScan(Service):
         *,
         may_blame: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """For `may_blame` see BlameCheck."""
+        """Set up a scan that compares the tasks that the store lists for each agent with those in its heartbeats.
+
+        `without_bus_delay` filters out the tasks whose results may only be delayed by the bus. By default, all stay.
+        """
         self._store = store
         self._dispatches = dispatches
         self._term = term
-        self._may_blame = may_blame
+        self._without_bus_delay = may_blame
         self._heartbeats = heartbeats
         self._clock = clock
         self._missing: dict[_MissingTask, _FirstSeen] = {}
@@ -90,11 +93,11 @@ class ReconciliationScan(Service):
         beats = self._heartbeats.fresh_heartbeats()
         now = self._clock.monotonic()
         missing, stray = self._compare_with_store(beats)
-        lasting_missing = _track_differences(self._missing, missing, now)
+        lasting_missing = _track_mismatches(self._missing, missing, now)
         # Until all updates of its agent are stored, a missing task may have ended, with its result still on the way.
         lost = [task for task in lasting_missing if self._heartbeats.are_updates_stored(missing[task])]
         self._requeue_lost(lost[:SCRIPT_BATCH_SIZE])
-        lasting_stray = _track_differences(self._stray, stray, now)
+        lasting_stray = _track_mismatches(self._stray, stray, now)
         self._cancel_stray(lasting_stray[:SCRIPT_BATCH_SIZE])
         return SCAN_INTERVAL
 
@@ -126,8 +129,7 @@ class ReconciliationScan(Service):
             for suspect, task in zip(suspects, stored_tasks, strict=True)
             if isinstance(task, Task) and _is_lost(task, suspect, now)
         ]
-        # Leave out the tasks whose results may only be delayed by the bus.
-        tasks = self._may_blame(lost)
+        tasks = self._without_bus_delay(lost)
         replies = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in replies)
         for task, (answer, new_status) in zip(tasks, replies, strict=True):
@@ -177,15 +179,20 @@ def _is_current_attempt(task: Task, suspect: _StrayAttempt) -> bool:
     return task.status in IN_PROGRESS and is_same_attempt
 
 
-def _track_differences(known: dict[K, _FirstSeen], found: Mapping[K, Heartbeat], now: float) -> list[K]:
-    """Update `known` to the differences that were found now, and return those that have lasted long enough."""
-    for resolved in known.keys() - found.keys():
-        del known[resolved]
+def _track_mismatches(
+    first_sightings: dict[K, _FirstSeen], heartbeat_by_mismatch: Mapping[K, Heartbeat], now: float
+) -> list[K]:
+    """Record when each mismatch between the store and an agent's heartbeat was first seen, and return the lasting ones.
+
+    `heartbeat_by_mismatch` has all current mismatches, each with the heartbeat that shows it.
+    """
+    for resolved in first_sightings.keys() - heartbeat_by_mismatch.keys():
+        del first_sightings[resolved]
     lasting = []
-    for difference, beat in found.items():
-        first_seen = known.setdefault(difference, _FirstSeen(now, beat.number))
+    for mismatch, beat in heartbeat_by_mismatch.items():
+        first_seen = first_sightings.setdefault(mismatch, _FirstSeen(now, beat.number))
         is_old = now - first_seen.monotonic_time >= GRACE_PERIOD
         is_confirmed = beat.number >= first_seen.heartbeat_number + CONFIRMING_HEARTBEATS
         if is_old and is_confirmed:
-            lasting.append(difference)
+            lasting.append(mismatch)
     return lasting

@@ -36,10 +36,13 @@ class SilentAgentScan(Service):
         clock: Clock,
         may_blame: Callable[[Sequence[Candidate]], list[Candidate]] | None = None,
     ) -> None:
-        """For `may_blame` see BlameCheck. Older programs don't pass it, and rely on the echo of heartbeats alone."""
+        """Set up a scan that evicts the agents whose heartbeats have stopped.
+
+        `without_bus_delay` filters out the agents whose heartbeats may only be delayed by the message bus.
+        """
         self._store = store
         self._term = term
-        self._may_blame = may_blame or (lambda suspects: list(suspects) if heartbeats.is_bus_delivering() else [])
+        self._without_bus_delay = may_blame or self._all_if_bus_delivers
         self._heartbeats = heartbeats
         self._agents = agents
         self._clock = clock
@@ -47,16 +50,17 @@ class SilentAgentScan(Service):
         self._last_evicted_boot: dict[str, str] = {}
 
     def step(self) -> float:
-        """Evict each agent whose heartbeats have been overdue for a further HEARTBEAT_TIMEOUT seconds."""
+        """Evict each agent that has sent no heartbeat for HEARTBEAT_TIMEOUT, and stays silent for a grace period."""
         now = self._clock.monotonic()
         suspects = [
             agent for agent in self._agents() if self._heartbeats.age(agent.agent, agent.boot) > HEARTBEAT_TIMEOUT
         ]
-        silent = {(agent.agent, agent.boot) for agent in self._may_blame(suspects)}
-        # The second wait counts from the first check, so a new agent has time for its first heartbeat.
+        silent = {(agent.agent, agent.boot) for agent in self._without_bus_delay(suspects)}
         self._silent_since = {agent_boot: self._silent_since.get(agent_boot, now) for agent_boot in silent}
         for (agent, boot_id), since in self._silent_since.items():
-            if now - since <= HEARTBEAT_TIMEOUT:
+            # A new agent counts as silent until its first heartbeat arrives, so it needs this time.
+            is_in_grace_period = now - since <= HEARTBEAT_TIMEOUT
+            if is_in_grace_period:
                 continue
             answer = self._store.evict(agent, boot_id, self._term.leader, self._term.epoch)
             self._term.check([answer])
@@ -64,6 +68,10 @@ class SilentAgentScan(Service):
                 log.warning("%s is evicted: it sends no heartbeats", agent, extra={"boot": boot_id})
                 self._quarantine_if_silent_after_restart(agent, boot_id)
         return SCAN_INTERVAL
+
+    def _all_if_bus_delivers(self, suspects: Sequence[Candidate]) -> list[Candidate]:
+        """Return all suspects if the bus delivers heartbeats, and none if it does not."""
+        return list(suspects) if self._heartbeats.is_bus_delivering() else []
 
     def _quarantine_if_silent_after_restart(self, agent: str, boot_id: str) -> None:
         """Quarantine an agent that was evicted before, and has sent no heartbeat since its restart.
