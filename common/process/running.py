@@ -123,9 +123,11 @@ def _tune_garbage_collector() -> None:
 
 
 def report_ready(role: str) -> None:
-    """Call the callback that waits for this role to be ready, if there is one, as for systemd. Internal."""
-    if notify := on_ready.get(role):
-        notify()
+    """Announce that this process is ready to work in its role, such as "agent". Internal."""
+    # A callback is registered only if a supervisor like systemd waits for the process to become ready.
+    notify_supervisor = on_ready.get(role)
+    if notify_supervisor:
+        notify_supervisor()
 
 
 def setup_logging(settings: Settings, role: str, *, log_form: logs.Format = "text") -> None:

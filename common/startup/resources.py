@@ -96,7 +96,7 @@ class Resources:
 
     @cached_property
     def status_updates(self) -> "Queue[StatusUpdate]":
-        """The bus's queue of status updates, only for sending."""
+        """The message queue into which this process puts status updates of tasks. Don't read from it."""
         return self.bus.status()
 
     def check_neighbours(self, pause: Callable[[float], bool], lost: threading.Event | None = None) -> bool:

@@ -79,23 +79,32 @@ class Work:
         return self._idle
 
     def wake(self, seconds: float = 0.0) -> None:
-        """Wake the services that wait for this work, and keep them awake for `seconds`, or by default for `margin`."""
+        """Wake the services that wait for this work, and keep them awake for `seconds`, or for a default time."""
         _wake_services(self.mark_active(seconds))
 
     def mark_active(self, seconds: float = 0.0) -> list[Service]:
-        """Keep the services awake for `seconds`, or by default for `margin`. Returns those to wake up."""
+        """Record that there is work, so that the services that handle it stay awake for `seconds` or a default time.
+
+        Returns the services that were asleep. The caller must wake them.
+        """
         with self._lock:
             deadline = self._waker.clock.monotonic() + (seconds or self.margin)
             self.awake_until = max(self.awake_until, deadline)
             if not self._idle:
                 return []
             self._idle = False
-            return [service for reference in self.services if (service := reference())]
+            return self._live_services()
+
+    def _live_services(self) -> list[Service]:
+        """Return the services that wait for this work, except those that have been garbage-collected."""
+        return [service for weak_reference in self.services if (service := weak_reference())]
 
     def mark_idle(self, checked_at: float) -> None:
-        """Let the services sleep, unless they were woken during the check that found no work."""
+        """Let the services sleep, because a check of the store at the time `checked_at` has found no work for them."""
         with self._lock:
-            self._idle = self.awake_until <= checked_at
+            # New work moves `awake_until` into the future, and the check may have missed that work.
+            work_arrived_since_check = self.awake_until > checked_at
+            self._idle = not work_arrived_since_check
 
     def watched_keys(self) -> set[str]:
         return {*self.keys, *self.due_keys, *self.change_keys}
@@ -154,8 +163,10 @@ class Waker(Service):
     after_crash = close
 
     def _give_consumers_a_head_start(self, services: Sequence[Service]) -> None:
-        """Wake only the services that block on a queue, which are those with `interrupt`, and wait a moment."""
-        _wake_services([service for service in services if service.interrupt])
+        """Wake the queue consumers before the other services, so that periodic scans don't delay a new task."""
+        # Only a consumer blocks while it reads a queue, so only a consumer has a function to interrupt that read.
+        consumers = [service for service in services if service.interrupt]
+        _wake_services(consumers)
         self.clock.wait(threading.Event(), HEAD_START_SECONDS)
 
     def _poll_store(self) -> float:

@@ -6,6 +6,7 @@ The agent claims tasks, and Redis grants them: it makes them RUNNING for this bo
 import logging
 import threading
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from common.clock import Clock
@@ -61,39 +62,43 @@ class TaskInbox:
         self._clock = clock
         self._reporter = reporter
         self._next_lost_grant_check = 0.0
-        self._queue_empty = False
+        self._queue_was_empty = False
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
         """Claim up to `limit` ready tasks from Redis. Waits up to `timeout` seconds if the queue is empty."""
         if self._clock.monotonic() >= self._next_lost_grant_check:
             self._recover_lost_grants()
             self._next_lost_grant_check = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
-        if self._queue_empty:
-            self._yield_to_new_tasks()
+        if self._queue_was_empty:
+            # No task waits, so the next claim is less urgent than starting the tasks of the last one.
+            self._let_claimed_tasks_start()
         try:
             granted = self._claim(min(limit, SCRIPT_BATCH_SIZE), timeout)
         except Exception:
             # Redis may have granted tasks although no reply arrived, so the next call searches for them.
             self._next_lost_grant_check = 0.0
-            self._queue_empty = False
+            self._queue_was_empty = False
             raise
-        # While tasks wait, another claim follows soon, and can carry the results.
-        self._set_piggybacking(enabled=not self._queue_empty)
+        # If more tasks are queued, the next claim follows soon. Sending results along with it saves a round trip.
+        self._set_piggybacking(enabled=not self._queue_was_empty)
         return granted
 
-    def _yield_to_new_tasks(self) -> None:
+    def _let_claimed_tasks_start(self) -> None:
         """Sleep for a moment, so that the tasks that were just claimed get the processor first."""
         self._clock.wait(threading.Event(), YIELD_SECONDS)
 
     def _claim(self, limit: int, timeout: float) -> list[Task]:
         """Claim up to `limit` tasks. If possible, the same request reports the waiting results."""
         if self._reporter and self._reporter.piggybacking:
-            tasks = self._reporter.piggyback_results(lambda results: self._report_and_claim(results, limit))
+            report_and_claim = partial(self._report_and_claim, limit=limit)
+            tasks = self._reporter.piggyback_results(report_and_claim)
+            # None means that no request was sent, for example because there were no results.
             if tasks is not None:
                 return tasks
-        # This claim carries no results and may block, so report them separately first.
+        # The claim below may block, so results must not wait for it.
         self._set_piggybacking(enabled=False)
-        block_seconds = timeout if self._queue_empty else 0
+        # Block only if the last claim has emptied the queue. Otherwise tasks are probably ready.
+        block_seconds = timeout if self._queue_was_empty else 0
         granted = self._store.claim(self._agent, self._boot_id, limit, wait=block_seconds)
         return self._accept_grant(granted, limit)
 
@@ -106,10 +111,10 @@ class TaskInbox:
     def _accept_grant(self, granted: list[Task] | None, limit: int) -> list[Task]:
         """Return the granted tasks that the agent does not have yet, and note whether the queue is empty."""
         if granted is None:
-            # The lease is over, and the LeaseKeeper will end this boot.
+            # Redis has refused the claim, because the agent's lease has expired. Another thread handles that.
             granted = []
         # `limit` is at most what one claim can grant, so fewer tasks mean that no more are ready.
-        self._queue_empty = len(granted) < limit
+        self._queue_was_empty = len(granted) < limit
         if granted:
             failpoint("start-granted")
         # After a crash, Redis may have lost the last second of writes, and may grant an attempt that still runs here.
@@ -117,21 +122,24 @@ class TaskInbox:
         return [task for task in granted if Attempt.of(task) not in in_flight]
 
     def _set_piggybacking(self, *, enabled: bool) -> None:
-        """With `enabled`, let results wait for the next claim. Without it, report the results that have waited."""
+        """Choose whether results wait to be sent along with the next claim. If not, report those that have waited."""
         if self._reporter and self._reporter.piggybacking != enabled:
             self._reporter.piggybacking = enabled
             if not enabled:
                 self._reporter.report_results()
 
     def _recover_lost_grants(self) -> None:
-        """Requeue tasks that are RUNNING here according to the store, but that the agent does not have."""
-        # Read the agent's attempts first and the store afterwards, so that a task that ends in between still counts as
-        # in flight. No claim is under way, because this is the thread that claims. If the agent still has an earlier
-        # attempt of a task, the lost attempt is found after the earlier one has been reported.
+        """Requeue tasks that Redis gave to this agent in a reply that never arrived.
+
+        Such a task is RUNNING on this agent according to the store, but the agent has no attempt of it.
+        """
+        # Read the agent's attempts before the store. In the other order, a task that ends in between would look lost.
+        # No reply is still on its way, because only this thread claims tasks.
         in_flight_ids = {attempt.task_id for attempt in self._in_flight()}
+        # A task is skipped while the agent has any attempt of it. A later call checks that task again.
         tasks = self._store.in_flight_tasks(self._agent, limit=100_000, exclude=in_flight_ids)
-        running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot_id]
-        requeue_lost_grants(self._store, running, self._agent)
+        lost = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot_id]
+        requeue_lost_grants(self._store, lost, self._agent)
 
 
 def requeue_lost_grants(store: "CoreStore", tasks: Sequence[Task], agent: str) -> None:

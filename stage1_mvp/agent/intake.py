@@ -40,13 +40,15 @@ class Intake(Service):
     name = "intake"
 
     def __init__(self, queue: Queue[Submission], store: BasicStore, agent: str, ids: IdGenerator) -> None:
+        """Create the service that reads submissions from `queue`, and saves them in `store` as new tasks."""
         self._queue = queue
         self._store = store
         self._agent = agent
         self._ids = ids
         self._unsubmitted: Sequence[Message[Submission]] = []
-        self._was_full = False
+        self._task_queue_was_full = False
         self.interrupt = interrupt_of(queue)
+        """A shutdown calls this function to end a blocking read of the queue."""
 
     def step(self) -> float:
         """Receive messages, submit their tasks, and acknowledge them. Returns the seconds until the next step."""
@@ -111,9 +113,9 @@ class Intake(Service):
 
     def _log_if_queue_full_changed(self) -> None:
         is_full = bool(self._unsubmitted)
-        if is_full == self._was_full:
+        if is_full == self._task_queue_was_full:
             return
-        self._was_full = is_full
+        self._task_queue_was_full = is_full
         if is_full:
             log.warning("pushed tasks wait: the task queue is full")
         else:
@@ -123,8 +125,8 @@ class Intake(Service):
 def open_submission_queue(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:
     """Return the Redis list into which clients push new tasks, as a Queue.
 
-    `redis` must be a blocking client. Messages that a consumer has not acknowledged are delivered again to the next
-    consumer with the same name. So in later stages, all schedulers use one name.
+    `redis` must be a blocking client. Unacknowledged messages are delivered again to the next reader with the same
+    `consumer` name, so processes that take over from each other must use the same name.
     """
     keys = resources.keys
     return RedisListQueue(redis, keys, keys.tasks_queue, consumer, ids=resources.ids, encode=encode, decode=decode)

@@ -35,17 +35,17 @@ class LiveTails:
         self._read_at = clock.monotonic()
 
     def read(self, running: Iterable[RunningAttempt], *, watched: bool) -> list[LogChunk]:
-        """Return the newest unreported output of attempts that have printed more than the head of their log holds.
+        """Return the newest unreported output of the attempts with long logs, like `tail -f` with a rate limit.
 
-        Report these chunks after the heads. The rate limit is lower unless the output is `watched` by a user.
+        The rate limit is higher if a user is watching. Report the beginning of each log before these chunks.
         """
-        with_tail = [attempt for attempt in running if attempt.result is None and attempt.output.full_head()]
+        with_long_log = [attempt for attempt in running if attempt.result is None and attempt.output.full_head()]
         # Rebuilding the dict also drops the tails of attempts that have ended.
-        self._tails = {attempt: self._tails.get(attempt) or _LiveTail(attempt) for attempt in with_tail}
+        self._tails = {attempt: self._tails.get(attempt) or _LiveTail(attempt) for attempt in with_long_log}
         self._refresh_if_due(watched=watched)
         chunks: list[LogChunk] = []
         for tail in self._tails.values():
-            chunks += tail.waiting
+            chunks += tail.unreported_chunks
         return chunks
 
     def _refresh_if_due(self, *, watched: bool) -> None:
@@ -62,7 +62,7 @@ class LiveTails:
         """Remove these chunks from the waiting ones, because they have been reported."""
         reported_ids = set(map(id, chunks))
         for tail in self._tails.values():
-            while tail.waiting and id(tail.waiting[0]) in reported_ids:
+            while tail.unreported_chunks and id(tail.unreported_chunks[0]) in reported_ids:
                 tail.confirm_first()
 
 
@@ -80,16 +80,16 @@ class _LiveTail:
         """The server has all output from this position up to `_sent_until`."""
         self._max_allowance = attempt.task.spec.output_limit - self._head_length
         self._allowance = self._max_allowance
-        self.waiting: list[LogChunk] = []
+        self.unreported_chunks: list[LogChunk] = []
         self.read(0)
 
     def read(self, more_bytes: int) -> None:
-        """Add `more_bytes` to the allowance, and replace `waiting` by the output that may be sent now."""
+        """Add `more_bytes` to the allowance, and replace `unreported_chunks` by the output that may be sent now."""
         self._allowance = min(self._max_allowance, self._allowance + more_bytes)
         newest = self._attempt.output.newest(self._sent_until, self._allowance, BYTES_AFTER_GAP)
-        self.waiting = []
+        self.unreported_chunks = []
         if newest.text:
-            self.waiting.append(self._as_chunk(newest))
+            self.unreported_chunks.append(self._as_chunk(newest))
         has_caught_up = newest.position == self._sent_until
         if has_caught_up:
             # Use the unused bytes to fill the last gap, where the cause of a hang or a crash may be.
@@ -97,11 +97,11 @@ class _LiveTail:
             older = self._attempt.output.before(self._gap_end, unused_bytes)
             pieces = list(self._as_chunk(older).pieces(BACKFILL_PIECE_CHARACTERS))
             # Newest piece first, so that the output that the server has stays without a hole.
-            self.waiting += reversed(pieces)
+            self.unreported_chunks += reversed(pieces)
 
     def confirm_first(self) -> None:
         """Remove the first waiting chunk, which has been reported, and subtract its size from the allowance."""
-        part = self.waiting.pop(0).tail
+        part = self.unreported_chunks.pop(0).tail
         if part is None:
             return
         # The part either follows a new gap, or fills the last gap backwards. Unbroken output now begins with it.

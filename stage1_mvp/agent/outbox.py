@@ -30,34 +30,32 @@ class Outbox:
 
     def __init__(self, progress: ProgressFiles | None = None) -> None:
         self._progress_files = progress or ProgressFiles()
-        self._progress: dict[RunningAttempt, LogChunk] = {}
-        """Only the newest progress of each attempt waits."""
+        self._unreported_progress: dict[RunningAttempt, LogChunk] = {}
+        """The newest progress update of each attempt. Older updates are never sent."""
         self._lock = threading.Lock()
         self._results_emptied = threading.Condition(self._lock)
         self._chunks: list[LogChunk] = []
         self._results: dict[RunningAttempt, FinishedAttempt] = {}
 
     def collect_output(self, running: Iterable[RunningAttempt]) -> list[LogChunk]:
-        """Read new output and progress of these attempts. Returns all that is not reported yet.
-
-        The chunks of an earlier call may be replaced by longer ones, so that waiting output takes little memory.
-        """
+        """Read the new output and progress of these attempts, and return all chunks that are not reported yet."""
         with self._lock:
+            # New output is appended to an attempt's last chunk, because many small chunks would waste memory.
             # Each attempt has its own Task object, so `id` identifies the attempt.
-            last_chunk_index = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
+            last_chunk_index_by_task = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
             for attempt in running:
                 if attempt.result is None:
                     self._read_progress(attempt)
                 # Check again, because the attempt may have ended meanwhile. Its remaining output then goes with its
                 # result.
                 if attempt.result is None:
-                    self._read_output(attempt, last_chunk_index.get(id(attempt.task)))
-            return [*self._chunks, *self._progress.values()]
+                    self._read_output(attempt, last_chunk_index_by_task.get(id(attempt.task)))
+            return [*self._chunks, *self._unreported_progress.values()]
 
     def _read_progress(self, attempt: RunningAttempt) -> None:
         update = self._progress_files.poll(attempt.task)
         if update:
-            self._progress[attempt] = LogChunk(attempt.task, 0, "", progress=update)
+            self._unreported_progress[attempt] = LogChunk(attempt.task, 0, "", progress=update)
 
     def _read_output(self, attempt: RunningAttempt, last_chunk_index: int | None) -> None:
         """Append new output to the attempt's last waiting chunk if that is short, or else add a new chunk."""
@@ -76,24 +74,26 @@ class Outbox:
         reported_ids = set(map(id, chunks))
         with self._lock:
             self._chunks = [chunk for chunk in self._chunks if id(chunk) not in reported_ids]
-            self._progress = {
-                attempt: chunk for attempt, chunk in self._progress.items() if id(chunk) not in reported_ids
+            self._unreported_progress = {
+                attempt: chunk for attempt, chunk in self._unreported_progress.items() if id(chunk) not in reported_ids
             }
 
     def build_finished_attempt(self, attempt: RunningAttempt, result: Result) -> FinishedAttempt:
         """Return the report of an ended attempt: its result, and all its output that is not reported yet."""
         with self._lock:
-            offset, text = attempt.output.finish()
-            self._progress.pop(attempt, None)
+            unread_offset, unread_text = attempt.output.finish()
+            # The result carries the final progress, so an older update need not be sent.
+            self._unreported_progress.pop(attempt, None)
             # Another thread may be sending some of these chunks now. Reporting them twice does no harm.
-            unreported_chunks = self._pop_chunks_of(attempt)
-            if unreported_chunks:
-                offset = unreported_chunks[0].offset
-                text = "".join(chunk.text for chunk in unreported_chunks) + text
+            earlier_chunks = self._pop_chunks_of(attempt)
+            if earlier_chunks:
+                earlier_text = "".join(chunk.text for chunk in earlier_chunks)
+                unreported_output = LogChunk(attempt.task, earlier_chunks[0].offset, earlier_text + unread_text)
+            else:
+                unreported_output = LogChunk(attempt.task, unread_offset, unread_text)
         if attempt.output.total:
             result = _with_output_excerpt(result, attempt)
         progress = self._progress_files.finish(attempt.task)
-        unreported_output = LogChunk(attempt.task, offset, text)
         return FinishedAttempt(attempt.task, result, unreported_output, attempt.elapsed_seconds, progress=progress)
 
     def _pop_chunks_of(self, attempt: RunningAttempt) -> list[LogChunk]:
@@ -156,6 +156,7 @@ def _with_output_excerpt(result: Result, attempt: RunningAttempt) -> Result:
 
 def chunk_length(chunk: LogChunk) -> int:
     """Return the length of a chunk of output, in characters."""
+    # A chunk with the newest lines of a long log has them in `tail`, and its own `text` is empty.
     if chunk.tail:
         return len(chunk.tail.text)
     return len(chunk.text)

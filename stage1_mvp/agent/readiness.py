@@ -77,10 +77,12 @@ class Readiness(Service):
 
     def _store_in_lease(self, problem: str) -> None:
         """Store in the lease why the agent is not ready. An empty `problem` clears the stored one."""
-        # Store even an unchanged problem, because a lease that has expired is taken again without it.
-        if problem or self._stored_problem:
-            self._leases.set_unready(self._agent, self._boot_id, problem)
-            self._stored_problem = problem
+        is_still_ready = not problem and not self._stored_problem
+        if is_still_ready:
+            return
+        # Write the problem even if it is unchanged: the lease may have expired meanwhile, and a new lease is blank.
+        self._leases.set_unready(self._agent, self._boot_id, problem)
+        self._stored_problem = problem
 
     def _log_if_changed(self, problem: str | None) -> None:
         """Log when the agent becomes ready or unready. `problem` is '' if it is ready, and None if that is unknown."""

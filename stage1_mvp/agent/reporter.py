@@ -31,6 +31,8 @@ IDLE_TIMEOUT = 0.3
 """Seconds that one step waits if the agent has no tasks. The wait is short, so that the process can stop soon."""
 SLOW_REPORT_SECONDS = 0.02
 """After a report has taken this long, other threads write their results to disk without waiting for it."""
+BATCHING_TIMEOUT = 0.02
+"""Seconds for which a report waits at most, so that it can include the results of further attempts."""
 CLOSE_TIMEOUT = 5.0
 """Seconds for which a stopping agent tries to report its last results if the store is unavailable."""
 HURRIED_CLOSE_TIMEOUT = 1.0
@@ -80,26 +82,26 @@ class Reporter(Service):
         self._live_tails = LiveTails(clock)
         self._clock = clock
         self._hurry = hurry
-        self._pacing = pacing
+        self._output_throttle = pacing
         self.wakeup = threading.Event()
         self._report_lock = threading.Lock()
         self._report_started_at = 0.0
-        self._service_wants_lock = False
-        """Whether the service's thread holds the lock or waits for it. Other threads then leave their results to it."""
+        self._background_thread_wants_lock = False
+        """Whether the thread that calls `step` holds the lock or waits for it. Others leave their results to it."""
         self.piggybacking = False
         """While this is True, results wait for `piggyback_results`. Steps reset it, so results never wait for long."""
-        self._piggybacked = False
-        """Whether `piggyback_results` has reported results since the last step."""
+        self._piggybacked_since_last_step = False
 
     def report_results(self) -> None:
         """Write the results of ended attempts to disk, and report them.
 
-        If another thread is reporting already, this call returns, and that thread reports the new results too. So a
-        busy agent reports many results at once.
+        The results are left to another thread if that thread is reporting already, or if its next request for new tasks
+        will carry them (`piggybacking`). So a busy agent reports many results at once.
         """
         while self._has_results():
             if self.piggybacking or not self._try_acquire_report_lock():
-                self._spool_if_report_is_slow()
+                # Until the other thread gets to these results, they are only in memory, and a crash would lose them.
+                self._write_to_disk_if_report_is_slow()
                 return
             try:
                 self._wait_for_more_results()
@@ -147,7 +149,7 @@ class Reporter(Service):
 
     def _try_acquire_report_lock(self) -> bool:
         """Take the lock unless another thread holds it or waits for it. After True, the caller must release it."""
-        if self._service_wants_lock:
+        if self._background_thread_wants_lock:
             return False
         acquired = self._report_lock.acquire(blocking=False)
         if acquired:
@@ -172,8 +174,9 @@ class Reporter(Service):
         return reply
 
     def _report_starts_and_results(self) -> list[RunningAttempt]:
-        """Report new starts and waiting results under the lock. Returns the attempts whose output to report."""
-        self._service_wants_lock = True
+        """Report which attempts have started, and all waiting results. Returns the long-running attempts."""
+        # This flag keeps other threads from taking the lock again and again, which would starve this thread.
+        self._background_thread_wants_lock = True
         try:
             with self._report_lock:
                 self._report_started_at = self._clock.monotonic()
@@ -182,7 +185,8 @@ class Reporter(Service):
                 self._send_all_results()
                 return running
         finally:
-            self._service_wants_lock = False
+            self._background_thread_wants_lock = False
+            # Stop holding results back for the next request for tasks, because that request may not come soon.
             self.piggybacking = False
 
     def _report_starts(self, attempts: Sequence[RunningAttempt]) -> None:
@@ -192,12 +196,17 @@ class Reporter(Service):
                 attempt.start_reported = True
 
     def _report_output(self, running: Sequence[RunningAttempt]) -> None:
-        """Report the new output of running attempts: all of its beginning, and of long output the newest part."""
-        is_watched = self._pacing is None or self._pacing.may_be_watched()
-        chunks = self._outbox.collect_output(running) + self._live_tails.read(running, watched=is_watched)
+        """Send the new output of running attempts, so that users can follow it live."""
+        throttle = self._output_throttle
+        is_watched = throttle is None or throttle.may_be_watched()
+        # The beginning of each log is sent completely. Once a log is long, only its newest lines are sent.
+        head_chunks = self._outbox.collect_output(running)
+        tail_chunks = self._live_tails.read(running, watched=is_watched)
+        chunks = head_chunks + tail_chunks
         if not chunks:
             return
-        if self._pacing and not self._pacing.is_due(chunks):
+        # An optional throttle delays output that no user is watching.
+        if throttle and not throttle.is_due(chunks):
             return
         failpoint("output-read")
         # Each chunk stays in the outbox until it is reported. Reporting a chunk twice does no harm.
@@ -227,10 +236,10 @@ class Reporter(Service):
             self._spooler.write_results()
             results = self._outbox.results()
             if not results or not _fit_in_one_command(results):
-                self._piggybacked = False
+                self._piggybacked_since_last_step = False
                 return None
             reply = self._send_results(results, send)
-            self._piggybacked = True
+            self._piggybacked_since_last_step = True
             return reply
         finally:
             self._report_lock.release()
@@ -242,13 +251,12 @@ class Reporter(Service):
             self.wakeup.set()
 
     def _can_leave_results_to_piggybacking(self) -> bool:
-        """Return whether requests for new tasks keep carrying the results, and nothing else is due for a report.
-
-        A report of its own would then only split the next batch. If no such request follows, the next step reports.
-        """
-        has_piggybacked = self._piggybacked
-        self._piggybacked = False
-        return has_piggybacked and self.piggybacking and not self._long_running_attempts()
+        """Return whether this step can skip its report, because requests for new tasks carry the results."""
+        last_results_were_carried = self._piggybacked_since_last_step
+        self._piggybacked_since_last_step = False
+        next_results_will_be_carried = self.piggybacking
+        # Those requests carry only results. The start and the output of a long attempt still need a report.
+        return last_results_were_carried and next_results_will_be_carried and not self._long_running_attempts()
 
     def _long_running_attempts(self) -> list[RunningAttempt]:
         """Return the running attempts, except those that have just started.
@@ -259,13 +267,14 @@ class Reporter(Service):
         return [attempt for attempt in running if attempt.elapsed_seconds >= LIVE_OUTPUT_INTERVAL]
 
     def _wait_for_more_results(self) -> None:
-        """Wait briefly for attempts that are about to start, because they may end at once.
+        """Delay a report for a moment, so that more results can share it.
 
-        That pays off: sending a message costs as much as adding fifty results to it.
+        Many attempts end as soon as they start, so this waits until the agent has started all that it has accepted.
         """
-        self._running_attempts.wait_until_started(SLOW_REPORT_SECONDS)
+        # The delay pays off: sending a message costs as much as adding fifty results to it.
+        self._running_attempts.wait_until_started(BATCHING_TIMEOUT)
 
-    def _spool_if_report_is_slow(self) -> None:
+    def _write_to_disk_if_report_is_slow(self) -> None:
         """Write new results to disk now if the thread that will report them is waiting for a slow store."""
         if self._clock.monotonic() > self._report_started_at + SLOW_REPORT_SECONDS:
             self._spooler.try_write_results()

@@ -90,7 +90,7 @@ class TaskRunner(Service):
 
     def _run_attempt(self, attempt: RunningAttempt) -> None:
         """Execute the attempt's task in this thread, and report its result."""
-        # (2) The task is RUNNING under this boot's lease. If the agent dies, RecoveryScan makes it PENDING again.
+        # The task is already RUNNING in the store. If the agent dies now, its lease expires and the task is requeued.
         failpoint("task-started")
         if log.isEnabledFor(logging.INFO):
             log.info("started", extra={"task_id": attempt.task.task_id, "attempt": attempt.task.attempt})
@@ -157,7 +157,7 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
         description = SHORT_REPR.repr(error) + place_of(error)
         result = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {description}")
-    # An executor of another package may return any object, or `success("text")` instead of writing its output.
+    # A custom executor may return its output in the result, instead of writing it. Copy such output to the log.
     if type(result) is Result and result.output:
         bytes_written = getattr(output, "total", 0)
         if not bytes_written:

@@ -91,14 +91,14 @@ class PromotionScan(Service):
         return PROMOTION_INTERVAL
 
     def _restore_queue_entries(self) -> None:
-        """Check the next page of the index of PENDING tasks, and requeue those that are in no queue."""
+        """Check the next page of PENDING tasks, and requeue those that are missing from their queue."""
         # Check only one page each time, so that a million waiting tasks cost no more than a few.
         requeued, checked = self._store.restore_queue_entries(self._agent, self._sweep_cursor)
         reached_end = checked != SCRIPT_BATCH_SIZE
         if reached_end:
             self._sweep_cursor = 0
         else:
-            # Tasks that are back in the queue have left this index, so the next page begins earlier.
+            # Requeued tasks may start at once and stop being PENDING. Don't count them, or others could be skipped.
             self._sweep_cursor += checked - requeued
         if requeued:
             log.warning("%d waiting tasks were in no queue; they are in it again", requeued)
@@ -165,6 +165,7 @@ class DependencyScan(Service):
 
     def step(self) -> float:
         """Wait until a task ends that other tasks depend on, and then queue or skip those tasks."""
+        # A long wait would delay a shutdown, unless the shutdown can interrupt it.
         timeout = INTERRUPTIBLE_WAIT if self.interrupt else WAKEUP_TIMEOUT
         needed_task_ended = self._wait_for_wakeup(timeout)
         if needed_task_ended:

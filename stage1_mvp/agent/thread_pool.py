@@ -25,8 +25,7 @@ class ThreadPool:
         self._idle_threads = 0
         self._wakeup_locks: list[threading.Lock] = []
         """The locks on which idle threads wait. The last thread is woken first: its memory is still in the caches."""
-        self._wakeup_pending = False
-        """Whether a thread was notified and has not woken up yet."""
+        self._a_thread_is_waking_up = False
         self._closed = False
 
     def submit(self, attempts: Sequence[RunningAttempt]) -> None:
@@ -80,12 +79,14 @@ class ThreadPool:
             return attempt
 
     def _sleep_until_woken(self, wakeup_lock: "threading.Lock") -> None:
-        """Block until another thread releases `wakeup_lock`. Like Condition.wait, this unlocks the pool meanwhile."""
+        """Sleep until another thread wakes this one. Like Condition.wait, this unlocks the pool meanwhile."""
         self._wakeup_locks.append(wakeup_lock)
         self._lock.release()
+        # `wakeup_lock` is locked already, so this blocks until the waking thread releases it.
         wakeup_lock.acquire()
         self._lock.acquire()
-        self._wakeup_pending = False
+        # Threads are woken one at a time. This one is awake now, so the next one may be woken.
+        self._a_thread_is_waking_up = False
 
     def _wake_one_thread(self) -> None:
         """Wake one idle thread if attempts are queued. That thread wakes the next one if more are queued.
@@ -93,6 +94,6 @@ class ThreadPool:
         A thread that has finished a short attempt also takes another one. So short attempts need few threads, and
         waking a thread for each of them would cost more than the attempt itself.
         """
-        if self._queue and self._wakeup_locks and not self._wakeup_pending:
-            self._wakeup_pending = True
+        if self._queue and self._wakeup_locks and not self._a_thread_is_waking_up:
+            self._a_thread_is_waking_up = True
             self._wakeup_locks.pop().release()

@@ -14,7 +14,7 @@ from common.executors.lost_options import with_lost_options
 MAX_ERROR_CHARACTERS = 4096
 """The longest error to store, in characters."""
 
-_DEFAULT_SUCCESS = success()
+_SUCCESS_WITH_NO_OTHER_FIELDS = success()
 SHORT_REPR = Repr()
 """A repr of limited length that never raises."""
 SHORT_REPR.maxother = MAX_ERROR_CHARACTERS
@@ -22,21 +22,28 @@ SHORT_REPR.maxother = MAX_ERROR_CHARACTERS
 
 def sanitize_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
     """Turn whatever an executor has returned into a valid Result, with the right reason if it was cancelled."""
-    if type(returned) is Result and returned.decorator_options:
-        # Warn if the function's decorator has options, like a timeout, that the task was submitted without.
+    if type(returned) is not Result:
+        # A custom executor may return any object. Only its status, reason, exit code and error are used.
+        return _corrected_basic_result(returned, task, cancelled)
+    if returned.decorator_options:
+        # Add a warning if the function's decorator has options, like a timeout, that the task was submitted without.
         returned = with_lost_options(returned, task.spec)
     if _is_plain_success(returned):
         return returned
+    basic_result = _corrected_basic_result(returned, task, cancelled)
+    return _copy_optional_fields(basic_result, returned, task)
+
+
+def _corrected_basic_result(returned: Any, task: Task, cancelled: Cancellation) -> Result:
+    """Return a Result with only a valid status, reason, exit code and error, taken from what an executor returned."""
     result = _with_valid_basic_fields(returned, task)
-    if result.status is not Status.SUCCESS:
-        result = _with_stop_reason(result, task, cancelled)
-    if type(returned) is not Result:
+    if result.status is Status.SUCCESS:
         return result
-    return _with_builtin_executor_fields(result, returned, task)
+    return _with_stop_reason(result, task, cancelled)
 
 
-def _with_builtin_executor_fields(result: Result, returned: Result, task: Task) -> Result:
-    """Copy the fields that only the executors of dts set from `returned` to the checked result."""
+def _copy_optional_fields(result: Result, returned: Result, task: Task) -> Result:
+    """Return `result` with the optional fields of `returned`, which only the built-in executors set."""
     if returned.has_artifacts or returned.warnings:
         text = result.error or _storable_text(returned.error or "")
         result = replace(result, error=text, has_artifacts=returned.has_artifacts, warnings=returned.warnings)
@@ -61,18 +68,21 @@ def _with_builtin_executor_fields(result: Result, returned: Result, task: Task) 
     )
 
 
-def _is_plain_success(returned: Any) -> bool:
+def _is_plain_success(returned: Result) -> bool:
     """Return whether the executor returned a success that needs no correction, as most results are."""
-    return (
-        type(returned) is Result
-        and returned.status is Status.SUCCESS
+    has_valid_basic_fields = (
+        returned.status is Status.SUCCESS
         and type(returned.exit_code) is int
         and returned.reason is None
         and returned.error == ""
         and returned.output == ""
         and returned.output_bytes == 0
-        and (type(returned.proof) is TerminationProof or returned == _DEFAULT_SUCCESS)
     )
+    if not has_valid_basic_fields:
+        return False
+    # Only built-in executors record how the task's processes ended (`proof`). Their other fields need no check.
+    is_from_builtin_executor = type(returned.proof) is TerminationProof
+    return is_from_builtin_executor or returned == _SUCCESS_WITH_NO_OTHER_FIELDS
 
 
 def _with_valid_basic_fields(returned: Any, task: Task) -> Result:

@@ -73,7 +73,8 @@ class Watchdog(Service):
     def watch(self, attempt: RunningAttempt, execute: Callable[[], Result]) -> Result:
         """Call `execute` in this thread, under the attempt's time limit, and return its result.
 
-        If `execute` can't be interrupted, the watchdog blocks this thread for ever and reports the result itself.
+        If `execute` overruns the limit or ignores a cancellation, the watchdog's thread raises Interrupted in this one.
+        If that doesn't end it either, the watchdog blocks this thread for ever and reports the result itself.
         """
         if attempt.task.spec.type not in self.watched_types:
             return execute()
@@ -81,14 +82,14 @@ class Watchdog(Service):
         self._calls[attempt] = call
         try:
             result = execute()
-            # Not in a `finally`: Interrupted can be raised until this call has returned, and must still be caught.
+            # Interrupted can still arrive during the next line, so that line must be inside the `try`.
             self._stop_watching(attempt, call)
         except Interrupted:
             result = _cancellation_result(attempt)
             self._stop_watching(attempt, call)
         # An attempt that has passed its time limit has timed out, whatever its executor returns afterwards.
         if attempt.cancelled.reason == Reason.TIMEOUT and result.reason is not Reason.TIMEOUT:
-            result = replace(_cancellation_result(attempt), proof=result.proof, has_artifacts=result.has_artifacts)
+            result = _as_timeout_result(result, attempt)
         return result
 
     def step(self) -> float:
@@ -139,6 +140,11 @@ def _interrupt(attempt: RunningAttempt, thread: threading.Thread, error: type[Ba
 
 def _cancellation_result(attempt: RunningAttempt) -> Result:
     return stopped_result(Reason(attempt.cancelled.reason), None, attempt.task.spec.timeout)
+
+
+def _as_timeout_result(late_result: Result, attempt: RunningAttempt) -> Result:
+    """Turn a late result into a timeout. It keeps its artifacts, and the record of how its processes were ended."""
+    return replace(_cancellation_result(attempt), proof=late_result.proof, has_artifacts=late_result.has_artifacts)
 
 
 def _processes_of(thread: threading.Thread, seconds: float) -> list[int]:
