@@ -17,7 +17,7 @@ from common.features.admission.work import Way
 from common.features.audit.recording import Audited, is_new
 from common.features.operations import codecs
 from common.features.operations.codecs import many
-from common.features.operations.declarations import Document, From, Operations, changes, reads
+from common.features.operations.declarations import Document, From, Operations, Rpc, changes, reads
 from common.features.outputs.attempt_logs import full_output
 from common.features.queries.answers import Explanation, HistoryEntry, TaskDocument
 from common.features.queries.documents import latest_decision, task_document
@@ -39,6 +39,17 @@ _AUDIT_SUBMIT = Audited(
     changed=lambda _, submitted: [task.task_id for task in submitted if is_new(task)],
     attempted=lambda submissions: [task.task_id for task in submissions if task.task_id],
 )
+
+# How operations are sent over RPC. Released clients rely on these names and encodings.
+_SUBMIT_WIRE_FORMAT = Rpc(
+    rpc="submit", first="tasks", forms={"tasks": many(codecs.SUBMISSION)}, result=many(codecs.SUBMITTED)
+)
+# `get` and `document` are the same RPC method. Only `get` decodes the reply into a Task.
+_GET_WIRE_FORMAT = Rpc(rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.TASK)
+_DOCUMENT_WIRE_FORMAT = Rpc(rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.ONE)
+_PROGRESS_WIRE_FORMAT = Rpc(rpc="standings", first="tasks", result=many(codecs.PROGRESS))
+# It is private, because the reply can contain the tasks' secrets.
+_START_WIRE_FORMAT = Rpc(forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT), private=lambda _: True)
 
 
 def in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submission]:
@@ -77,6 +88,13 @@ def _check_retry(store: TaskStore, task_ids: Sequence[str], _actor: str) -> None
         admit_retry(store, task_ids, Way.RETRY_MANY)
 
 
+def _raise_if_id_belongs_to_other_project(store: TaskStore, submission: Submission) -> None:
+    """Raise InvalidTask if the task's id begins with the prefix of a project other than its own."""
+    why = why_id_is_foreign(store, submission.task_id or "", submission.project)
+    if why:
+        raise InvalidTask(why)
+
+
 def _all_have_ids(arguments: Document) -> bool:
     """Return whether each submitted task has an id, so that repeating the call creates no duplicates."""
     return all(task.get("taskId") or task.get("requestId") for task in arguments["tasks"])
@@ -94,10 +112,7 @@ class StoreTaskOperations(Operations):
         project=From.WORK,
         repeatable=_all_have_ids,
         check=_check_new_tasks,
-        rpc="submit",
-        first="tasks",
-        forms={"tasks": many(codecs.SUBMISSION)},
-        result=many(codecs.SUBMITTED),
+        **_SUBMIT_WIRE_FORMAT,
     )
     def submit_all(self, submissions: Sequence[Submission], by: str) -> list[Submitted]:
         """Create tasks. Returns OK, SAME, CONFLICT or FULL for each, as TaskStore.submit does.
@@ -107,17 +122,14 @@ class StoreTaskOperations(Operations):
         submissions = in_callers_project(submissions)
         submitted = self._store.submit(submissions, by, self._ids)
         if len(submitted) == 1 and submitted[0].answer is Answer.CONFLICT:
-            # CONFLICT can also mean that the id has another project's prefix. That gets its own error.
-            refused = submissions[0]
-            why = why_id_is_foreign(self._store, refused.task_id or "", refused.project)
-            if why:
-                raise InvalidTask(why)
+            # An error would fail a whole batch, so only a single task gets this more exact reason.
+            _raise_if_id_belongs_to_other_project(self._store, submissions[0])
         # The attempt number is 0, because new tasks have no attempt yet.
         outcomes = [(task.answer, task.task_id, 0) for task in submitted]
         log_by_outcome(log, f"submitted by {by}", outcomes)
         return submitted
 
-    @reads(Role.VIEWER, project=From.TASK, rpc="tasks", first="tasks", forms={"tasks": codecs.ONE}, result=codecs.TASK)
+    @reads(Role.VIEWER, project=From.TASK, **_GET_WIRE_FORMAT)
     def get(self, task_id: str) -> Task | None:
         """Return the task. Its result has the whole output, unless that is too long. Raises CorruptTask."""
         task = self._store.get(task_id)
@@ -130,16 +142,7 @@ class StoreTaskOperations(Operations):
         whole_result = replace(task.result, output=output, whole=True)
         return replace(task, result=whole_result)
 
-    # The same call as `get`, for task-apis, which forward the document.
-    @reads(
-        Role.VIEWER,
-        f"GET {TASK_PATH}",
-        project=From.TASK,
-        rpc="tasks",
-        first="tasks",
-        forms={"tasks": codecs.ONE},
-        result=codecs.ONE,
-    )
+    @reads(Role.VIEWER, f"GET {TASK_PATH}", project=From.TASK, **_DOCUMENT_WIRE_FORMAT)
     def document(self, task_id: str) -> TaskDocument | None:
         """Return the task as a JSON document for the REST API; None if it does not exist."""
         task = self.get(task_id)
@@ -178,25 +181,10 @@ class StoreTaskOperations(Operations):
         if task is None:
             return None
         decision = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
-        if task.status is Status.PENDING:
-            slot_holders = stage5.SLOT_HOLDERS.target(self._store, task_id)
-            if slot_holders:
-                decision["heldBy"] = slot_holders
-        if task.unreachable_since and _agent_has_restarted(self._store, task):
-            decision["because"] = phrase(
-                "unproved",
-                "its agent has started again, and can neither stop the command nor prove that it has ended. No other "
-                "attempt starts until the time limit has passed. If it has certainly ended, run `dts agent lost {}`",
-                task.agent,
-            )
-        # The leader looks for an agent only when the rate allows a start.
-        waits_for_rate = find_phrase(decision.get("because", ""), "rate-wait")
-        if waits_for_rate and not stage5.HAS_AGENT.target(self._store, task):
-            decision["because"] = phrase("rate-no-agent", "{}; but no agent can run it now", decision["because"])
-        if task.late:
-            decision["lateSince"] = task.late_at
-        elif task.late_at and not task.status.final:
-            decision["lateAt"] = task.late_at
+        _add_runs_that_fill_the_slots(decision, self._store, task)
+        _note_if_agent_has_restarted(decision, self._store, task)
+        _note_if_rate_limit_hides_missing_agent(decision, self._store, task)
+        _add_time_when_late(decision, task)
         return cast(Explanation, decision)
 
     @changes(
@@ -233,12 +221,12 @@ class StoreTaskOperations(Operations):
         _log_answers(f"retried by {by}", task_ids, answers)
         return answers
 
-    @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT), private=lambda _: True)
+    @changes(audit=None, role=None, **_START_WIRE_FORMAT)
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
         """Mark attempts as RUNNING if they are still assigned to this agent and `boot` (the id of its process).
 
-        The agent may run those that get OK or SAME; these come with the task's fields. Repeating a call gives the same
-        answers. Raises Unavailable and Unanswered. See TaskStore.request_grants.
+        Returns a grant for each attempt: the answer and, if that is OK or SAME, the task's fields. Only then may the
+        agent run it. Repeating a call gives the same answers. Raises Unavailable and Unanswered.
         """
         grants = self._store.request_grants(attempts, agent, boot)
         outcomes = [
@@ -247,12 +235,12 @@ class StoreTaskOperations(Operations):
         log_by_outcome(log, "asked to start", outcomes, agent=agent, boot=boot)
         return list(grants)
 
-    @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.ANSWER))
+    @changes(audit=None, role=None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.ANSWER))
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
         """Like `start`, for attempts that run already: the answers come without tasks and secrets."""
         return self._store.confirm(attempts, agent, boot)
 
-    @reads(Role.VIEWER, project=From.TASK, rpc="standings", first="tasks", result=many(codecs.PROGRESS))
+    @reads(Role.VIEWER, project=From.TASK, **_PROGRESS_WIRE_FORMAT)
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
         """Return the status and attempt of each task; None if it does not exist. Cheap enough for polling."""
         return self._store.progress(task_ids)
@@ -279,6 +267,41 @@ class StoreTaskOperations(Operations):
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
         return self._store.count(self._store.scoped(query, scope()))
+
+
+def _add_runs_that_fill_the_slots(decision: Document, store: TaskStore, task: Task) -> None:
+    """Add to the explanation of a pending task which runs occupy the agents that it waits for."""
+    if task.status is Status.PENDING:
+        slot_holders = stage5.SLOT_HOLDERS.target(store, task.task_id)
+        if slot_holders:
+            decision["heldBy"] = slot_holders
+
+
+def _note_if_agent_has_restarted(decision: Document, store: TaskStore, task: Task) -> None:
+    """Replace the reason in a task's explanation if its agent has restarted, and has lost track of the command."""
+    if task.unreachable_since and _agent_has_restarted(store, task):
+        decision["because"] = phrase(
+            "unproved",
+            "its agent has started again, and can neither stop the command nor prove that it has ended. No other "
+            "attempt starts until the time limit has passed. If it has certainly ended, run `dts agent lost {}`",
+            task.agent,
+        )
+
+
+def _note_if_rate_limit_hides_missing_agent(decision: Document, store: TaskStore, task: Task) -> None:
+    """Extend the reason of a task that waits for a rate limit, if no agent could run it either."""
+    # The scheduler looks for an agent only when the rate allows a start, so its own reason can't mention that.
+    waits_for_rate = find_phrase(decision.get("because", ""), "rate-wait")
+    if waits_for_rate and not stage5.HAS_AGENT.target(store, task):
+        decision["because"] = phrase("rate-no-agent", "{}; but no agent can run it now", decision["because"])
+
+
+def _add_time_when_late(decision: Document, task: Task) -> None:
+    """Add to a task's explanation since when it is late, or else when it will be."""
+    if task.late:
+        decision["lateSince"] = task.late_at
+    elif task.late_at and not task.status.final:
+        decision["lateAt"] = task.late_at
 
 
 def _agent_has_restarted(store: TaskStore, task: Task) -> bool:
