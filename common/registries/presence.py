@@ -26,36 +26,44 @@ class RegistryEntry(Protocol):
 
 
 class RenewedRegistration:
-    """Renews a member's entry periodically. The interval is longer until `proved_until` is first read."""
+    """Keeps a member in the registry, by renewing its entry in a background thread."""
 
     def __init__(
         self, member: str, presence: RegistryEntry, pace: Callable[[], float], clock: Clock, slower: float = 1.0
     ) -> None:
+        """The entry is renewed less often, by the given factor, until a caller asks how long it is valid."""
         self._member = member
         self._entry = presence
         self._renewal_interval = pace
-        self._interval_factor = slower
-        self._proved_until = 0.0
+        self._lazy_renewal_factor = slower
+        self._entry_valid_until = 0.0
         self.loop = PeriodicThread(f"registration of {member}", self._step, presence.remove, clock)
 
     @property
     def proved_until(self) -> float:
         """The monotonic time until which others certainly see the member; 0.0 if that is unknown."""
-        if self._interval_factor > 1:
-            # Somebody depends on this time, so renew now, and at the full rate from now on.
-            self._interval_factor = 1.0
-            self.loop.wake()
-        return self._proved_until
+        # The caller depends on this time, so the entry must be renewed often from now on.
+        self._renew_often_from_now_on()
+        return self._entry_valid_until
 
     def close(self) -> None:
         self.loop.request_stop()
         self.loop.join()
 
+    def _renew_often_from_now_on(self) -> None:
+        """If the interval between renewals is still lengthened, return to the normal one, and renew at once."""
+        if self._lazy_renewal_factor > 1:
+            self._lazy_renewal_factor = 1.0
+            self.loop.wake()
+
     def _step(self) -> float:
-        """Renew the entry, or stop if a later boot has replaced it. Returns the seconds until the next renewal."""
+        """Renew the member's entry, and return the seconds until the next renewal.
+
+        Stops renewing if the member was started again (a later boot), and the new process has replaced the entry.
+        """
         valid_until = self._entry.renew()
-        self._proved_until = valid_until or 0.0
+        self._entry_valid_until = valid_until or 0.0
         if valid_until is None:
             log.warning("a later boot of %s has registered, so this one does not", self._member)
             self.loop.request_stop()
-        return self._renewal_interval() * self._interval_factor
+        return self._renewal_interval() * self._lazy_renewal_factor

@@ -48,11 +48,13 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
         Raises EOFError if the connection broke, TimeoutError after `timeout` seconds, and ProtocolError. Then the call
         may have run, and the connection must be closed.
         """
-        result = self.async_request(CALL_REQUEST_TYPE, method, body)
-        # The result's own time limit would follow the wall clock, which can jump.
-        if not self.serve(timeout):
+        future = self.async_request(CALL_REQUEST_TYPE, method, body)
+        # rpyc's `serve` receives one message, which completes the future. We don't wait on the future itself,
+        # because its timeout uses the wall clock, which can jump.
+        has_received_message = self.serve(timeout)
+        if not has_received_message:
             raise TimeoutError
-        reply = result.value if result.ready else None
+        reply = future.value if future.ready else None
         if not isinstance(reply, bytes):
             raise ProtocolError("the message is not a valid answer to this call")
         return reply

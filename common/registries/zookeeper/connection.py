@@ -46,6 +46,7 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
     It also stores the granted session timeout, and why there is no connection, for example an untrusted certificate.
     """
 
+    client: "Kazoo"
     _has_other_servers = False
     _last_server: tuple[str, str, int] | None = None
     _last_received_at = 0.0
@@ -80,8 +81,9 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
             raise
         self.client.why = ""
         self.handler.reply_timeout = self._reply_timeout()
-        # kazoo pings after half of its time limit for reading.
-        return min(read_ms, 2 * 1000 * self._reply_timeout()), write_ms
+        ping_interval_ms = 1000 * self._reply_timeout()
+        # kazoo pings when half of its read timeout has passed, so that timeout must be twice our ping interval.
+        return min(read_ms, 2 * ping_interval_ms), write_ms
 
     def _connect_timeout(self) -> float:
         """Return how many seconds to wait for the next server. A new client leaves the first of several sooner."""
@@ -90,11 +92,11 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         return self._reply_timeout()
 
     def _forget_outdated_zxid(self) -> None:
-        """Forget the id of the last transaction that we saw, if no server has replied for a whole session.
+        """Forget the id of the last transaction that we saw (zxid), if no server has replied for a whole session.
 
-        A server silently refuses clients that have seen newer data than its own: for ever, if it has lost data.
-        Without our id, it says whether our session still exists. If the server only lags, the session
-        goes on, and `sync` keeps old data from our reads.
+        A server silently refuses a client whose zxid is newer than its own. So a server that has lost its data would
+        refuse us for ever, while every server accepts the zxid 0. We still read no stale data from a server that
+        merely lags, because we make it catch up before we read.
         """
         if time.monotonic() - self._last_received_at > self.client.session_seconds:
             self.client.last_zxid = 0
@@ -112,11 +114,15 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         return data
 
     def _read_socket(self, read_timeout: float) -> Any:
-        """Read all replies that TLS has decrypted. kazoo reads one, and then waits for the socket, which is empty."""
+        """Read and handle all replies that have arrived. Returns the last, which shows kazoo whether to close.
+
+        kazoo would read one reply and then wait for the socket, while further replies are already in the TLS buffer.
+        """
         reply = super()._read_socket(read_timeout)
         while reply != CLOSE_RESPONSE and hasattr(self._socket, "pending") and self._socket.pending():
             reply = super()._read_socket(read_timeout)
         if self.client.has_pending_requests:
+            # Reading has cleared the deadline, but the server still owes us replies.
             self.handler.expect_reply()
         return reply
 
@@ -147,9 +153,10 @@ class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
             return selector_select(readers, writers, errors, timeout, _POLL)
         until_deadline = max(0.0, self.reply_deadline - time.monotonic())
         ready = selector_select(readers, writers, errors, min(timeout, until_deadline), _POLL)
+        # kazoo always lists the socket to the server first.
         server_socket = readers[0]
         readable = ready[0]
-        # The socket is checked first, because this process may have been the frozen one.
+        # A reply that has arrived counts even after the deadline: the delay may have been a pause of our own process.
         if server_socket not in readable and time.monotonic() >= self.reply_deadline:
             raise ConnectionDropped(f"no answer within {self.reply_timeout:.3g} s")
         return ready

@@ -80,7 +80,8 @@ def raise_epochs(link: ZooKeeperClient, election: str, above: int) -> None:
 def _epoch_of(link: ZooKeeperClient, election: str, candidate: Node) -> int:
     """Return a candidate's epoch: the id of the transaction that created its node, plus an offset.
 
-    The parent node has an offset if ZooKeeper has lost its data, so that the epochs still increase.
+    The offset is normally 0. A ZooKeeper that has lost its data numbers its transactions from the start again.
+    An offset is then stored in the election's parent node, so that new epochs are still larger than old ones.
     """
     (parent,) = link.read_many([f"/{election}/election"])
     offset = int(parent.data) if parent and _EPOCH_OFFSET.fullmatch(parent.data) else 0

@@ -99,20 +99,20 @@ class _Presence:
         self._registered_before = False
 
     def renew(self) -> float | None:
-        """Create the node if this session lacks it. Returns until when it is certain to exist.
+        """Create this member's node if it is missing. Returns the monotonic time until which it certainly exists.
 
-        The time is monotonic. Returns None if a later boot owns the node.
+        Returns None if a newer process of the same member has taken the node over.
         """
-        while True:
+        while True:  # A new node is read again in the next round, because that read sets the watch on it.
             sent_at = self._clock.monotonic()
             session = self._client.session()
             node = self._client.read(self._path, self._watch)
+            # Before we have registered, another process's node is a leftover. Afterwards, it has replaced ours.
             if self._registered_before and node and self._belongs_to_other_boot(node):
                 return None
             if node and self._is_ours(node, session):
                 self._registered_before = True
                 return sent_at + session.timeout - clock_margin(session.timeout)
-            # The new node is read again, because only an existing one can be watched.
             if self._create_or_replace(node):
                 self._registered_before = True
 

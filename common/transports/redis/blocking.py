@@ -57,14 +57,17 @@ class BlockingCommands:
         """None for the clients of fakeredis and of the simulation, which have no sockets."""
 
     def pop(self, key: str, seconds: float) -> Any:
-        """Wait for an element of a list, and remove it."""
+        """Wait up to `seconds` for an element of a list, and remove and return it."""
         if self.interrupt is None:
+            # A simulated client has no socket, so its wait can't be interrupted.
             return self._redis.brpop([key], timeout=seconds)
         return self._run_interruptibly(self.interrupt, "BRPOP", key, seconds)
 
     def move(self, source: str, target: str, seconds: float) -> Any:
-        """Wait for an element of a list, and move it to another. All supported servers have this command."""
+        """Wait up to `seconds` for an element of the list `source`, move it to the list `target`, and return it."""
+        # BRPOPLPUSH is deprecated, but all supported servers have it.
         if self.interrupt is None:
+            # A simulated client has no socket, so its wait can't be interrupted.
             return self._redis.brpoplpush(source, target, timeout=seconds)
         return self._run_interruptibly(self.interrupt, "BRPOPLPUSH", source, target, seconds)
 

@@ -40,6 +40,7 @@ class DirectExecutor:
         """
         commands = [after, command] if after else [command]
         replies = self.run_all(commands, meanwhile)
+        # If both commands have failed, raise the error of `command`, which is the last.
         for reply in reversed(replies):
             if isinstance(reply, exceptions.ResponseError):
                 raise reply

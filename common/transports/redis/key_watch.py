@@ -57,7 +57,7 @@ class KeyWatch:
     def watch(self, keys: Collection[str]) -> None:
         """Ask for one notification for each key, at its next change. Further changes cost nothing."""
         if keys and self._tracking_connection and self._clock.monotonic() >= self._retry_at:
-            with self._closing_on_error():
+            with self._disconnecting_on_error():
                 if not self.has_notifications:
                     self._tracking_connection.send_command("CLIENT", "TRACKING", "ON")
                     self._tracking_connection.read_response()
@@ -70,7 +70,7 @@ class KeyWatch:
     def wait_for_changes(self, timeout: float) -> set[str]:
         """Wait for notifications, and return the changed keys. Returns at once if Redis sends no notifications."""
         if self.has_notifications:
-            with self._closing_on_error():
+            with self._disconnecting_on_error():
                 while self._tracking_connection.can_read(0 if self._changed_keys else timeout):
                     self._tracking_connection.read_response(push_request=True)
                     timeout = 0
@@ -84,8 +84,11 @@ class KeyWatch:
             self._tracking_connection.disconnect()
 
     @contextmanager
-    def _closing_on_error(self) -> Iterator[None]:
-        """Run a block that can be interrupted. After an error, disconnect, and do without notifications for a while."""
+    def _disconnecting_on_error(self) -> Iterator[None]:
+        """Run a block that uses the connection for notifications. Another thread can interrupt its reads.
+
+        A Redis or socket error is not raised: the connection is closed, and is not opened again for a while.
+        """
         with self._interruption.applied_to(self._tracking_connection):
             try:
                 yield

@@ -73,35 +73,46 @@ class ReplicatedClient(Redis):
         within: Callable[[Any], AbstractContextManager[None]] | None = None,
         **options: Any,
     ) -> Any:
-        """Run a command. Writes wait for the replicas, and frequent commands skip the overhead of redis-py's metrics.
+        """Run a command, and return its reply. A write returns only when the replicas have it.
 
         `after` is a blocking command to run first. `meanwhile` is called while the server works, but only for
-        RAW_REPLY_COMMANDS. `within` wraps a blocking command and gets its connection; if it swallows an error,
-        the reply is None.
+        RAW_REPLY_COMMANDS. `within` makes a blocking command interruptible; its reply is then None.
         """
         if within:
-            with self.direct.connection() as connection, within(connection):
-                connection.send_command(*args)
-                return connection.read_response()
-            return None  # type: ignore[unreachable]
+            return self._run_in_context(args, within)
         name = args[0]
-        # Reads name their keys for redis-py's cache, which is not used.
-        if name in RAW_REPLY_COMMANDS and (not options or options.keys() == {"keys"}) and not self.connection:
+        # The option `keys` is only for redis-py's cache, which is not used.
+        needs_no_conversion = name in RAW_REPLY_COMMANDS and (not options or options.keys() == {"keys"})
+        if needs_no_conversion and not self.connection:
             return self.direct.run(args, after, meanwhile)
         if after:
             super().execute_command(*after)  # type: ignore[no-untyped-call]
-        if self.copies and len(args) > 1 and str(name).upper() in WRITE_COMMANDS:
+        must_wait_for_replicas = self.copies and len(args) > 1 and str(name).upper() in WRITE_COMMANDS
+        if must_wait_for_replicas:
             return _run_one_confirmed(self, args[1], args, **options)
+        # Frequent commands bypass redis-py, whose metrics cost processor time.
         if name in DIRECT_COMMANDS and NEVER_DECODE not in options and not self.connection:
-            options.pop("keys", None)
-            reply = self.direct.run(args)
-            convert = self.response_callbacks.get(name)  # type: ignore[no-untyped-call]
-            return convert(reply, **options) if convert else reply
+            return self._run_directly_and_convert(args, options)
         return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
 
+    def _run_in_context(self, command: Sequence[Any], context: Callable[[Any], AbstractContextManager[None]]) -> Any:
+        """Run a command once, inside `with context(connection)`. Returns None if the context swallows an error."""
+        with self.direct.connection() as connection, context(connection):
+            connection.send_command(*command)
+            return connection.read_response()
+        return None  # type: ignore[unreachable]
+
+    def _run_directly_and_convert(self, command: Sequence[Any], options: dict[str, Any]) -> Any:
+        """Run a command without redis-py's overhead, and convert its reply as redis-py would."""
+        options.pop("keys", None)
+        reply = self.direct.run(command)
+        convert = self.response_callbacks.get(command[0])  # type: ignore[no-untyped-call]
+        return convert(reply, **options) if convert else reply
+
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> Pipeline:
-        """Return a pipeline on one of the kept connections. Taking one from the pool costs as much as a command."""
+        """Return a pipeline that borrows its connection from our own cache of idle connections."""
         pipe = super().pipeline(transaction, shard_hint)
+        # The executor has that cache and acts as a pool. Borrowing from redis-py's pool costs as much as a command.
         pipe.connection_pool = self.direct  # type: ignore[assignment]
         return pipe
 
