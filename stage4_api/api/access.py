@@ -117,7 +117,7 @@ class AccessControl:
         self._on_refusal = on_refusal
         self._stored_tokens = stored
         self._token_required = settings.api_require_token
-        self._runners = runners
+        self._runner_rules = runners
         self.logins = logins
         self._attempts = attempts
         self._file_tokens = Tokens(settings.api_tokens, settings.api_token, clock)
@@ -200,8 +200,8 @@ class AccessControl:
     def context_for(self, token: Token | None, context: Context, project: str = "") -> Context:
         """Return the context for the handler of a request with this token. It may have chosen a `project`."""
         is_limited = token and (token.grants or token.role is Role.RUNNER)
-        if self._runners and (project or is_limited):
-            return self._runners.confine(context, token, project)
+        if self._runner_rules and (project or is_limited):
+            return self._runner_rules.confine(context, token, project)
         return context
 
     def authenticate_typed_secret(self, secret: str) -> Token:
@@ -234,9 +234,8 @@ class AccessControl:
         self._count_request(rate_key, token.name)
         if token.stored and self._stored_tokens:
             self._stored_tokens.record_use(token)
-        is_runner = token.role is Role.RUNNER or any(grant.role is Role.RUNNER for grant in token.grants)
-        if is_runner and self._runners and self._runners.allows(route):
-            # A runner may only run certain jobs. `context_for` limits its handler to those, so no role is checked here.
+        if self._is_job_runner_on_allowed_route(token, route):
+            # Such a token may only run certain jobs. That is enforced later, for each job, instead of a role.
             return
         if not token.role.covers(role):
             who = _describe_caller(token)
@@ -248,6 +247,11 @@ class AccessControl:
         if not token.rights.allows(role, EVERYWHERE):
             english = "this needs the role {} on the whole server, not only in a project; ask an admin of the server"
             raise self._refusal(FORBIDDEN, phrase("project.server", english, str(role)), token.name)
+
+    def _is_job_runner_on_allowed_route(self, token: Token, route: str) -> bool:
+        """Return whether the token has the role runner, in any project, and runners may use this route."""
+        is_runner = token.role is Role.RUNNER or any(grant.role is Role.RUNNER for grant in token.grants)
+        return bool(is_runner and self._runner_rules and self._runner_rules.allows(route))
 
     def _is_allowed_origin(self, origin: str) -> bool:
         if origin in self._origins:

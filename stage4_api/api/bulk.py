@@ -41,7 +41,7 @@ def submit_batch(context: Context, request: Request) -> Reply:
         _parse_item(text, context, _item_idempotency_key(request, position))
         for position, text in enumerate(request.body.tasks)
     ]
-    items = [_refuse_unused_args(context, request, item) for item in items]
+    items = [_submit_alone_if_args_are_unused(context, request, item) for item in items]
     warnings = [_warnings_of_item(item, context) for item in items]
     with collect_submitted_documents(enabled=_wants_task_in_reply(request)) as documents:
         submitted = _submit_valid(context, request, items)
@@ -190,11 +190,13 @@ def _parse_item(item: str, context: Context, key: str) -> Submission | Problem:
         return problem_from_error(error)
 
 
-def _refuse_unused_args(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
-    """Return a Problem for a task whose command would ignore its `args`; otherwise return the item unchanged.
+def _submit_alone_if_args_are_unused(
+    context: Context, request: Request, item: Submission | Problem
+) -> Submission | Problem:
+    """Submit a task on its own if its command would ignore its `args`. Returns the refusal, or else the item.
 
-    Such a task is accepted only if an older version has stored it already. To find that out it is submitted alone,
-    because its refusal would fail the whole batch.
+    The server refuses such a task, which would fail the whole batch. We can't refuse it here, because the server still
+    accepts the repeated submission of a task that it stored before this rule existed.
     """
     if isinstance(item, Submission) and why_args_are_refused(item):
         try:
@@ -208,6 +210,7 @@ def _warnings_of_item(item: Submission | Problem, context: Context) -> list[str]
     """Return warnings about likely mistakes in one task of a batch; none if the task is invalid."""
     if isinstance(item, Problem):
         return []
+    # If a running task submits this one, it may pass variables on. Using those is no mistake.
     return as_warnings(mistakes_of_task(item, around=context.inherited))
 
 

@@ -111,12 +111,12 @@ class Context:
     def _why_no_agent_can_run(self, placement_check: PlacementCheck, task: TaskSpec) -> str | None:
         """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
         # TaskSpec has no field `project`; only its subclass Submission has one.
-        project = vars(task).get("project") or self.project or DEFAULT_PROJECT
-        if self.project not in ("", project):
-            # The service lists only the machines of the chosen project.
+        task_project = vars(task).get("project") or self.project or DEFAULT_PROJECT
+        if self.project and self.project != task_project:
+            # This request sees only the agents of its own project, so it can't judge a task of another one.
             return None
         try:
-            return placement_check.warning(task, project) or None
+            return placement_check.warning(task, task_project) or None
         except DtsError:
             # The task is stored already, so the request succeeds without the warning.
             return None
@@ -124,18 +124,21 @@ class Context:
     def warning_fields(self, task: TaskSpec, mistakes: Sequence[str]) -> dict[str, Any]:
         """Return the JSON fields that warn about a submitted task, if there is anything to warn of. Internal.
 
-        `warning` says why the task can't start now, and `warnings` lists its likely `mistakes`.
+        The field `warning` is one text: why the task can't start now. The field `warnings` lists the `mistakes`.
         """
-        warning = self._why_no_agent_can_run(self.shared_placement_check or self.placement_check, task)
-        if warning and self.shared_placement_check:
-            # The shared check caches the list of agents, and a suitable agent may have joined since.
-            warning = self.placement_warning(task)
         # A misspelt strategy also goes into `warning`, because older clients read only that field.
-        warning = warning or strategy_warning(task)
+        obstacle = self._confirmed_placement_warning(task) or strategy_warning(task)
         fields: dict[str, Any] = {}
-        if warning:
-            fields["warning"] = warning
+        if obstacle:
+            fields["warning"] = obstacle
         return with_warnings(fields, mistakes)
+
+    def _confirmed_placement_warning(self, task: TaskSpec) -> str | None:
+        """Return why no agent can run the task now. Uses the list of agents that all requests share, if it exists."""
+        if self.shared_placement_check and not self._why_no_agent_can_run(self.shared_placement_check, task):
+            return None
+        # The shared list is cached, and a suitable agent may have joined since. So a warning needs our own list.
+        return self.placement_warning(task)
 
     def receiver_warnings(self, *definitions: Mapping[str, Any]) -> list[str]:
         """Return a warning for each receiver of these jobs or schedules that is known to be refused. Internal."""

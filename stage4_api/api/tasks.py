@@ -186,11 +186,12 @@ def read_task(context: Context, task_id: str, log_bytes: int = 0, *, known: Task
         raise task_not_found(task_id)
     href = f"/api/v1/tasks/{task_id}/log"
     logs: dict[str, Any] = {"href": href, "stream": f"{href}/stream", "attempt": task["attempt"]}
-    logs |= dict.fromkeys(("text", "offset", "nextOffset"))
+    logs |= {"text": None, "offset": None, "nextOffset": None}
     if log_bytes and task["attempt"]:
         logs |= _read_end_of_log(context, task_id, task["attempt"], log_bytes)
-    key_order: Any = dict.fromkeys(("taskId", "status", "result", "error"))
-    return {**key_order, "logs": logs, **task}
+    # People read this JSON, so the most important fields come first. `task` supplies their values.
+    first_fields: Any = dict.fromkeys(("taskId", "status", "result", "error"))
+    return {**first_fields, "logs": logs, **task}
 
 
 def _read_end_of_log(context: Context, task_id: str, attempt: int, max_bytes: int) -> dict[str, Any]:
