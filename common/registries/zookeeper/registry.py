@@ -99,16 +99,15 @@ class _Presence:
         self._registered_before = False
 
     def renew(self) -> float | None:
-        """Create this member's node if it is missing. Returns the monotonic time until which it certainly exists.
-
-        Returns None if a newer process of the same member has taken the node over.
-        """
-        while True:  # A new node is read again in the next round, because that read sets the watch on it.
+        """Create this member's node if it is missing. Returns the monotonic time until which it certainly exists."""
+        # A new node is read again in the next round, because that read sets the watch on it.
+        while True:
             sent_at = self._clock.monotonic()
             session = self._client.session()
             node = self._client.read(self._path, self._watch)
-            # Before we have registered, another process's node is a leftover. Afterwards, it has replaced ours.
+            # Until we have registered, a node of another process is only a leftover, which is replaced below.
             if self._registered_before and node and self._belongs_to_other_boot(node):
+                # A newer process of this member has taken the node over, so we must not renew it.
                 return None
             if node and self._is_ours(node, session):
                 self._registered_before = True
