@@ -128,10 +128,10 @@ class AssignOperations(BaseWriter):
         return Answer(self._scripts.call("defer", actor, keys, args))
 
     def park(self, deferrals: Sequence[Deferral], actor: str, epoch: int) -> tuple[Answer, list[str]]:
-        """Move ready tasks to the wait queues for their requirements, until `wake`. Only the leader calls this.
+        """Move ready tasks that no agent can take now out of the queue, into wait queues, until `wake` is called.
 
-        Returns OK or FENCED, and the names of those wait queues. The same requirements have several wait queues if
-        stage 5 rotates among large runs. Internal.
+        Tasks with the same requirements share a wait queue, or several if large workflows take turns. Returns OK and
+        the names of the wait queues used, or FENCED if the caller is no longer the leader. Internal.
         """
         encode_reason = cache(encode_wait_reason)
 

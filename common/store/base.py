@@ -182,7 +182,11 @@ class BaseReader:
         return hashes
 
     def _add_wait_reasons(self, hashes: Sequence[Hash]) -> None:
-        """Give each parked task the reason that is stored for its wait queue, unless it has its own in `waiting`."""
+        """Add the reason for waiting to the hashes of parked tasks, which wait outside the main queue.
+
+        Tasks that wait for the same thing share a wait queue, and the reason is stored once for that queue. A task that
+        has its own reason, in the field `waiting`, keeps it.
+        """
         parked = [task for task in hashes if isinstance(task, dict) and "parkedIn" in task and "waiting" not in task]
         if not parked:
             return
@@ -192,6 +196,7 @@ class BaseReader:
         reasons = dict(zip(wait_queues, map(decode_wait_reason, stored), strict=True))
         for task in parked:
             task.update(reasons[task["parkedIn"]])
+        # The reason of a task that waits for a rate limit is not stored, but computed now.
         store_hooks.add_reasons(self._redis, self.keys, parked)
 
 

@@ -19,7 +19,7 @@ class ClaimOperations(StartOperations):
     """Operations that combine two steps. Their scripts make the same checks as the scripts of the single steps."""
 
     def claim(self, agent: str, boot_id: str, limit: int, *, wait: float = 0.0) -> list[Task] | None:
-        """Take up to `limit` ready tasks for this agent and set them to RUNNING, as the agent of stage 1 does.
+        """Take up to `limit` ready tasks for this agent from the queue, and set them to RUNNING.
 
         Returns None if `boot_id` does not hold the agent's lease. With `wait`, Redis first waits for a wake-up signal,
         for up to about `wait` seconds and at most two. Use a blocking client.
@@ -31,6 +31,7 @@ class ClaimOperations(StartOperations):
         if wait:
             wait_command = ("BRPOP", self.keys.pending_wakeup, min(wait, LONGEST_BLOCK))
         keys, args = self._encode_claim(agent, boot_id, limit)
+        # The script runs after `wait_command` has returned.
         reply = self._scripts.call("claim", agent, keys, args, after=wait_command)
         return self._decode_claimed_tasks(reply, agent, boot_id)
 

@@ -50,9 +50,10 @@ def encode_submission(submission: Submission) -> list[str]:
             flat += ["tracestate", tracestate]
     if relies_on_progress(submission):
         flat += ["usesProgress", "1"]
+    # Append the fields of optional features: the task's project, its job, and how far its submitter is trusted.
     store_hooks.add_marks(submission, flat)
     values = submission.__dict__
-    # The keys of limits and rates count only within a project, so they are stored with the project as a prefix.
+    # Two projects may give their concurrency limits or rate limits the same name, so the project becomes a prefix.
     for name in store_hooks.KEYED:
         if values[name]:
             prefixed = {store_hooks.stored_key(submission.project, key): value for key, value in values[name].items()}
@@ -86,10 +87,10 @@ def decode_task(fields: dict[str, str]) -> Task:
     """Read a task from its hash. Raises CorruptTask if a field is invalid; unknown fields are ignored."""
     try:
         truncated: tuple[str, ...] = ()
-        # A hash that was read for a list has its long values cut, with a mark for each.
+        # When many tasks are listed, the store shortens long values, and adds a field "truncated:<name>" for each.
         if not fields.keys().isdisjoint(_TRUNCATION_MARKS):
             truncated = tuple(name for mark, name in _TRUNCATION_MARKS.items() if mark in fields)
-            repaired = {name: _repair_excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated}
+            repaired = {name: _repair_cut_value(fields[name], is_json=_is_json(name, fields)) for name in truncated}
             fields = fields | repaired
         get = fields.get
         if get(store_hooks.SHARED):
@@ -131,6 +132,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             _waiting_reason(fields) if status == "PENDING" else "",
             get("tracestate", ""),
             progress=decode_stored_progress(fields) if "progress" in fields else None,
+            # The attributes of optional features, like the task's project, job and secrets.
             **store_hooks.decode_state(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
@@ -147,7 +149,7 @@ def _is_json(name: str, fields: dict[str, str]) -> bool:
     return name != "content" or "argv" in fields
 
 
-def _repair_excerpt(text: str, *, is_json: bool) -> str:
+def _repair_cut_value(text: str, *, is_json: bool) -> str:
     """Repair a value that was cut at any byte: remove an incomplete character, and close JSON."""
     text = as_bytes(text).decode(errors="ignore")
     if is_json:
@@ -161,7 +163,10 @@ def _repair_excerpt(text: str, *, is_json: bool) -> str:
 def _waiting_reason(fields: dict[str, str]) -> str:
     """Return why a task waits: for a dependency, an approval or a limit, or else the reason that the leader stored."""
     if "waitsFor" in fields:
-        return needs_text(fields["waitsFor"], fields.get("workflow", ""), behind=fields.get("behind", ""))
+        dependency_id = fields["waitsFor"]
+        # If runs must not overlap, this is the earlier run that has to end first.
+        earlier_run = fields.get("behind", "")
+        return needs_text(dependency_id, fields.get("workflow", ""), behind=earlier_run)
     if reason := store_hooks.waiting_reason(fields):
         return reason
     if "limitedBy" in fields:
@@ -176,21 +181,23 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 _ALWAYS_STORED = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
 """The fields of a TaskSpec that are stored even if they have their default values."""
 _PLACEMENT_STATE = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent")
-_PLACEMENT_SPEC = (*_ALWAYS_STORED, "labels", "strategy", "memory", "processes", *store_hooks.BRIEF_SPEC)
-PLACEMENT_FIELDS = (*_PLACEMENT_STATE, *store_hooks.BRIEF_STATE, *_PLACEMENT_SPEC)
+_REQUIREMENT_FIELDS = (*_ALWAYS_STORED, "labels", "strategy", "memory", "processes", *store_hooks.BRIEF_SPEC)
+PLACEMENT_FIELDS = (*_PLACEMENT_STATE, *store_hooks.BRIEF_STATE, *_REQUIREMENT_FIELDS)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
-_FEATURES_START = len(_PLACEMENT_STATE)
-_SPEC_START = len(PLACEMENT_FIELDS) - len(_PLACEMENT_SPEC)
+_TRUST_AND_PROJECT_START = len(_PLACEMENT_STATE)
+_REQUIREMENTS_START = len(PLACEMENT_FIELDS) - len(_REQUIREMENT_FIELDS)
 
 
 def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
-    """Create a task without content from its PLACEMENT_FIELDS. If they are invalid, default values are used.
+    """Create a task with only what the scheduler needs to choose an agent, from the stored values of PLACEMENT_FIELDS.
 
-    Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
+    If the values are invalid, defaults are used. Tasks with the same requirements share one `spec`, because creating a
+    spec takes longer than everything else here.
     """
-    status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:_FEATURES_START]
-    feature_state = store_hooks.decode_brief_state(tuple(values[_FEATURES_START:_SPEC_START]))
-    requirements = values[_SPEC_START:]
+    state = values[:_TRUST_AND_PROJECT_START]
+    status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = state
+    trust_and_project = store_hooks.decode_brief_state(tuple(values[_TRUST_AND_PROJECT_START:_REQUIREMENTS_START]))
+    requirements = values[_REQUIREMENTS_START:]
     try:
         if not (created_at and updated_at):
             raise ValueError("its times are missing")
@@ -205,10 +212,10 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
             created_at=created_at,
             updated_at=updated_at,
             traceparent=traceparent,
-            **feature_state,
+            **trust_and_project,
         )
     except (KeyError, ValueError, TypeError, RecursionError):
-        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=feature_state["project"])
+        return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=trust_and_project["project"])
     if traceparent:
         remember_trace(task_id, trace_id_of(traceparent))
     return task
@@ -216,10 +223,11 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
 
 @lru_cache(1024)
 def _spec_without_content(requirements: tuple[str, ...]) -> TaskSpec:
-    """Return a TaskSpec with empty content, from the values of _PLACEMENT_SPEC."""
-    fields = {name: value for name, value in zip(_PLACEMENT_SPEC, requirements, strict=True) if value}
-    # `paramFiles` is a command's `kwargs` without their values, which can be large.
-    return _decode_spec({"content": "", "kwargs": fields.get("paramFiles", ""), **fields})
+    """Return a TaskSpec that has only what a task requires of its agent, and an empty command."""
+    fields = {name: value for name, value in zip(_REQUIREMENT_FIELDS, requirements, strict=True) if value}
+    # The values of a task's parameters can be large, so the store keeps a copy without them for the scheduler.
+    kwargs_without_values = fields.get("paramFiles", "")
+    return _decode_spec({"content": "", "kwargs": kwargs_without_values, **fields})
 
 
 _REQUIRED_FIELDS = (
@@ -276,7 +284,7 @@ def _decode_spec(fields: dict[str, str]) -> TaskSpec:
         if text := fields[name]:
             attribute = _OPTIONAL_FIELDS[name].attribute
             values[attribute] = _DECODERS[name](text)
-    # Remove the project's prefix, which `encode_submission` has added to the keys of limits and rates.
+    # The names of concurrency limits and rate limits are stored with the project as a prefix, which users don't see.
     for name in store_hooks.KEYED:
         if values[name]:
             values[name] = {store_hooks.written_limit(key): value for key, value in dict(values[name]).items()}
@@ -312,8 +320,10 @@ def _decode_result(fields: dict[str, str], status: Status) -> Result:
     # After a cancel or a lost agent, the stored exception belongs to an earlier attempt, and is ignored.
     if reason == Reason.EXIT_CODE and fields.get("exception"):
         exception = exception_of(json.loads(fields["exception"]))
-    # The excerpt of a lost attempt is made by a script, which can't convert encodings.
-    is_undecoded = output_bytes and fields.get("outputEncoding") and reason == Reason.AGENT_LOST
+    # Agents convert the output to UTF-8 when they report. If the agent was lost, it is still in the task's encoding.
+    has_unconverted_output = output_bytes and fields.get("outputEncoding") and reason == Reason.AGENT_LOST
+    killed_background_processes = int(fields.get("backgroundEnded") or 0)
+    gaps_in_returned_value = fields.get("gaps", "")
     if not status.final:
         # A task that waits for its next attempt shows the result of the last one.
         status = Status.FAILED
@@ -324,10 +334,10 @@ def _decode_result(fields: dict[str, str], status: Status) -> Result:
         error=decode_error(fields),
         output=output,
         output_bytes=output_bytes,
-        whole=not is_undecoded and is_complete(output, output_bytes, output_limit),
-        background_ended=int(fields.get("backgroundEnded") or 0),
+        whole=not has_unconverted_output and is_complete(output, output_bytes, output_limit),
+        background_ended=killed_background_processes,
         returned_json=fields.get("returned", ""),
-        gaps_json=fields.get("gaps", ""),
+        gaps_json=gaps_in_returned_value,
         exception=exception,
     )
 

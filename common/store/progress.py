@@ -21,12 +21,15 @@ def relies_on_progress(spec: TaskSpec) -> bool:
 
 
 def encode_progress_argument(update: ProgressUpdate | None) -> str:
-    """Convert a progress update to the JSON argument of a script; '' for None."""
+    """Convert a task's progress update to the JSON argument of a Redis script; '' for None.
+
+    If the agent has dropped a progress value for a flaw, such as being too long, the JSON has a warning for the user.
+    """
     if update is None:
         return ""
     fields = {"number": update.number, "text": update.text, "left": update.seconds_left or 0}
-    if message := FLAWS.get(update.flaw):
-        fields["warning"] = json.dumps({"kind": DROPPED, "flaw": update.flaw, "message": message}) + "\n"
+    if flaw_message := FLAWS.get(update.flaw):
+        fields["warning"] = json.dumps({"kind": DROPPED, "flaw": update.flaw, "message": flaw_message}) + "\n"
     return json.dumps(fields, ensure_ascii=False)
 
 

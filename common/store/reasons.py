@@ -14,14 +14,18 @@ from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_ph
 
 
 def encode_placement_reason_id(why: str) -> bytes:
-    """Return the message id and the values with which the reason for an assignment can be translated, as JSON.
+    """Return what is needed to translate the reason why a task got its agent: a message id and its values, as JSON.
 
-    The result is empty if the reason has no id.
+    `why` is the scheduler's explanation. It may be a Phrase, a str that carries values; the first value is the reason.
+    The result is empty if there is no such reason, or if it has no message id.
     """
-    messages = values_of(why)
-    if not messages or not id_of(messages[0]):
+    attached_values = values_of(why)
+    if not attached_values:
         return b""
-    _english, *id_and_values = messages[0].encoded()
+    reason = attached_values[0]
+    if not id_of(reason):
+        return b""
+    _english, *id_and_values = reason.encoded()
     return to_json(id_and_values)
 
 
@@ -42,14 +46,17 @@ def decode_wait_reason(stored: str | bytes | None) -> dict[str, str]:
 
 
 def decode_entry(text: str | bytes) -> dict[str, Any]:
-    """Read an entry of a history. Reasons that have a message id become Phrases, which can be translated."""
+    """Read one event of a task's or schedule's history from its JSON.
+
+    A text that is stored with a message id becomes a Phrase: a str that can be translated.
+    """
     entry: dict[str, Any] = json.loads(text)
     if "reasonId" in entry:
         entry["reason"] = decode_phrase([entry["reason"], *entry.pop("reasonId")])
     if "whyId" in entry:
         placement = entry["why"]
         placement["because"] = decode_phrase([placement["because"], *entry.pop("whyId")])
-        # The ids of the loads are not stored, because that would cost space in every task's history.
+        # Each candidate agent has a text like "3/4 busy 50%". To save space, that is stored without its message id.
         placement["candidates"] = {agent: load_phrase(load) for agent, load in placement["candidates"].items()}
     return entry
 

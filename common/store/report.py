@@ -35,7 +35,7 @@ class ReportOperations(BaseWriter):
         they start an attempt, so that a result also means that the attempt has started.
         """
         keys, args = self._encode_report_header()
-        items = (self._encode_result(finished, ungated=ungated) for finished in results)
+        items = (self._encode_result(finished, start_is_unrecorded=ungated) for finished in results)
         return decode_reports(self._call_in_batches("report", actor, keys, args, items))
 
     def log(self, chunks: Sequence[LogChunk], actor: str) -> list[Answer]:
@@ -93,7 +93,7 @@ class ReportOperations(BaseWriter):
         max_backoff_ms = int(self._limits.longest_backoff * 1000)
         return keys, [max_lost_agents, max_backoff_ms]
 
-    def _encode_result(self, finished: FinishedAttempt, *, ungated: bool = False) -> ScriptInput:
+    def _encode_result(self, finished: FinishedAttempt, *, start_is_unrecorded: bool = False) -> ScriptInput:
         """Return the keys and arguments of one result for the script `report`. A value that is not set becomes ''."""
         task = finished.task
         result = finished.result
@@ -102,8 +102,10 @@ class ReportOperations(BaseWriter):
         # The jitter varies the wait before the next attempt, so a final result needs none.
         jitter = self._jitter() if retry_budget else ""
         termination_proof = to_json(result.proof.record()).decode() if result.proof else ""
-        # If the agent has not asked for permission to start, the store may not know yet when the attempt started.
-        ms_since_start = milliseconds(finished.seconds) if ungated else ""
+        # If the store may have no record of the attempt's start, it computes the start time from this value.
+        ms_since_start = milliseconds(finished.seconds) if start_is_unrecorded else ""
+        killed_background_processes = result.background_ended or ""
+        gaps_in_returned_value = result.gaps_json
         has_artifacts = "1" if result.has_artifacts else ""
         exception = to_json(result.exception).decode() if result.exception else ""
         warnings = ""
@@ -122,8 +124,8 @@ class ReportOperations(BaseWriter):
             task.task_id, task.attempt, task.agent, task.boot,
             result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
             retry_budget, jitter, finished.log.offset, as_bytes(finished.log.text),
-            termination_proof, ms_since_start, result.background_ended or "", result.returned_json, has_artifacts,
-            warnings, duration_ms, exception, result.gaps_json, encode_progress_argument(finished.progress),
+            termination_proof, ms_since_start, killed_background_processes, result.returned_json, has_artifacts,
+            warnings, duration_ms, exception, gaps_in_returned_value, encode_progress_argument(finished.progress),
         ]  # fmt: skip
         return keys, args
 
@@ -139,18 +141,18 @@ def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Statu
 
 
 def _encode_retry_budget(result: Result) -> str:
-    """Return which retry budget this result uses: "retries", "lost" or "none"; '' if the result is final.
+    """Return which retry budget this result uses, as an argument for the Redis script; '' if the result is final.
 
-    A task has one budget for its own failures, and one for failures of its agents. With "none", the task runs again
-    without using either.
-
-    The time of a RetryAfter follows "retries" as JSON, because an argument of its own would slow every report.
+    "retries" is the budget for the task's own failures, and "lost" the one for failures of its agents. With "none", the
+    task runs again without using either.
     """
     if not result.reason:
         return ""
-    if result.charged and result.retry_after:
+    uses_a_retry = result.charged
+    if uses_a_retry and result.retry_after:
+        # The task has chosen the time of its retry. That is appended here, as another argument would slow every report.
         return f"retries {to_json(result.retry_after.document()).decode()}"
-    if result.charged:
+    if uses_a_retry:
         return "retries"
     if result.reason in ("AGENT_ERROR", "AGENT_LOST"):
         return "lost"

@@ -14,15 +14,16 @@ class RequeueOperations(BaseWriter):
     def requeue(
         self, tasks: Sequence[Task], reason: str, actor: str, epoch: int = 0
     ) -> list[tuple[Answer, Status | None]]:
-        """Take tasks back from their agents, if the tasks are still as the caller saw them.
+        """Take tasks back from their agents and queue them again, unless they have changed since the caller read them.
 
-        Returns the answer and the new status for each task. With the `reason` AGENT_LOST, a task is taken back only if
-        its boot's lease has expired. With STUCK, HANDED_BACK and MOVED, the lease does not matter. After HANDED_BACK
-        and MOVED, a task that was never started keeps its position in the queue.
+        Returns the answer and the new status for each task. The `reason` is one of these:
 
-        A leading scheduler passes its epoch. An agent has no epoch, and may release only its own tasks. Whatever the
-        reason, a RUNNING attempt with `onAgentLost: wait` is only taken back when it has certainly ended
-        (scripts/stage5/wait.lua).
+        - AGENT_LOST: the agent has died. This is refused while the agent process that got the task holds its lease.
+        - STUCK: the task is taken back even if its agent is alive.
+        - HANDED_BACK or MOVED: like STUCK, but a task that was never started keeps its position in the queue.
+
+        The leading scheduler passes its epoch. An agent has no epoch, and may release only its own tasks. A RUNNING
+        attempt with the option `onAgentLost: wait` is taken back only when it has certainly ended.
         """
         keys = self.keys
 
@@ -32,8 +33,8 @@ class RequeueOperations(BaseWriter):
             return task_keys, task_args
 
         shared_keys = [keys.epoch, keys.pending, keys.pending_wakeup, keys.dead, keys.cancelling]
-        max_lost_agents = self._limits.lost
-        shared_args = [encode_epoch(epoch), max_lost_agents]
+        max_lost_agents_per_task = self._limits.lost
+        shared_args = [encode_epoch(epoch), max_lost_agents_per_task]
         replies = self._call_in_batches("requeue", actor, shared_keys, shared_args, map(encode, tasks))
         answers = []
         for answer, status in replies:

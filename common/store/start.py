@@ -101,9 +101,10 @@ class StartOperations(ReportOperations):
         """
         grants: list[Grant] = []
         for batch in batches(attempts, SCRIPT_BATCH_SIZE):
-            # FULL means that the reply reached `max_bytes`. That limit is for the whole call, so later batches get 0.
-            last_batch_was_full = any(grant.answer is Answer.FULL for grant in grants[-SCRIPT_BATCH_SIZE:])
-            max_bytes = 0 if last_batch_was_full else MAX_VALUE_BYTES_PER_REPLY
+            # An attempt gets the answer FULL if its task does not fit into the reply; the agent then asks again. After
+            # the first FULL, later batches must not add more data.
+            reply_is_full = any(grant.answer is Answer.FULL for grant in grants[-SCRIPT_BATCH_SIZE:])
+            max_bytes = 0 if reply_is_full else MAX_VALUE_BYTES_PER_REPLY
             grants += self._call_start_script(batch, agent, boot_id, max_bytes)
         self.add_dependency_results(grant.fields for grant in grants)
         return self._complete_grants(attempts, grants, agent, boot_id)
@@ -111,14 +112,15 @@ class StartOperations(ReportOperations):
     def _complete_grants(
         self, attempts: Sequence[Attempt], grants: list[Grant], agent: str, boot_id: str
     ) -> list[Grant]:
-        """Remember the trace ids of the granted tasks, and add their runs' variables and their secrets to them."""
+        """Add workflow variables and secrets to the tasks that may start, and remember their trace ids for logging."""
         for attempt, grant in zip(attempts, grants, strict=True):
             if traceparent := grant.fields.get("traceparent"):
                 remember_trace(attempt.task_id, trace_id_of(traceparent))
         if self.add_run_variables:
             self.add_run_variables([grant.fields for grant in grants if grant.fields])
         if self.secret_gate and any(map(_needs_secret_gate, grants)):
-            # The attempts were granted to this agent and boot id, whichever ones the caller has put into them.
+            # `secret_gate` adds the secrets, or fails an attempt that can't get them. It must see the agent that got
+            # the grants, so the agent and boot id in `attempts` are replaced.
             granted_attempts = [Attempt(attempt.task_id, attempt.attempt, agent, boot_id) for attempt in attempts]
             return self.secret_gate(granted_attempts, grants)
         return grants
@@ -132,8 +134,8 @@ class StartOperations(ReportOperations):
     ) -> list[Grant]:
         """Run the script `start`, which grants or refuses each attempt.
 
-        `max_bytes` limits the workflow values in the reply; further attempts get FULL. With '', the script applies no
-        limit, and the grants have no fields.
+        By default, the grants have only the answers. With a number for `max_bytes`, they also have the fields of their
+        tasks. Once the large values among those fields reach `max_bytes`, the remaining attempts get the answer FULL.
         """
         keys, args = self._encode_start_header(agent, boot_id, max_bytes)
         replies = self._call_in_batches("start", agent, keys, args, map(self._encode_start, attempts))
@@ -191,13 +193,14 @@ class StartOperations(ReportOperations):
             fields[DEPENDENCY_RESULTS_FIELD] = cache[key]
 
     def _add_shared_values(self, hashes: Sequence[dict[str, str]]) -> None:
-        """Add the values that are stored once for a whole workflow to the hashes of its tasks."""
+        """Fill in the values that the tasks of a workflow share. Their hashes have only placeholders for them."""
         with redis_errors():
             store_hooks.add_shared(self._redis, self.keys, hashes)
         for fields in hashes:
-            # A hash still has this field only if the values that it shares with its workflow are gone.
-            if fields.get(store_hooks.SHARED):
-                # This is not JSON, so an agent of any version fails the task, and does not run it with placeholders.
+            still_has_placeholders = fields.get(store_hooks.SHARED)
+            if still_has_placeholders:
+                # The values are gone, so the task must not run. Agents of every version fail a task whose `kwargs` are
+                # not valid JSON.
                 fields["kwargs"] = "gone from the store; retry the workflow"
 
     def mark_running(self, attempts: Sequence[tuple[Task | Attempt, float]], actor: str) -> list[Answer]:

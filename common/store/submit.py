@@ -32,15 +32,18 @@ class SubmitOperations(BaseWriter):
         quotas: bool = True,
         callers: Mapping[str, Caller] | None = None,
     ) -> list[Submitted]:
-        """Create tasks. A submission without a task_id gets an id from `ids`.
+        """Create tasks, and return the id and the answer for each. A submission without a task_id gets one from `ids`.
 
-        If `submissions` is an iterator, the next batch is taken from it while Redis stores the previous batch.
+        A task is not created if its answer is:
 
-        SAME means that a task with this task_id or request_id exists, with the same fields. CONFLICT means that it
-        exists with other fields, or with another request_id. FULL means that too many tasks wait. To repeat a call
-        safely after Unanswered, set a task_id or a request_id. Without `quotas`, a project's maxWaiting is ignored.
+        - SAME: a task with this task_id or request_id exists, with the same fields.
+        - CONFLICT: such a task exists, but with other fields or another request_id.
+        - FULL: too many tasks wait. With `quotas=False`, the project's own limit (maxWaiting) is ignored.
 
-        `callers` is internal. If the tasks come from several requests, it has the caller for each task_id.
+        To repeat a call safely after the error Unanswered, set a task_id or a request_id. If `submissions` is an
+        iterator, the next batch is taken from it while Redis stores the previous batch.
+
+        `callers` is internal. For a batch that merges several requests, it maps each task_id to the request's sender.
         """
         keys = self.keys
 
@@ -70,7 +73,9 @@ class SubmitOperations(BaseWriter):
                     yield encode(submission, task_id)
 
         shared_keys = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
-        shared_args = [self._limits.pending, int(quotas), self.run_budget]
+        max_waiting_tasks = self._limits.pending
+        max_tasks_per_workflow_run = self.run_budget
+        shared_args = [max_waiting_tasks, int(quotas), max_tasks_per_workflow_run]
         replies = self._call_in_batches("submit", actor, shared_keys, shared_args, encode_all())
         submitted = []
         for answer, task_id, *quota_refusal in replies:
@@ -140,8 +145,10 @@ class SubmitOperations(BaseWriter):
         return decode_answers(answers)
 
     def _encode_fields(self, submission: Submission) -> list[str]:
-        """Return the hash fields of a new task outside of workflows, with the marks for default notifications."""
-        limits = self._limits
+        """Return the field names and values for the Redis hash of a new task that is not part of a workflow."""
         fields = encode_submission(submission)
-        fields += store_hooks.default_marks(submission, notified=limits.notified, of_success=limits.notified_of_success)
+        # If the task does not say whom to notify when it ends, extra fields send that message to the default receiver.
+        has_default_receiver = self._limits.notified
+        notifies_of_success = self._limits.notified_of_success
+        fields += store_hooks.default_marks(submission, notified=has_default_receiver, of_success=notifies_of_success)
         return fields
