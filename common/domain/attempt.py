@@ -229,7 +229,7 @@ def _encode_result(result: Result) -> dict[str, Any]:
 
 
 def _add_rare_fields(fields: dict[str, Any], result: Result) -> None:
-    """Add the fields that are sent only if they differ from their defaults."""
+    """Add a result's rare fields to its JSON object. Defaults are left out, to keep most messages short."""
     if result.background_ended or result.returned_json or not result.whole:
         fields.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
     if not result.retryable:
@@ -244,6 +244,7 @@ def _add_rare_fields(fields: dict[str, Any], result: Result) -> None:
         fields["exception"] = asdict(result.exception)
     if result.retry_after:
         fields["retry_after"] = result.retry_after.document()
+        # An older server ignores `retry_after`. It stores the error with this warning, which a newer one removes.
         fields["error"] = add_old_server_warning(result.error, result.retry_after)
 
 
@@ -259,17 +260,20 @@ def _decode_result(fields: Mapping[str, Any]) -> Result:
     exit_code = fields["exit_code"]
     if exit_code is not None:
         exit_code = _checked_int(exit_code)
+    # With `retry_after`, the agent appends a warning to the error, which applies only if the server ignores that field.
+    error = remove_old_server_warning(str(fields["error"]), retry_after)
+    gaps_in_returned_value = str(fields.get("gaps_json", ""))
     return Result(
         status=status,
         reason=reason,
         exit_code=exit_code,
-        error=remove_old_server_warning(str(fields["error"]), retry_after),
+        error=error,
         output=str(fields["output"]),
         output_bytes=_checked_int(fields["output_bytes"]),
         proof=_decode_proof(fields.get("proof")),
         background_ended=_checked_int(fields.get("background_ended", 0)),
         returned_json=str(fields.get("returned_json", "")),
-        gaps_json=str(fields.get("gaps_json", "")),
+        gaps_json=gaps_in_returned_value,
         retryable=fields.get("retryable") is not False,
         has_artifacts=fields.get("has_artifacts") is True,
         warnings=warnings_of(fields),

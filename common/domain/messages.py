@@ -292,12 +292,15 @@ class Heartbeat:
         return self.beside(self.cpu)
 
     def beside(self, cpu: float) -> float:
-        """Return the agent's load from 0 to 1: the mean of `cpu`, its machine's CPU usage, and that of its tasks."""
-        # They are rounded to steps of 0.2 and 0.1, so that tasks still rotate among agents with similar loads.
+        """Return the load from 0 to 1 that this agent would have if its machine's CPU usage were `cpu`.
+
+        The load is the mean of the CPU usage of the whole machine and that of this agent's own tasks. The second value
+        tells apart agents that share a machine.
+        """
+        # Rounding to steps of 0.2 and 0.1 makes similar loads equal, so that tasks still rotate among those agents.
         machine_usage = round(cpu * 5) / 5
-        tasks_usage = round(self.own * 10) / 10
-        # The agent's own tasks are part of both values. They count twice, so that agents on one machine differ.
-        return (machine_usage + tasks_usage) / 2
+        own_tasks_usage = round(self.own * 10) / 10
+        return (machine_usage + own_tasks_usage) / 2
 
     def split(self) -> "list[Heartbeat]":
         """Split the heartbeat so that each part fits into one message."""
@@ -370,17 +373,18 @@ Beat = Heartbeat
 def agent_loads(beats: Collection[Heartbeat]) -> dict[str, float]:
     """Return the load of each agent from 0 to 1.
 
-    Agents on one machine measure its load at different moments. So similar machines count as equally busy.
+    Two agents on one machine report slightly different CPU usages, because they measure at different moments. To ignore
+    that noise, agents with similar readings form a group, and their loads are computed from its lowest reading.
     """
     loads = {}
-    # A group is machines with similar CPU usage. All get the usage of the least busy one. -1 means no group yet.
-    group_cpu = -1.0
+    # The start value is below every reading, so the first agent starts a group.
+    lowest_cpu_in_group = -1.0
     for heartbeat in sorted(beats, key=attrgetter("cpu")):
-        starts_new_group = heartbeat.cpu > group_cpu + CPU_TOLERANCE
+        starts_new_group = heartbeat.cpu > lowest_cpu_in_group + CPU_TOLERANCE
         if starts_new_group:
-            group_cpu = heartbeat.cpu
-        # `beside` computes the agent's load as if its machine had this CPU usage.
-        loads[heartbeat.agent] = heartbeat.beside(group_cpu)
+            lowest_cpu_in_group = heartbeat.cpu
+        load_at_group_cpu = heartbeat.beside(lowest_cpu_in_group)
+        loads[heartbeat.agent] = load_at_group_cpu
     return loads
 
 
@@ -459,18 +463,21 @@ def _encode_update(update: Update) -> dict[str, Any]:
 
 
 def _decode_update(entry: Any) -> Update:
-    """Read the JSON object about a finished, released or started attempt. Raises BadMessage."""
+    """Read an agent's update about one attempt from its JSON object. Raises BadMessage.
+
+    The attempt has finished, or was returned to the queue without being run, or has started.
+    """
     if not isinstance(entry, dict):
         raise BadMessage("each update is an object")
     if "result" in entry:
         return decode_finished(entry)
-    task = decode_attempt(entry.get("of"))
+    attempt = decode_attempt(entry.get("of"))
     if "returned" in entry:
-        return ReturnedAttempt(task)
+        return ReturnedAttempt(attempt)
     seconds_since_start = entry.get("began")
     if not isinstance(seconds_since_start, int | float):
         raise BadMessage("an update has a result, or says that its attempt was started or returned")
-    return StartedAttempt(task, float(seconds_since_start))
+    return StartedAttempt(attempt, float(seconds_since_start))
 
 
 def split_batches(

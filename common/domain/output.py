@@ -54,19 +54,17 @@ class TaskOutput:
     """
 
     def __init__(self, limit: int, *, encoding: str = "") -> None:
+        """Keep up to `limit` bytes of output: its beginning (the head) and, if there is more, its end (the tail)."""
         self._lock = threading.Lock()
         self._limit = limit
         self._encoding = encoding
-        self._excerpt_start = bytearray()
-        """The first EXCERPT_HEAD bytes."""
+        self._first_bytes = bytearray()
+        """A copy of the first KiB, for excerpts."""
         self._head = bytearray()
-        """The head from `_head_offset` on: the part that was not drained, and at least the last SEARCHED bytes.
-
-        `failure_excerpt` searches those last bytes for the line that names the error, so they stay after a drain.
-        """
-        self._head_offset = 0
-        self._drained = 0
-        """How much of the head was drained. This never splits a character."""
+        """The part of the head that is still in memory. Older bytes are freed after they have been published."""
+        self._freed_head_bytes = 0
+        self._published_head_bytes = 0
+        """How many bytes of the head `drain` has returned. This never splits a character."""
         self._tail: _Ring | None = None
         """Created when the head is full."""
         self._total = 0
@@ -89,12 +87,12 @@ class TaskOutput:
     def drain(self) -> tuple[int, str]:
         """Return new text of the head since the last call, which may be empty, and its byte offset in the log."""
         with self._lock:
-            offset = self._drained
+            offset = self._published_head_bytes
             data = self._undrained()
             if self._tail is None:
                 # The rest of the last character may still be written.
                 data = _trim_partial_end(data)
-            self._drained += len(data)
+            self._published_head_bytes += len(data)
             self._free_drained_head()
             return offset, as_text(data)
 
@@ -102,8 +100,8 @@ class TaskOutput:
         """Return the length of the head if more output has followed it and all of it was drained; otherwise 0."""
         with self._lock:
             head_is_full = self._tail is not None
-            if head_is_full and self._drained == self._head_length():
-                return self._drained
+            if head_is_full and self._published_head_bytes == self._head_length():
+                return self._published_head_bytes
             return 0
 
     def newest(self, position: int, most: int, otherwise: int) -> TailPart:
@@ -140,32 +138,36 @@ class TaskOutput:
         """
         with self._lock:
             if self._tail is None:
-                return self._drained, as_text(self._undrained())
+                return self._published_head_bytes, as_text(self._undrained())
             dropped_bytes, tail = self._read_tail()
             mark = truncation_marker(dropped_bytes) if dropped_bytes else ""
-            return self._drained, as_text(self._undrained()) + mark + as_text(tail)
+            return self._published_head_bytes, as_text(self._undrained()) + mark + as_text(tail)
 
     def excerpt(self, encoding: str = "") -> str:
-        """Return an excerpt of about 4 KiB for the task's hash: the first KiB, a mark, and the last three KiB.
+        """Return up to about 4 KiB of the output as text. Of a longer output, the middle is replaced with a marker.
 
-        An empty `encoding` means UTF-8. Invalid bytes are replaced.
+        The excerpt then has the first KiB and the last three. An empty `encoding` means UTF-8. Invalid bytes are
+        replaced.
         """
         encoding = encoding or "utf-8"
         with self._lock:
-            if self._tail is None and self._total <= EXCERPT_HEAD:
-                return self._excerpt_start.decode(encoding, "replace")
+            fits_in_first_bytes = self._tail is None and self._total <= EXCERPT_HEAD
+            if fits_in_first_bytes:
+                return self._first_bytes.decode(encoding, "replace")
+            # Output beyond the size limit is dropped, except for its newest bytes, the tail.
             dropped_bytes, tail = self._read_tail()
-            first = bytes(self._excerpt_start)
             kept_bytes = self._head_length() + len(tail)
-            last = self._last_kept_bytes(EXCERPT_TAIL, tail, has_cut=dropped_bytes > 0)
-        if not dropped_bytes and kept_bytes <= EXCERPT_HEAD + EXCERPT_TAIL:
-            # The whole output fits. `first` and `last` may share bytes, which must appear only once.
-            overlap = max(0, len(first) + len(last) - kept_bytes)
-            return (first + last[overlap:]).decode(encoding, "replace")
-        first = _trim_partial_end(first)
-        last = _trim_partial_start(last)
-        mark = truncation_marker(kept_bytes + dropped_bytes - len(first) - len(last))
-        return first.decode(encoding, "replace") + mark + last.decode(encoding, "replace")
+            beginning = bytes(self._first_bytes)
+            end = self._last_kept_bytes(EXCERPT_TAIL, tail, has_cut=dropped_bytes > 0)
+        fits_in_excerpt = not dropped_bytes and kept_bytes <= EXCERPT_HEAD + EXCERPT_TAIL
+        if fits_in_excerpt:
+            # The beginning and the end may share bytes, which must appear only once.
+            overlap = max(0, len(beginning) + len(end) - kept_bytes)
+            return (beginning + end[overlap:]).decode(encoding, "replace")
+        beginning = _trim_partial_end(beginning)
+        end = _trim_partial_start(end)
+        marker = truncation_marker(kept_bytes + dropped_bytes - len(beginning) - len(end))
+        return beginning.decode(encoding, "replace") + marker + end.decode(encoding, "replace")
 
     def failure_excerpt(self, encoding: str = "") -> str:
         """Return an excerpt that also has the lines that `error_line` quotes, even above a long stack trace.
@@ -198,7 +200,7 @@ class TaskOutput:
         max_first_bytes = EXCERPT_HEAD - sum(MARK_WITHIN + len(part) for part in by_position.values())
         last = _trim_partial_start(rest[len(line) :][-EXCERPT_TAIL:])
         by_position[self._total - len(last)] = last
-        excerpt = _trim_partial_end(bytes(self._excerpt_start[: min(max_first_bytes, *by_position)]))
+        excerpt = _trim_partial_end(bytes(self._first_bytes[: min(max_first_bytes, *by_position)]))
         end = len(excerpt)
         for position, part in by_position.items():
             excerpt += truncation_marker(position - end).encode() + part
@@ -228,26 +230,26 @@ class TaskOutput:
 
     def _head_length(self) -> int:
         """Return the length of the head, including the bytes that were freed."""
-        return self._head_offset + len(self._head)
+        return self._freed_head_bytes + len(self._head)
 
     def _undrained(self) -> bytes:
         """Return the bytes of the head that `drain` has not returned yet."""
-        return bytes(self._head[self._drained - self._head_offset :])
+        return bytes(self._head[self._published_head_bytes - self._freed_head_bytes :])
 
     def _free_drained_head(self) -> None:
         """Free the drained part of the head, except for the last SEARCHED bytes, which `failure_excerpt` reads."""
-        freeable = min(self._drained - self._head_offset, len(self._head) - SEARCHED)
+        freeable = min(self._published_head_bytes - self._freed_head_bytes, len(self._head) - SEARCHED)
         if freeable > 0:
             del self._head[:freeable]
-            self._head_offset += freeable
+            self._freed_head_bytes += freeable
 
     def _fill_head(self, data: bytes) -> bytes:
         """Add data to the head, the first half of the log, until it is full. Returns the rest, for the tail."""
         head_limit = self._limit // 2
-        free_bytes = head_limit - self._head_offset - len(self._head)
+        free_bytes = head_limit - self._freed_head_bytes - len(self._head)
         taken = data[:free_bytes]
-        if len(self._excerpt_start) < EXCERPT_HEAD:
-            self._excerpt_start += taken[: EXCERPT_HEAD - len(self._excerpt_start)]
+        if len(self._first_bytes) < EXCERPT_HEAD:
+            self._first_bytes += taken[: EXCERPT_HEAD - len(self._first_bytes)]
         self._head += taken
         if len(data) <= free_bytes:
             return b""

@@ -46,7 +46,10 @@ def add_old_server_warning(error: str, retry_after: RetryTime | None) -> str:
 
 
 def remove_old_server_warning(error: str, retry_after: RetryTime | None) -> str:
-    """Remove the warning of `add_old_server_warning`, unless an older server on the way has dropped `retry_after`."""
+    """Return an attempt's error without the warning that the server ignores RetryAfter, if that warning is untrue.
+
+    Agents append the warning whenever they send `retry_after`. It is true only if an old server dropped that field.
+    """
     if retry_after:
         return error.removesuffix(_OLD_SERVER_WARNING)
     return error

@@ -109,10 +109,11 @@ class Submission(RequestFields, TaskSpec):
         return self.model_dump(by_alias=True, exclude_defaults=True) | self.given_priority()
 
     def digest(self) -> str:
-        """Return a short hash that is equal for equal requests in the same project."""
-        # `request` omits what a parent task may change between its attempts.
-        request, project_suffix = self._as_digested(self.task_id)
-        return TaskSpec.digest(request) + project_suffix
+        """Return a short hash of this request, by which the store recognizes a repeated submission in one project."""
+        # A task that is retried submits its child tasks again, perhaps with other files or another inherited priority.
+        # They must still count as repeats, so those two fields are reset before hashing.
+        normalized_request, project_suffix = self._as_digested(self.task_id)
+        return TaskSpec.digest(normalized_request) + project_suffix
 
     @classmethod
     def parse(cls, raw: bytes | str) -> Self:

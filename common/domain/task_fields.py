@@ -185,6 +185,7 @@ class BaseFields(BaseModel):
         values = fields or values
         spec = cls.__new__(cls)
         _set_attribute(spec, "__dict__", values)
+        # All instances can share one set of names: they are frozen, and pydantic gives a copy its own set.
         _set_attribute(spec, "__pydantic_fields_set__", _field_names(cls))
         _set_attribute(spec, "__pydantic_extra__", None)
         _set_attribute(spec, "__pydantic_private__", None)
@@ -211,7 +212,7 @@ def sorted_by_key(values: dict[str, Any]) -> dict[str, Any]:
 
 @cache
 def _field_names(model: type[BaseModel]) -> set[str]:
-    """Return the names of a model's fields. Instances can share this set: they are frozen, and copies get their own."""
+    """Return the names of a model's fields. The set is cached and shared, so don't change it."""
     return set(model.model_fields)
 
 

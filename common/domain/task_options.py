@@ -107,8 +107,10 @@ class NeedsFields(BaseFields):
     _sorted_limits = field_validator("limits")(sorted_by_key)
 
     def _check(self) -> None:
+        """Raise ValueError if the task's dependencies, `needs`, have a duplicate, or are required but missing."""
         super()._check()
-        if self.needs or self.when == "failure":
+        runs_only_if_dependency_fails = self.when == "failure"
+        if self.needs or runs_only_if_dependency_fails:
             self._check_needs()
 
     def _check_needs(self) -> None:
@@ -148,7 +150,9 @@ class CallFields(ReuseFields):
         return names
 
     def _check(self) -> None:
+        """Raise ValueError if an option that is only for Python function calls is set on a task of another type."""
         super()._check()
-        if self.reuse or self.retry_on or self.encoded:
-            for name in ("reuse", "retry_on", "encoded"):
-                self._check_type(name, [CALL])
+        has_call_option = self.reuse or self.retry_on or self.encoded
+        if has_call_option:
+            for option in ("reuse", "retry_on", "encoded"):
+                self._check_type(option, types=[CALL])
