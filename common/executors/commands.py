@@ -138,37 +138,39 @@ class CommandRunner:
         start: Start | None = None,
         adapt: Callable[[Command], Command] | None = None,
     ) -> Result:
-        """Run `argv` for this attempt to its end. `files` (name to content) are scripts for its directory.
+        """Run `argv` for this attempt in a temporary directory, wait for its end, and clean up.
 
-        `adapt` returns the command to run instead of the prepared one.
+        `files` (name to content) are scripts to put into that directory. `start` replaces the function that starts the
+        process. `adapt` returns the command to run instead of the prepared one.
         """
         if cwd_failure := self.check_cwd(task):
             return cwd_failure
-        needs_dir = None
+        dependency_results_dir = None
         progress_dir = None
         try:
-            needs_dir, warnings = self.write_needs(task, cancelled)
+            dependency_results_dir, input_warnings = self.write_needs(task, cancelled)
             progress_dir = self._progress_directories.acquire(self._owner)
             progress_file = f"{progress_dir.path}/{PROGRESS_FILE_NAME}"
             self._context.progress.open(task, progress_file, self._context.user)
             directory = self._directories.create(task, files)
         except OSError as error:
             self._close_progress_file(task, progress_dir, reusable=False)
-            if needs_dir:
-                remove_directory(needs_dir)
+            if dependency_results_dir:
+                remove_directory(dependency_results_dir)
             return machine_failure(error)
         result = None
         try:
             _make_executable(directory, files)
             command = self.build_command(task, argv, directory, progress_file)
-            if needs_dir:
-                command = _with_needs_directory(command, self.short_path(needs_dir))
+            if dependency_results_dir:
+                command = _with_needs_directory(command, self.short_path(dependency_results_dir))
             if adapt:
                 command = adapt(command)
-            chown_failure = self.chown_to_task_user(directory, needs_dir, task.paths.files)
-            result = chown_failure or run_process(command, cancelled, output, self._context.enclosures, start)
+            chown_failure = self.chown_to_task_user(directory, dependency_results_dir, task.paths.files)
+            process_groups = self._context.enclosures
+            result = chown_failure or run_process(command, cancelled, output, process_groups, start)
             result_with_warnings = with_killed_programs(result, task.spec)
-            return with_input_warnings(result_with_warnings, warnings)
+            return with_input_warnings(result_with_warnings, input_warnings)
         finally:
             # Never reuse the directory of a sandboxed task, which may have sent its descriptor to another sandbox.
             reusable = _all_processes_have_ended(result) and not self._context.sandbox
@@ -177,8 +179,8 @@ class CommandRunner:
                 self._directories.release(directory, files)
             else:
                 remove_directory(directory)
-            if needs_dir:
-                remove_directory(needs_dir)
+            if dependency_results_dir:
+                remove_directory(dependency_results_dir)
 
     def _close_progress_file(self, task: Task, directory: Directory | None, *, reusable: bool) -> None:
         """Stop watching the attempt's progress file. Keep its directory for another task only if it is unchanged."""
@@ -252,19 +254,22 @@ class CommandRunner:
         return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {hint}")
 
     def write_needs(self, task: Task, cancelled: Cancellation) -> tuple[Path | None, list[str]]:
-        """Write the results of the task's dependencies into a new directory, for $TASK_NEEDS. Raises OSError.
+        """Write the results and files of the tasks that this task depends on into a new directory, for $TASK_NEEDS.
 
-        Returns that directory, or None if the task has no needs, and a list of warnings.
+        Returns that directory, or None if the task has no dependencies, and a list of warnings. Raises OSError.
         """
-        if not (task.needed or task.spec.needs):
+        has_dependencies = task.needed or task.spec.needs
+        if not has_dependencies:
             return None, []
         needs_dir = self._directories.make_needs()
         try:
             writer = NeedsWriter(needs_dir, cancelled, str(task.spec.content))
-            if task.granted_needs:
-                result_warnings = writer.write_granted(task.granted_needs)
+            results_sent_with_task = task.granted_needs
+            if results_sent_with_task:
+                result_warnings = writer.write_granted(results_sent_with_task)
             else:
-                result_warnings = writer.write(lambda: self._context.needed(task))
+                fetch_results = self._context.needed
+                result_warnings = writer.write(lambda: fetch_results(task))
             file_warnings = self._context.needed_files(task, needs_dir, cancelled)
             return needs_dir, [*result_warnings, *file_warnings]
         except OSError:

@@ -62,7 +62,11 @@ def granted_results(task: Task) -> list[NeededResult]:
 
 
 def with_input_warnings(result: Result, warnings: Sequence[str]) -> Result:
-    """Return the result with warnings about the task's masked or incomplete input. The status does not change."""
+    """Return the result with warnings about the task's input from other tasks. The status does not change.
+
+    An input is masked if a secret in it was hidden, so that the task did not get the real value. It is incomplete if a
+    part of it is missing.
+    """
     if not warnings:
         return result
     if masked := _first_of_type(warnings, _MaskedInput):

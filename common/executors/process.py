@@ -43,17 +43,18 @@ _MAX_KILL_INTERVAL = 60.0
 def run_process(
     command: Command, cancelled: Cancellation, output: Output, process_groups: ProcessGroups, start: Start | None = None
 ) -> Result:
-    """Run a command until it, all its processes and its output have ended.
+    """Run a command, and block until all its processes have ended. Returns a Result, also for any failure.
 
-    Blocks, and returns a Result for any failure. `start` replaces the usual `spawn`, except in a sandbox.
+    - After a timeout or a cancellation, the processes get SIGTERM, and SIGKILL `command.grace` seconds later. If the
+      agent has lost its lease, they get SIGKILL at once.
+    - Background processes are killed `command.linger` seconds after the main process has ended; helpers like ssh-agent
+      at once.
+    - Processes that have left the process group, like a container, are killed too, unless the command has exited with
+      0. So a service that it has deployed keeps running.
+    - If SIGKILL can't end the main process, this function keeps waiting, so that a retry can't run at the same time.
 
-    After a timeout or a cancellation, all its processes get TERM, and KILL after `grace`, or at once if the agent has
-    lost its lease. Background processes are killed after `linger`, helpers like ssh-agent at once. The result has the
-    proof that no process is left. If KILL can't end the main process, this function waits for it, because another
-    attempt could otherwise run at the same time.
-
-    Processes that have left the group, like a container, are killed too, unless the command has exited with 0. No
-    retry follows then, so a service that it has deployed keeps running, and the proof is not certain.
+    `Result.proof` says whether it is certain that no process is left. `start` replaces the function that starts the
+    process, except in a sandbox.
     """
     if cancelled.is_set():
         return stopped_result(Reason(cancelled.reason), None, command.timeout)
@@ -66,6 +67,7 @@ def run_process(
         return limit_failure(error)
     except OSError as error:
         return spawn_failure(command, error)
+    # The fast way is the launcher, which starts the program directly inside its cgroup. `spawn` is the fallback.
     launched = _try_to_launch(command, process_group, cancelled_fd, start)
     # The launcher also waits for the program until it prints, so a short program may have ended already.
     if launched and launched.ended:
@@ -115,7 +117,10 @@ def _exit_fd_of_launched(launched: LaunchedProgram) -> int | None:
 
 
 def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGroup, output: Output) -> Result:
-    """Return the result of a program that ended, with all its processes, while the launcher still waited for it."""
+    """Read the output of a short program that has ended already, free its process group, and return its result.
+
+    The result includes a record of which processes were killed, and whether it is certain that none is left.
+    """
     exit_code = launched.exit_code
     terminator = None
     try:
@@ -130,12 +135,13 @@ def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGr
     finally:
         if launched.output_fd >= 0:
             os.close(launched.output_fd)
-        certain = process_group.release(exit_code)
+        surely_none_left = process_group.release(exit_code)
     # There is no terminator only if the exit code is 0.
     if terminator is None:
-        return _success_result(process_group.tracking_method, certain=certain)
-    proof = terminator.proof(ended_at=time.monotonic(), certain=certain)
-    return replace(exit_result(exit_code, limits_reached), proof=proof, background_ended=proof.killed)
+        return _success_result(process_group.tracking_method, certain=surely_none_left)
+    termination_record = terminator.proof(ended_at=time.monotonic(), certain=surely_none_left)
+    result = exit_result(exit_code, limits_reached)
+    return replace(result, proof=termination_record, background_ended=termination_record.killed)
 
 
 @cache

@@ -77,8 +77,8 @@ class ControlGroups:
         adopted: int | None = None,
         subreaper: bool = True,
     ) -> None:
-        self._fence_orphans = FenceOrphans(fence, adopted)
-        self._subreaper = subreaper
+        self._adopted_orphans = FenceOrphans(fence, adopted)
+        self._sees_all_orphans = subreaper
         self._boot_id = boot_id
         self._limits = limits or NO_LIMITS
         self._fence = fence
@@ -91,7 +91,7 @@ class ControlGroups:
         self._running_attempts = 0
         self._has_orphans = False
         self._agent_procs_fd = -1
-        self._procs_without_others = b""
+        self._expected_agent_procs = b""
         """The content of the agent's cgroup.procs if there are no other processes."""
         self._cached_procs = b""
         """The content of that file if the only other processes are children of the agent, like warm interpreters."""
@@ -138,7 +138,7 @@ class ControlGroups:
         with self._lock:
             slot = self._acquire_slot(effective_limits)
             self._running_attempts += 1
-        return ControlGroup(self, slot, EscapeTracker(self._fence_orphans, slot.directory, mark))
+        return ControlGroup(self, slot, EscapeTracker(self._adopted_orphans, slot.directory, mark))
 
     def close(self) -> None:
         for slot in self._all_slots:
@@ -170,8 +170,10 @@ class ControlGroups:
     def launch(self, slot: CgroupSlot, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
         """Start a program directly inside the cgroup `slot`. Returns None if it was not started."""
         launcher = self.launcher
+        # The kernel can start a program inside one cgroup only, but some limits need additional (v1) cgroups.
         if not (launcher and slot.is_single_cgroup):
             return None
+        # Orphans are looked for at each start, so that they can be killed as soon as no task runs.
         self._check_for_orphans()
         try:
             return launcher.launch(program, slot.directory_fd, slot.events_fd, cancelled_fd)
@@ -184,11 +186,12 @@ class ControlGroups:
             return None
 
     def _check_for_orphans(self) -> None:
-        """Record whether the agent's cgroup has processes of an unknown task."""
-        if self._fence_orphans.had_no_orphans:
+        """Record whether the agent's own cgroup has orphans: processes that an unknown task has left behind."""
+        if self._adopted_orphans.had_no_orphans:
             return
-        # First without the lock, for which all slots would queue up.
-        if os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0) != self._procs_without_others:
+        # Usually the cgroup has only the agent's own processes. Check that without the lock, so starts stay parallel.
+        agent_procs = os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0)
+        if agent_procs != self._expected_agent_procs:
             with self._start_lock:
                 self._find_orphans()
 
@@ -196,7 +199,7 @@ class ControlGroups:
         """Return the orphans that belong to no task. Call it while no process is being started or moved."""
         procs = os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0)
         now = time.monotonic()
-        if procs == self._procs_without_others or (procs == self._cached_procs and now < self._cached_procs_until):
+        if procs == self._expected_agent_procs or (procs == self._cached_procs and now < self._cached_procs_until):
             return set()
         others = read_pids(self._agent_procs_fd) - self._own_pids
         if len(procs) < _QUICK_READ_BYTES and all(_is_child(pid) for pid in others):
@@ -238,19 +241,19 @@ class ControlGroups:
                 # A slot with surviving processes is never used again.
                 return False
             if slot.killed:
-                # Newer kernels would kill the next program that is started in it.
+                # After a cgroup has been killed as a whole, newer kernels also kill each program that starts in it.
                 self._all_slots.remove(slot)
                 slot.remove()
             else:
                 self._free_slots[slot.controllers].append(slot)
-            # An orphan may be this attempt's, and only a subreaper sees all orphans.
-            return self._subreaper and not self._has_orphans
+            # The cgroup is empty, but an orphaned process outside of it might still belong to this attempt.
+            return self._sees_all_orphans and not self._has_orphans
 
     def mark_idle(self) -> bool:
         """Count the end of an attempt whose slot stays in use. Returns whether all processes have a known attempt."""
         with self._lock:
             self._record_attempt_end()
-            return self._subreaper and not self._has_orphans
+            return self._sees_all_orphans and not self._has_orphans
 
     def mark_busy(self) -> None:
         """Count another attempt in a slot that `mark_idle` has kept."""
@@ -277,7 +280,7 @@ class ControlGroups:
                 _move_to_cgroup(leaf, pid)
         self._agent_procs_fd = os.open(leaf / "cgroup.procs", os.O_RDONLY | os.O_CLOEXEC)
         if read_pids(self._agent_procs_fd) == self._own_pids:
-            self._procs_without_others = os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0)
+            self._expected_agent_procs = os.pread(self._agent_procs_fd, _QUICK_READ_BYTES, 0)
 
     def _find_launcher(self) -> None:
         try:
@@ -322,35 +325,38 @@ class ControlGroup:
     tracking_method = "cgroup"
 
     def __init__(self, groups: ControlGroups, slot: CgroupSlot, escapes: EscapeTracker) -> None:
+        """Use the cgroup `slot` for one attempt. `escapes` finds the attempt's processes that leave that cgroup."""
         self._groups = groups
         self._slot = slot
-        self._escapes = escapes
+        self._escape_tracker = escapes
         self._main_pid = 0
         self._all_in_cgroup = True
         self._ended_during_launch = False
         self._limit_hits_at_start = slot.read_limit_hits()
-        self._exceeded_at_start: list[bool] = []
+        """For each resource limit, how often earlier attempts have hit it. Cgroups are reused, with their counters."""
+        self._was_limit_exceeded_at_start: list[bool] = []
+        """For each resource limit, whether the program was over it already when it was moved into the cgroup."""
 
     def start(self, spawn: Callable[[], P]) -> P:
-        tag_thread(self._escapes.tag)
+        tag_thread(self._escape_tracker.tag)
         try:
             process, self._all_in_cgroup = self._groups.start(self._slot, spawn)
         finally:
             tag_thread(NO_TAG)
         if isinstance(process, PausedProcess):
             # A warm interpreter has forked it.
-            tag_process(process.pid, self._escapes.tag)
+            tag_process(process.pid, self._escape_tracker.tag)
         self._main_pid = process.pid
         # Processes that it forked before it was moved here were not limited.
-        self._exceeded_at_start = self._slot.check_limits_exceeded()
-        if any(self._exceeded_at_start):
+        self._was_limit_exceeded_at_start = self._slot.check_limits_exceeded()
+        if any(self._was_limit_exceeded_at_start):
             self.kill(KILL_TIMEOUT)
         return process
 
     def launch(self, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
         """Start a program directly inside this cgroup. Returns None if it was not started."""
         # The program inherits this thread's tag, which identifies its descendants even if they leave the cgroup.
-        tag_thread(self._escapes.tag)
+        tag_thread(self._escape_tracker.tag)
         try:
             launched = self._groups.launch(self._slot, program, cancelled_fd)
         finally:
@@ -361,7 +367,7 @@ class ControlGroup:
         return launched
 
     def signal(self, signal_number: int, *, skip_main: bool = False) -> int:
-        pids = self._slot.pids().union(self._escapes.pids(self._main_pid))
+        pids = self._slot.pids().union(self._escape_tracker.pids(self._main_pid))
         if not skip_main:
             signal_pgid(self._main_pid, signal_number)
         outside_pgid = (pid for pid in pids if (process := read_process(pid)) and process.pgid != self._main_pid)
@@ -386,12 +392,12 @@ class ControlGroup:
         return len(pids)
 
     def kill_escaped(self, cleanup_timeout: float) -> int:
-        return self._escapes.kill(self._main_pid, cleanup_timeout)
+        return self._escape_tracker.kill(self._main_pid, cleanup_timeout)
 
     def describe_limits_reached(self) -> str:
         if not self._limit_hits_at_start:
             return ""
-        exceeded = self._exceeded_at_start or [False] * len(self._limit_hits_at_start)
+        exceeded = self._was_limit_exceeded_at_start or [False] * len(self._limit_hits_at_start)
         readings = zip(
             self._slot.limits, self._limit_hits_at_start, self._slot.read_limit_hits(), exceeded, strict=True
         )
@@ -403,14 +409,14 @@ class ControlGroup:
         return " and ".join(reached)
 
     def has_only_main_process(self) -> bool:
-        return self._all_in_cgroup and self._slot.has_only(self._main_pid) and not self._escapes.find_survivors()
+        return self._all_in_cgroup and self._slot.has_only(self._main_pid) and not self._escape_tracker.find_survivors()
 
     def mark_idle(self) -> bool:
         return self._groups.mark_idle()
 
     def mark_busy(self) -> None:
         self._groups.mark_busy()
-        self._escapes.begin_attempt()
+        self._escape_tracker.begin_attempt()
         if self._limit_hits_at_start:
             self._limit_hits_at_start = self._slot.read_limit_hits()
 
@@ -419,7 +425,7 @@ class ControlGroup:
         if exit_code == -signal.SIGKILL:
             # Perhaps somebody else killed the whole cgroup.
             self._slot.killed = True
-        none_escaped = self._escapes.close()
+        none_escaped = self._escape_tracker.close()
         none_left = self._groups.release_slot(self._slot, is_empty=self._ended_during_launch)
         return none_left and self._all_in_cgroup and none_escaped
 

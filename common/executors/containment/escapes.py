@@ -54,7 +54,8 @@ class FenceOrphans:
     def __init__(self, fence: int | None, adopted: int | None) -> None:
         self._fence = fence
         self._children_fd = adopted
-        self._list_without_orphans = b"%d " % os.getpid()
+        self._only_the_agent = b"%d " % os.getpid()
+        """The kernel's list of the fence's children if there are no orphans."""
         self.last_snapshot = (b"", 0.0)
         """The list of the fence's children at the last check, and the monotonic time of that check."""
         self._lock = threading.Lock()
@@ -63,18 +64,22 @@ class FenceOrphans:
 
     @property
     def had_no_orphans(self) -> bool:
-        """Whether the agent was the fence's only child at the last check."""
-        return self.last_snapshot[0] == self._list_without_orphans
+        """Whether the agent's parent process, which adopts orphans, had no child but the agent at the last check."""
+        children, _checked_at = self.last_snapshot
+        return children == self._only_the_agent
 
     def has_no_new_orphans(self, earlier: tuple[bytes, float]) -> bool:
-        """Return whether the fence has certainly adopted no process since the `earlier` snapshot of its children."""
+        """Return whether it is certain that no process has been orphaned since the `earlier` snapshot.
+
+        The fence, the agent's parent process, adopts all orphans. So this compares the list of its children.
+        """
         if self._children_fd is None:
             # The children can't be listed. Only without a fence is it certain that there are none.
             return self._fence is None
         now = time.monotonic()
         children = os.pread(self._children_fd, _QUICK_READ_BYTES, 0)
         self.last_snapshot = (children, now)
-        if children == self._list_without_orphans:
+        if children == self._only_the_agent:
             return True
         earlier_children, earlier_time = earlier
         is_whole_list = 0 < len(children) < _QUICK_READ_BYTES
@@ -128,9 +133,14 @@ class EscapeTracker:
     """
 
     def __init__(self, orphans: FenceOrphans, group: Path, mark: Mapping[str, str]) -> None:
+        """Prepare to find the processes of an attempt that leave its cgroup, `group`.
+
+        Such a process is recognized by what it has inherited: the environment variables `mark`, or a numeric tag, which
+        survives even if it clears its environment. `orphans` lists the processes whose parents have ended.
+        """
         self._orphans = orphans
         self._group = group
-        self._mark = mark
+        self._marker_variables = mark
         self.tag = orphans.acquire_tag()
         self.begin_attempt()
 
@@ -163,16 +173,17 @@ class EscapeTracker:
         return len(killed)
 
     def find_survivors(self, cleanup_timeout: float = 0.0) -> list[int]:
-        """Return the pids outside the cgroup that are, or may be, left of the attempt.
+        """After the attempt's main process has ended, return the pids outside its cgroup that it may have left behind.
 
-        Those that are certainly the attempt's get `cleanup_timeout` seconds to exit.
+        Processes that certainly belong to the attempt first get `cleanup_timeout` seconds to exit.
         """
+        # Without its main process, every survivor is an orphan or descends from one.
         if self._orphans.has_no_new_orphans(self._snapshot_at_start):
             return []
-        found = self._search(_NO_MAIN_PROCESS)
+        found = self._search_from_orphans()
         if found.escaped and cleanup_timeout:
             _wait_for_exit(found.escaped, cleanup_timeout)
-            found = self._search(_NO_MAIN_PROCESS)
+            found = self._search_from_orphans()
         return found.escaped + found.unknown
 
     def close(self) -> bool:
@@ -182,7 +193,10 @@ class EscapeTracker:
             log.warning(
                 "processes outside of the task's control group keep running until the agent stops: pid %s",
                 ", ".join(map(str, survivors)),
-                extra={"task_id": self._mark.get("TASK_ID"), "attempt": self._mark.get("TASK_ATTEMPT")},
+                extra={
+                    "task_id": self._marker_variables.get("TASK_ID"),
+                    "attempt": self._marker_variables.get("TASK_ATTEMPT"),
+                },
             )
         self._orphans.release_tag(self.tag)
         return not survivors
@@ -192,6 +206,10 @@ class EscapeTracker:
             return self._search(main_pid)
         if self._orphans.has_no_new_orphans(self._snapshot_at_start):
             return _SearchResult()
+        return self._search_from_orphans()
+
+    def _search_from_orphans(self) -> _SearchResult:
+        """Find the attempt's processes after its main process has ended."""
         return self._search(_NO_MAIN_PROCESS)
 
     def _search(self, main_pid: int) -> _SearchResult:
@@ -228,11 +246,11 @@ class EscapeTracker:
         slot = self._slot_of(pid)
         if slot not in ("", AGENT_CGROUP):
             return slot == self._group.name
-        if self._mark and has_variables(pid, self._mark):
+        if self._marker_variables and has_variables(pid, self._marker_variables):
             return True
         if tag := read_tag(pid):
             return tag == self.tag
-        if has_variables(pid, {"DTS_BOOT": self._mark.get("DTS_BOOT", "")}):
+        if has_variables(pid, {"DTS_BOOT": self._marker_variables.get("DTS_BOOT", "")}):
             return False
         if pid in attempt_pids(self._group.parent):
             # /proc hides it, but it has not left its group.

@@ -18,6 +18,10 @@ class CgroupSlot:
     """A group of version 2, and those of version 1 that enforce its limits. Creates them at once; raises OSError."""
 
     def __init__(self, directory: Path, limits: Sequence[LimitController] = ()) -> None:
+        """Create a cgroup (v2) with these limits, and open its control files.
+
+        If the machine enforces a limit only with cgroups v1, the slot has an additional v1 cgroup for that limit.
+        """
         self._open_fds: list[int] = []
         self.killed = False
         """Whether it may have been killed. Then Linux 6.14 and later kill each process that is started inside it."""
@@ -36,8 +40,8 @@ class CgroupSlot:
             for group in v1_groups:
                 group.mkdir()
             v1_procs_fds = [self._open_file(group / "cgroup.procs", os.O_WRONLY) for group in v1_groups]
-            # The group of version 2 comes last. A child that is forked during `add_process` then starts in the agent's
-            # group, where ControlGroups finds and moves it. In the other order, it would be here without its limits.
+            # A process joins the cgroups in this order, v2 last. Otherwise a child that it forks in between would be in
+            # the v2 cgroup, and so look fully moved, although the v1 limits don't apply to it.
             self._all_procs_fds = [*v1_procs_fds, self._procs_fd]
             for limit, group in self._limits:
                 limit.apply(group)
