@@ -20,7 +20,8 @@ MAX_HEAPS_PER_VIEW = 4
 """A view has one `LazyHeap` for each sort key."""
 
 Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str], str, str]
-"""The requirements of a task: its type, labels, fields that some agents don't understand, user, and project."""
+"""The requirements of a task: its type, labels, features that not all agents support, user, and project."""
+_DEFAULT_REQUIREMENTS: Requirements = ("", (), frozenset(), "", DEFAULT_PROJECT)
 MAX_EXTRA_HEAP_ENTRIES = 64
 """How many outdated entries are kept before the heap is cleaned up, even with few candidates."""
 
@@ -157,7 +158,7 @@ class AgentPool:
             candidate.window = window
         if busy is not None:
             candidate.busy = busy
-        self._update_views(candidate)
+        self._update_availability(candidate)
 
     def shut(self, agent: str, why: str = "") -> None:
         """Cordon an agent for the reason `why`, so that it gets no new tasks. An empty reason uncordons it."""
@@ -165,7 +166,7 @@ class AgentPool:
         if candidate and candidate.shut != why:
             candidate.shut = why
             self.version += 1
-            self._update_views(candidate)
+            self._update_availability(candidate)
 
     def candidates(self, task: Task) -> "CandidateView":
         """Return the agents that can run the task and have free capacity.
@@ -187,22 +188,25 @@ class AgentPool:
     def chose(self, candidate: Candidate) -> None:
         """Record that this agent was chosen for a task, and so has one more in flight (`held`)."""
         self._choice_count += 1
+        # Strategies break ties by `turn`: the agent that was chosen longest ago has the lowest.
         candidate.turn = self._choice_count
         candidate.held += 1
         is_full = candidate.room <= 0
-        # An agent that also serves other projects may be full for them before it is full for its own.
-        if is_full or candidate.ownership.guests:
-            self._update_views(candidate)
+        # Projects that only borrow the agent get fewer of its slots, so for them it may be full already.
+        borrowing_projects = candidate.ownership.guests
+        if is_full or borrowing_projects:
+            self._update_availability(candidate)
 
     def _with_rarest_label(self, requirements: Requirements) -> Mapping[str, Candidate]:
         """Return the agents that have the rarest of the required labels, or all if none is required.
 
-        No other agent can match, so only these need to be tested. For a task of a rollout, that is one agent.
+        No other agent can match, so only these need to be tested. For a pinned task, that is one agent.
         """
         labels = requirements[1]
         return min((self._by_label.get(label, {}) for label in labels), key=len, default=self._members)
 
-    def _update_views(self, candidate: Candidate) -> None:
+    def _update_availability(self, candidate: Candidate) -> None:
+        """Tell each cached list of candidates that this agent's free capacity has changed."""
         for view in self._views.values():
             view.changed(candidate)
 
@@ -211,10 +215,12 @@ class CandidateView:
     """The Candidates for one kind of task, sorted by id."""
 
     def __init__(self, asked: Requirements, members: Mapping[str, Candidate]) -> None:
+        """List those of the agents `members` that can run tasks with the requirements `asked`."""
         self._requirements = asked
-        # Programs for earlier versions give requirements without the last part, the project.
-        self._project = (*asked[4:], DEFAULT_PROJECT)[0]
+        *_, project = _fill_in_defaults(asked)
+        self._project = project
         self._heaps: dict[Callable[[Candidate], Any], LazyHeap] = {}
+        """The available agents as a heap, for each sort key by which a strategy has asked for the best one."""
         self.update(members)
 
     def __len__(self) -> int:
@@ -252,18 +258,26 @@ class CandidateView:
         self._by_id = {candidate.agent: candidate for candidate in self._fitting}
         self._available = [candidate for candidate in self._fitting if free_capacity(candidate, self._project) > 0]
         self._heaps.clear()
-        own_machines = {
+        self.own: CandidateView | None = self._view_of_own_agents()
+        """Internal. This view without the agents that are borrowed from other projects; None if none is borrowed."""
+
+    def _view_of_own_agents(self) -> "CandidateView | None":
+        """Return a view of only the agents that the tasks' project owns, or None if it owns all agents of this view."""
+        own_agents = {
             candidate.agent: candidate for candidate in self._fitting if candidate.ownership.owner == self._project
         }
-        self.own: CandidateView | None = (
-            CandidateView(self._requirements, own_machines) if own_machines != self._by_id else None
-        )
-        """Internal. This view without the machines that other projects lend; None if it has no such machines."""
+        if own_agents == self._by_id:
+            return None
+        return CandidateView(self._requirements, own_agents)
 
     def changed(self, candidate: Candidate) -> None:
-        """After an agent's number of tasks has changed, list it as available, or remove it if it is full."""
+        """After an agent's number of tasks has changed, list it as available, or remove it if it is full.
+
+        The available agents are kept in a list sorted by id, and in heaps from which strategies take the best one.
+        """
         if self._by_id.get(candidate.agent) is not candidate:
             return
+        # A second view has only the agents that the project does not borrow. Keep it up to date too.
         if self.own is not None:
             self.own.changed(candidate)
         index = bisect_left(self._available, candidate.agent, key=_agent_id)
@@ -278,11 +292,13 @@ class CandidateView:
                 heap.drop(candidate)
 
     def _push_to_heaps(self, candidate: Candidate) -> None:
-        """Sort the candidate into each cached heap again, because its score may have fallen."""
+        """Push the agent onto each cached heap again (`heed`), because its sort key may have fallen."""
         try:
             for heap in self._heaps.values():
                 heap.heed(candidate)
-        except Exception:  # noqa: BLE001  from a custom strategy's `by`; its next `least` raises this again
+        except Exception:  # noqa: BLE001
+            # A sort key from a user's strategy has raised. Without the heaps, the strategy's next call builds them
+            # again, and gets the error itself.
             self._heaps.clear()
 
 
@@ -299,30 +315,49 @@ def free_capacity(candidate: Candidate, project: str) -> int:
 
 def fits_if_accepted(candidate: Candidate, ownership: Ownership, asked: Requirements) -> bool:
     """Return whether the agent is offered to the task's project, and would fit as a borrowed one. Internal."""
-    return asked[4] in ownership.offered and fits(
-        replace(candidate, ownership=replace(ownership, guests=ownership.offered)), asked
-    )
+    project = asked[4]
+    if project not in ownership.offered:
+        return False
+    with_offers_accepted = replace(ownership, guests=ownership.offered)
+    return fits(replace(candidate, ownership=with_offers_accepted), asked)
 
 
 def fits(candidate: Candidate, asked: Requirements) -> bool:
-    """Return whether the agent may run tasks with these requirements: type, labels, fields, user and project.
-
-    A guest is a project that does not own the agent, and only borrows it.
-    """
-    # Programs for earlier versions give only the first two to four parts; the others get their defaults.
-    parts: tuple[Any, ...] = (*asked, *(frozenset(), "", DEFAULT_PROJECT)[len(asked) - 2 :])
-    type_, labels, fields, user, project = parts
-    is_guest = project != candidate.ownership.owner
-    if is_guest and (user or not candidate.takes_guests or project not in candidate.ownership.guests):
-        return False
-    if is_guest and SUBMITS in fields:
-        # With the token, the owner of the machine could run commands on the machines of its guest.
-        return False
+    """Return whether the agent may run tasks with these requirements, even if it is full now."""
+    requirements = _fill_in_defaults(asked)
+    type_, labels, features, user, project = requirements
     if user and user not in candidate.users:
         return False
-    if not _can_run(candidate, type_, labels, fields):
+    if not _can_run(candidate, type_, labels, features):
         return False
-    return not (is_guest and (ROLLOUT in fields or awaited_machine(candidate, parts)))
+    # An agent of another project can only be borrowed, for which further rules apply.
+    return project == candidate.ownership.owner or _may_borrow(candidate, requirements)
+
+
+def _may_borrow(candidate: Candidate, requirements: Requirements) -> bool:
+    """Return whether a task with these requirements may run as a guest, on an agent that another project owns."""
+    _, _, features, user, project = requirements
+    is_lent_to_project = candidate.takes_guests and project in candidate.ownership.guests
+    if not is_lent_to_project:
+        return False
+    if user:
+        # A guest can't choose the user that it runs as.
+        return False
+    if SUBMITS in features:
+        # A task that submits tasks gets an API token. The agent's owner could take it, and run commands on the
+        # machines of the task's project.
+        return False
+    if ROLLOUT in features:
+        # A rollout runs a step on each machine of its own project.
+        return False
+    waits_for_own_machine = bool(awaited_machine(candidate, requirements))
+    return not waits_for_own_machine
+
+
+def _fill_in_defaults(requirements: tuple[Any, ...]) -> Requirements:
+    """Return the requirements with all five parts. Code written for older versions leaves out the last ones."""
+    missing_parts: tuple[Any, ...] = _DEFAULT_REQUIREMENTS[len(requirements) :]
+    return tuple(requirements) + missing_parts
 
 
 def awaited_machine(lent: Candidate, asked: Requirements) -> str:
@@ -331,16 +366,17 @@ def awaited_machine(lent: Candidate, asked: Requirements) -> str:
     Unless the task asks for a sandbox, it may need that machine's files. So it waits while the machine is full,
     drained or disconnected, or refuses untrusted tasks.
     """
-    type_, labels, fields, _, project = asked
-    machines = () if SANDBOX in fields else lent.ownership.machines_of_guests.get(project, ())
-    return next((machine.agent for machine in machines if _can_run(machine, type_, labels, fields)), "")
+    type_, labels, features, _, project = asked
+    machines = () if SANDBOX in features else lent.ownership.machines_of_guests.get(project, ())
+    return next((machine.agent for machine in machines if _can_run(machine, type_, labels, features)), "")
 
 
 def _can_run(
-    machine: Candidate | OwnMachine, type_: str, labels: Iterable[tuple[str, str]], fields: frozenset[str]
+    machine: Candidate | OwnMachine, type_: str, labels: Iterable[tuple[str, str]], needed_features: frozenset[str]
 ) -> bool:
-    """Return whether the machine supports the task's fields and its type, and has all its labels."""
-    if not machine.lacks.isdisjoint(fields):
+    """Return whether the machine supports a task's type and the features that it needs, and has all its labels."""
+    unsupported_features = machine.lacks
+    if not unsupported_features.isdisjoint(needed_features):
         return False
     if machine.types and type_ not in machine.types:
         return False
@@ -348,10 +384,12 @@ def _can_run(
 
 
 def requirements_of(task: Task) -> Requirements:
-    """Return what a task requires of an agent: type, labels, support for its fields, user and project."""
+    """Return what a task requires of an agent: type, labels, features, user and project."""
     spec = task.spec
-    fields = fields_used(spec) | task.trust.kinds
-    return spec.type, tuple(spec.labels.items()), fields, spec.user, task.project
+    # Not every agent supports every feature: an old one lacks newer task fields, and some refuse certain kinds of
+    # tasks, such as untrusted ones.
+    needed_features = fields_used(spec) | task.trust.kinds
+    return spec.type, tuple(spec.labels.items()), needed_features, spec.user, task.project
 
 
 def _agent_id(candidate: Candidate) -> str:
