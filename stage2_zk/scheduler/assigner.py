@@ -19,7 +19,7 @@ from common.process.service import Service
 from common.startup.waker import Work
 from common.store.assign import Assignment
 from common.store.tasks import TaskStore
-from stage2_zk.scheduler.batching import NO_HOOKS, BatchHooks, BatchPacer, DispatchMarker
+from stage2_zk.scheduler.batching import NO_HOOKS, Batch, BatchHooks, BatchPacer, DispatchMarker
 from stage2_zk.scheduler.placement import Placement
 from stage2_zk.scheduler.ready_queue import ReadyQueue
 
@@ -31,7 +31,7 @@ class Assigner(Service):
 
     name = "assigner"
 
-    def __init__(  # noqa: PLR0913  all but the last two are released
+    def __init__(  # noqa: PLR0913  older programs pass these arguments one by one
         self,
         store: TaskStore,
         dispatches: Dispatches,
@@ -45,9 +45,13 @@ class Assigner(Service):
         hooks: BatchHooks = NO_HOOKS,
         delays_dispatched_mark: bool = False,
     ) -> None:
-        """`wait_for_wakeup` waits for up to so many seconds until a task is ready, and returns whether one is.
+        """Set up the assignment of tasks for one term of the leader.
 
-        `on_assigned` is called whenever agents may have got tasks. The arguments after it are tuning (batching.py).
+        `wait_for_wakeup` waits for up to so many seconds until a task is ready, and returns whether one is.
+        `on_assigned` is called whenever agents may have got tasks.
+
+        The rest is optional tuning. `activity` tracks whether the cluster is idle, and `hooks` can limit or delay the
+        batches. With `delays_dispatched_mark`, sent tasks always get the status DISPATCHED a moment later, not at once.
         """
         self._store = store
         self._dispatches = dispatches
@@ -56,22 +60,28 @@ class Assigner(Service):
         self._on_assigned = on_assigned
         self.queue = ReadyQueue(store, term, placement, clock)
         self._pacer = BatchPacer(placement, wait_for_wakeup, clock, activity, hooks)
-        self._marker = DispatchMarker(store, term, clock, always_delays=delays_dispatched_mark)
+        self._dispatch_marker = DispatchMarker(store, term, clock, always_delays=delays_dispatched_mark)
         self._unsent: list[Attempt] = []
         """Attempts that are stored, but not sent to their agents yet."""
 
     def step(self) -> float:
         """Read ready tasks, choose their agents, store the assignments, and send them. Returns the seconds to pause."""
         self._send_dispatches()  # in case the last step could not send them
-        batch = self._pacer.plan_batch(interruptible=bool(self.interrupt))
+        batch = self._wait_for_next_batch()
         for tasks in self.queue.read(batch):
             assignments, deferrals = self._placement.choose_agents(tasks)
             self.queue.defer(deferrals, batch)
             batch.answers += self._store_assignments(assignments)
             # If the leader dies here, the store has the assignments, and the next leader's StuckTaskScan sends them.
             self._send_dispatches()
-        self._marker.flush(is_queue_drained=batch.is_whole_queue)
+        # Change the status of the sent tasks from SCHEDULED to DISPATCHED.
+        self._dispatch_marker.flush(is_queue_drained=batch.is_whole_queue)
         return self._pacer.finish_batch(batch)
+
+    def _wait_for_next_batch(self) -> Batch:
+        """Wait until tasks may be ready, and return a plan of how many to read."""
+        # `interrupt` is an optional function with which a shutdown ends the wait early.
+        return self._pacer.plan_batch(interruptible=bool(self.interrupt))
 
     def _store_assignments(self, assignments: Sequence[Assignment]) -> list[Answer]:
         """Make the tasks SCHEDULED, and remember their new attempts for sending. Returns the store's answers."""
@@ -118,7 +128,7 @@ class Assigner(Service):
             self._log_attempts(logging.INFO, "dispatched", agent_attempts, agent=agent)
         self._unsent = []
         failpoint("assignment-logged")
-        self._marker.add(attempts)
+        self._dispatch_marker.add(attempts)
 
     def _log_attempts(self, level: int, event: str, attempts: Iterable[Attempt], **extra_fields: str) -> None:
         if log.isEnabledFor(level):

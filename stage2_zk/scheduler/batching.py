@@ -27,6 +27,8 @@ SLOT_POLL_INTERVAL = 0.02
 """Seconds between two checks for free slots while all agents are full."""
 SLOT_POLL_DURATION = 0.5
 """For how many seconds those checks continue. After that, each check waits until a task ends or becomes ready."""
+START_LIMIT_PAUSE = 2 * SLOT_POLL_INTERVAL
+"""Seconds to pause while so many tasks are starting that no further batch may be assigned."""
 MARK_DISPATCHED_DELAY = 0.3
 """Seconds until sent tasks are marked as DISPATCHED while more tasks are ready. Most have started by then."""
 
@@ -81,18 +83,25 @@ class BatchPacer:
         activity: Work | None,
         hooks: BatchHooks,
     ) -> None:
-        """`activity` lets the leader's other services sleep while there are no tasks."""
+        """Set up the state that decides when the queue of ready tasks is read next, and how many tasks are read.
+
+        `activity` tracks whether the cluster is idle, so that the leader's other services can sleep meanwhile.
+        `hooks` are functions that can limit the size of a batch, or add a pause after it.
+        """
         self._placement = placement
         self._wait_for_wakeup = wait_for_wakeup
         self._clock = clock
-        self._activity = activity
+        self._cluster_activity = activity
         self._hooks = hooks
         self._assume_empty_until = 0.0
+        """Until this time, the queue is read only after a wake-up signal. 0 while the queue may have tasks."""
         self._got_wakeup = False
         self._agents_are_full = False
-        self._poll_slots_until = 0.0
+        self._stop_polling_slots_at = 0.0
+        """If all agents stay full until this time, the pacer stops polling for a free slot, and blocks instead."""
         self._next_read_at = 0.0
         self._last_parked_count = 0
+        """How many tasks of the last batch were moved out of the queue, because no agent could take them."""
 
     def plan_batch(self, *, interruptible: bool) -> Batch:
         """Wait until tasks may be ready, and return how many to read. Raises Unavailable.
@@ -111,17 +120,17 @@ class BatchPacer:
         if batch.size:
             self._last_parked_count = batch.parked_count
             pause = self._choose_pause(batch)
-        if Answer.STALE_STATE in batch.answers:
+        # STALE_STATE is also how the store refuses a task that has to wait for a concurrency limit or a rate limit.
+        may_be_throttled = Answer.STALE_STATE in batch.answers
+        if may_be_throttled:
             self._hooks.on_throttled()
         self._wake_other_services(batch)
         return pause
 
     def _wait_for_tasks(self, *, interruptible: bool) -> bool:
         """Return whether the queue may have tasks. If it is assumed to be empty, first wait for a wake-up signal."""
-        is_idle = interruptible and self._activity and self._activity.is_idle()
-        is_assumed_empty = is_idle or self._clock.monotonic() < self._assume_empty_until
-        if is_assumed_empty:
-            timeout = INTERRUPTIBLE_WAIT if is_idle else WAKEUP_TIMEOUT
+        timeout = self._wakeup_timeout(interruptible=interruptible)
+        if timeout is not None:
             was_woken = self._wait_for_wakeup(timeout)
             if not was_woken:
                 return False
@@ -129,39 +138,63 @@ class BatchPacer:
         self._assume_empty_until = 0.0
         return True
 
+    def _wakeup_timeout(self, *, interruptible: bool) -> float | None:
+        """Return the seconds to wait for the signal that a task is ready, or None to read the queue at once."""
+        # An idle cluster can wait for long, but only if a shutdown can interrupt that wait.
+        if interruptible and self._cluster_activity and self._cluster_activity.is_idle():
+            return INTERRUPTIBLE_WAIT
+        if self._clock.monotonic() < self._assume_empty_until:
+            return WAKEUP_TIMEOUT
+        return None
+
     def _wait_for_free_slot(self) -> None:
-        """Block until a slot may be free, if all agents have been full for SLOT_POLL_DURATION seconds."""
+        """Block until a slot may be free, if all agents have been full for SLOT_POLL_DURATION seconds.
+
+        During those first seconds it returns at once, so that the caller polls for a free slot.
+        """
+        now = self._clock.monotonic()
         if not self._agents_are_full:
-            self._poll_slots_until = self._clock.monotonic() + SLOT_POLL_DURATION
-        elif self._clock.monotonic() >= self._poll_slots_until:
+            self._stop_polling_slots_at = now + SLOT_POLL_DURATION
+        elif now >= self._stop_polling_slots_at:
             self._placement.slot_watch.wait(WAKEUP_TIMEOUT)
+        # A slot may be free by now. The next batch sets the flag again if none is.
         self._agents_are_full = False
 
     def _size_batch(self, capacity: int) -> Batch:
-        """Return a batch for agents that can take `capacity` tasks, or a pause if reading the queue would not pay."""
+        """Return how many tasks to read for agents that can take `capacity` more, or a pause instead of a read."""
         now = self._clock.monotonic()
-        # After tasks that no agent fits, more of them may follow. Parking them outside the queue needs no free slot.
-        has_work = capacity or self._last_parked_count
-        if not has_work and now < self._next_read_at:
+        # Tasks that no agent can run are parked outside the queue, which needs no free slot.
+        expects_tasks_to_park = self._last_parked_count > 0
+        if not capacity and not expects_tasks_to_park and now < self._next_read_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             self._agents_are_full = True
             return Batch(pause=SLOT_POLL_INTERVAL)
         self._next_read_at = now + FULL_AGENTS_READ_INTERVAL
+        # A hook can limit how many tasks start at the same time in the whole cluster.
         max_assignments = self._hooks.start_capacity()
         if max_assignments < MIN_BATCH_SIZE:
-            return Batch(pause=2 * SLOT_POLL_INTERVAL)
-        # Read no more than can be assigned or parked: with short tasks, reading is most of the work.
-        useful_size = max(capacity, MIN_BATCH_SIZE, 2 * self._last_parked_count)
-        return Batch(size=min(useful_size, max_assignments), max_assignments=max_assignments, planned_at=now)
+            return Batch(pause=START_LIMIT_PAUSE)
+        size = min(self._useful_batch_size(capacity), max_assignments)
+        return Batch(size=size, max_assignments=max_assignments, planned_at=now)
+
+    def _useful_batch_size(self, capacity: int) -> int:
+        """Return how many tasks are worth reading from the queue, if the agents can take `capacity` more.
+
+        With short tasks, reading is most of the work, so a batch should have no tasks that would stay in the queue.
+        """
+        # Tasks that no agent can run leave the queue too. While they fill the batches, each batch is twice as large.
+        return max(capacity, MIN_BATCH_SIZE, 2 * self._last_parked_count)
 
     def _choose_pause(self, batch: Batch) -> float:
-        """Return the seconds to pause after a read. Also note whether the queue is empty, or the agents are full."""
+        """Return the seconds to pause after a batch. Also note whether the queue is empty, or the agents are full."""
         all_assigned = batch.answers.count(Answer.OK) == len(batch.tasks)
         if batch.is_whole_queue and all_assigned:
             self._assume_empty_until = batch.planned_at + EMPTY_QUEUE_POLL_INTERVAL
+            # A hook can ask for a pause, in which more tasks gather for the next batch.
             return self._hooks.delay(batch.tasks) if batch.tasks else 0
-        made_progress = batch.answers or batch.parked_count
-        if not made_progress:
+        found_an_agent = len(batch.answers) > 0
+        if not found_an_agent and not batch.parked_count:
+            # All tasks of the batch still wait. Tasks further back in the queue may yet fit an agent that is free.
             self._agents_are_full = not batch.is_search_unfinished
             return SLOT_POLL_INTERVAL
         if Answer.FENCED in batch.answers:
@@ -170,14 +203,15 @@ class BatchPacer:
         return 0
 
     def _wake_other_services(self, batch: Batch) -> None:
-        """Wake the leader's sleeping scans if there are tasks.
+        """Wake the leader's services that sleep while the cluster is idle, if this step has seen signs of tasks.
 
-        This comes after the assignments, so that the first task after an idle time doesn't wait for the scans.
+        This comes after the assignments, so that the first task after an idle time doesn't wait for those services.
         """
-        has_checked_for_work = batch.size or batch.pause
-        tasks_may_wait = has_checked_for_work and not self._assume_empty_until
-        if self._activity and (self._got_wakeup or tasks_may_wait):
-            self._activity.wake()
+        wait_timed_out = batch.size == 0 and batch.pause == 0
+        queue_was_emptied = self._assume_empty_until != 0
+        tasks_may_remain = not wait_timed_out and not queue_was_emptied
+        if self._cluster_activity and (self._got_wakeup or tasks_may_remain):
+            self._cluster_activity.wake()
         self._got_wakeup = False
 
 
@@ -192,33 +226,40 @@ class DispatchMarker:
     """Marks sent attempts as DISPATCHED. No task waits for that write, so it is delayed, and often saved."""
 
     def __init__(self, store: TaskStore, term: Term, clock: Clock, *, always_delays: bool) -> None:
-        """`always_delays` is for a store that syncs each write to disk, where an early mark delays the task's start."""
+        """Start an empty list of the sent tasks whose status is still to change from SCHEDULED to DISPATCHED.
+
+        That write normally comes at once if the queue is empty, and otherwise a moment later. `always_delays` makes it
+        always come later. That suits a store that syncs each write to disk, where it would hold up the task's start.
+        """
         self._store = store
         self._term = term
         self._clock = clock
-        self._always_delays = always_delays
-        self._unmarked: list[_SentBatch] = []
+        self._always_delays_write = always_delays
+        self._sent_batches: list[_SentBatch] = []
 
     def add(self, sent: list[Attempt]) -> None:
         """Remember attempts that were just sent to their agents."""
-        self._unmarked.append(_SentBatch(self._clock.monotonic() + MARK_DISPATCHED_DELAY, sent))
+        self._sent_batches.append(_SentBatch(self._clock.monotonic() + MARK_DISPATCHED_DELAY, sent))
 
     def flush(self, *, is_queue_drained: bool) -> None:
-        """Store the marks that are due, or all marks if no further task is ready that the write could delay."""
+        """Store the status DISPATCHED for the tasks that were sent a while ago.
+
+        If the queue is drained, no assignment has to wait for this write, so it includes the tasks that were just sent.
+        """
         self._mark_due_batches()
-        if is_queue_drained and not self._always_delays:
-            self._mark_dispatched(_attempts_of(self._unmarked))
-            self._unmarked.clear()
+        if is_queue_drained and not self._always_delays_write:
+            self._mark_dispatched(_attempts_of(self._sent_batches))
+            self._sent_batches.clear()
 
     def _mark_due_batches(self) -> None:
-        """Mark the attempts that were sent about MARK_DISPATCHED_DELAY seconds ago and have not started since."""
+        """Store the status DISPATCHED for tasks that were sent a while ago, unless they have started since."""
         now = self._clock.monotonic()
-        if not self._unmarked or now < self._unmarked[0].mark_at:
+        if not self._sent_batches or now < self._sent_batches[0].mark_at:
             return
-        # Marks that are due soon share this round trip.
-        due = [batch for batch in self._unmarked if batch.mark_at < now + MARK_DISPATCHED_DELAY / 3]
+        # Batches that are due soon share this round trip.
+        due = [batch for batch in self._sent_batches if batch.mark_at < now + MARK_DISPATCHED_DELAY / 3]
         self._mark_dispatched(self._store.still_scheduled(_attempts_of(due)))
-        del self._unmarked[: len(due)]
+        del self._sent_batches[: len(due)]
 
     def _mark_dispatched(self, attempts: Sequence[Attempt]) -> None:
         """Change the tasks of these attempts from SCHEDULED to DISPATCHED. Ends the term if a newer leader exists."""

@@ -54,18 +54,22 @@ def explain_choice(
     chosen_load = loads.get(candidate.agent) or _format_load(candidate)
     # The template has placeholders like {load} for the values of the chosen agent.
     placeholders = placeholder_values(candidate)
-    used_values = [placeholders[name] for name in values_of(reason_template)]
-    reason = Phrase(reason_template.format_map(placeholders), id_of(reason_template), *used_values)
+    english = reason_template.format_map(placeholders)
+    # A Phrase is a text that keeps its message id and its values, so that it can be translated later.
+    message_id = id_of(reason_template)
+    placeholder_names = values_of(reason_template)
+    used_values = [placeholders[name] for name in placeholder_names]
+    reason = Phrase(english, message_id, *used_values)
     if missing_strategy:
         reason = phrase("no-strategy", "there is no strategy {}; {}", missing_strategy, reason)
-    decision: dict[str, Any] = {
+    explanation: dict[str, Any] = {
         "strategy": strategy,
         "because": reason,
         "candidates": {candidate.agent: chosen_load} | loads,
     }
     if len(fitting) > MAX_LISTED_AGENTS:
-        decision["others"] = len(fitting) - MAX_LISTED_AGENTS
-    return Phrase(_encode_json(decision), "", reason)
+        explanation["others"] = len(fitting) - MAX_LISTED_AGENTS
+    return _encode_explanation(explanation, reason)
 
 
 def explain_failure(strategy: str, error: StrategyFailed) -> str:
@@ -75,7 +79,7 @@ def explain_failure(strategy: str, error: StrategyFailed) -> str:
     error_text = str(error).encode(errors="replace").decode()
     failure = phrase("strategy-failed", english, strategy, error_text)
     reason = Phrase(UNPLACEABLE + failure, "unplaceable", failure)
-    return Phrase(_encode_json({"because": reason}), "", reason)
+    return _encode_explanation({"because": reason}, reason)
 
 
 def explain_no_agent(
@@ -84,7 +88,7 @@ def explain_no_agent(
     """Return JSON that says why no agent can run the task now, with a reason for each of the first agents.
 
     `placeable` means that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
-    If the task names its agent, `untested` counts further agents, which have other names.
+    For a task that is pinned to one agent, `agents` may be a sample. `untested` is then the number of agents left out.
     """
     agents = list(agents)
     agents_per_reason: Counter[str] = Counter()
@@ -95,22 +99,25 @@ def explain_no_agent(
             agents_per_reason[short_reason] += 1
             full_reasons[agent.agent] = full_reason
     if untested:
-        agents_per_reason[_have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])] += untested
+        wrong_agent_reason = _have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])
+        agents_per_reason[wrong_agent_reason] += untested
     summary = _summarize_rejections(agents_per_reason, placeable=placeable)
     if not full_reasons and task.project != DEFAULT_PROJECT:
         summary = no_machine(task.project)
-    for remark in filter(None, (note, _describe_unaccepted_loan(task, agents))):
+    hint = _suggest_agent_to_borrow(task, agents)
+    for remark in filter(None, (note, hint)):
         summary = phrase("noted", "{}; {}", summary, remark)
-    decision: dict[str, Any] = {"because": summary}
+    explanation: dict[str, Any] = {"because": summary}
     if full_reasons:
-        decision["candidates"] = dict(islice(full_reasons.items(), MAX_LISTED_AGENTS))
+        explanation["candidates"] = dict(islice(full_reasons.items(), MAX_LISTED_AGENTS))
     if agents_per_reason.total() > MAX_LISTED_AGENTS:
-        decision["others"] = agents_per_reason.total() - MAX_LISTED_AGENTS
-    return Phrase(_encode_json(decision), "", *phrases_in(decision))
+        explanation["others"] = agents_per_reason.total() - MAX_LISTED_AGENTS
+    translatable_texts = phrases_in(explanation)
+    return _encode_explanation(explanation, *translatable_texts)
 
 
-def _describe_unaccepted_loan(task: Task, agents: Iterable[Candidate]) -> str:
-    """Return a remark on an agent that another project offers to lend, and that would fit the task if accepted.
+def _suggest_agent_to_borrow(task: Task, agents: Iterable[Candidate]) -> str:
+    """Return a hint that names an agent which could run the task, if its project accepted an offer to borrow it.
 
     Returns '' if there is no such agent.
     """
@@ -212,23 +219,39 @@ def _why_no_capacity(agent: Candidate, project: str) -> tuple[str, str]:
     return FULL, phrase("agent.full", "full, {}", load_phrase(_format_load(agent)))
 
 
-def _encode_json(decision: Mapping[str, Any]) -> str:
+def _encode_explanation(explanation: Mapping[str, Any], *translatable_texts: str) -> str:
+    """Return the explanation as a JSON string. The texts in it are attached, so that they can be translated later."""
     try:
-        return to_json(decision).decode()
+        encoded = to_json(explanation).decode()
     except ValueError:
-        # A task's hash can have bytes that are not UTF-8. `to_json` is faster, but refuses them.
-        return json.dumps(decision, ensure_ascii=False, separators=(",", ":"))
+        # Text that was read from Redis can have bytes that are not UTF-8. `to_json` is faster, but refuses them.
+        encoded = json.dumps(explanation, ensure_ascii=False, separators=(",", ":"))
+    no_message_id = ""
+    return Phrase(encoded, no_message_id, *translatable_texts)
 
 
 def _summarize_rejections(agents_per_reason: Counter[str], *, placeable: bool) -> str:
-    """Return a text like "no agent can take it now: 2 agents are full, 1 agent is drained"."""
+    """Return a translatable text like "no agent can take it now: 2 agents are full, 1 agent is drained".
+
+    `placeable` means that the task only waits for a free slot.
+    """
     if not agents_per_reason:
         return phrase("no-agent", "no agent is there")
     parts = [_describe_count(count, reason) for reason, count in agents_per_reason.most_common()]
-    listed = Phrase(", ".join(parts), "list", *parts)
+    listed = _join_with_commas(parts)
     if placeable:
         return phrase("not-now", "no agent can take it now: {}", listed)
-    return Phrase(UNPLACEABLE + listed, "unplaceable", listed)
+    return _prefix_as_unplaceable(listed)
+
+
+def _join_with_commas(parts: Sequence[str]) -> str:
+    """Join texts into a list that can be translated part by part."""
+    return Phrase(", ".join(parts), "list", *parts)
+
+
+def _prefix_as_unplaceable(reason: str) -> str:
+    """Return the reason as a translatable text, after the prefix which says that no agent can run the task."""
+    return Phrase(UNPLACEABLE + reason, "unplaceable", reason)
 
 
 def _describe_count(count: int, reason: str) -> str:

@@ -73,7 +73,7 @@ class Leader:
         self._intake_client = resources.redis(blocking=True)
         self._dependencies_wakeup = WakeupSignal(resources.redis(blocking=True), keys, keys.needs_wakeup)
         self._schedules_wakeup = WakeupSignal(resources.redis(blocking=True), keys, keys.schedules_wakeup)
-        self._key_watch = resources.close_later(KeyWatch(self.store.redis, resources.clock))
+        self._key_notifications = resources.close_later(KeyWatch(self.store.redis, resources.clock))
         self._placement: Placement | None = None
         self._add_required_labels = add_required_labels(self.store) if add_required_labels else None
         waker = resources.waker
@@ -81,7 +81,7 @@ class Leader:
         # and tasks whose time has come.
         self.activity = waker.tasks
         self._unplaceable_work = waker.work(keys.agent_wait_queues, keys.unplaceable)
-        self._due_work = waker.work(
+        self._timed_work = waker.work(
             *self.activity.keys, keys.ended, due=[keys.delayed, keys.expiring, keys.limit_wait_queues], margin=0.2
         )
 
@@ -96,14 +96,17 @@ class Leader:
 
     def sleep_when_idle(self, scan: Service, idle_interval: float = 1.0) -> Service:
         """Let a scan sleep while no task is ready or in flight, and return it. `idle_interval` is ignored."""
-        return self.activity.wakes(scan)
+        self.activity.wakes(scan)
+        return scan
 
     def slow_when_idle(self, service: Service, idle_interval: float = 4.0) -> Service:
         """Let a service run only every `idle_interval` seconds while no task is ready or in flight, and return it.
 
-        With 0, it keeps its own pace, except in a standalone server, where it sleeps.
+        An interval of 0 means no slowdown. A standalone server ignores the interval: its idle services sleep until a
+        task arrives.
         """
-        return self.activity.wakes(service, idle_interval)
+        self.activity.wakes(service, idle_interval)
+        return service
 
     def create_services(
         self,
@@ -117,7 +120,10 @@ class Leader:
     ) -> list[Service]:
         """Return the services of one term: the assigner, the intake, and the scans that repair and clean up.
 
-        From stage 3 on, the four functions contribute what the agents' heartbeats show.
+        The optional functions add what the agents' heartbeats show. `machine_load` returns how busy an agent's machine
+        is, and `may_have_started` whether a task may be running already. `without_pending_results` drops the tasks
+        whose results are still on their way, and `without_bus_delay` those whose lateness may be the message bus's
+        fault.
         """
         store = self.store
         clock = self.resources.clock
@@ -141,7 +147,8 @@ class Leader:
             add_required_labels=self._add_required_labels,
         )
         due_scans = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
-        # Each service sleeps for so many seconds at a time while it has no work. With 0, it keeps its own pace.
+        # Each service is tied to the kind of work that wakes it. While there is none, it sleeps for the given seconds
+        # between its steps; 0 means no extra sleep. A standalone server, a single process, uses `standalone_sleep`.
         return [
             self.slow_when_idle(RedisFailoverScan(self._leases, term), idle_interval=2),
             self.activity.wakes(live_agents, idle_sleep=4, standalone_sleep=4),
@@ -152,7 +159,7 @@ class Leader:
             self._unplaceable_work.wakes(parked_scan),
             self._unplaceable_work.wakes(PinnedTaskScan(store, term, agents=agents, clock=clock)),
             self.slow_when_idle(self._create_dependency_scan(term), idle_interval=0),
-            self._due_work.wakes(due_scans, idle_sleep=4, standalone_sleep=8),
+            self._timed_work.wakes(due_scans, idle_sleep=4, standalone_sleep=8),
             self.resources.waker.schedules.wakes(self._create_schedule_scan(term), idle_sleep=0),
             self.activity.wakes(PurgeScan(store, term.leader), idle_sleep=0, standalone_sleep=16),
             self.slow_when_idle(self._create_intake(term), idle_interval=0),
@@ -174,9 +181,11 @@ class Leader:
             machine_load=machine_load,
             add_required_labels=self._add_required_labels,
         )
-        # Drop the connection of the last term, because another Redis may answer now.
-        self._key_watch.close()
-        placement.slot_watch = SlotWatch(self.store.keys, clock, self._key_watch)
+        # Redis reports changed keys on a connection of its own. Another Redis may have taken over since the last term,
+        # so close that connection. It opens again when it is next used.
+        self._key_notifications.close()
+        # With those reports, the placement notices free slots without polling every agent.
+        placement.slot_watch = SlotWatch(self.store.keys, clock, self._key_notifications)
         self._placement = placement
         return placement
 
@@ -215,8 +224,9 @@ class Leader:
         """Wait for the signal that a task has ended which others depend on. Returns whether it came."""
         was_woken = self._dependencies_wakeup.wait(timeout)
         if was_woken:
-            # The store sends the same signal when the first delayed task is added.
-            self._due_work.wake()
+            # The store also sends this signal when a task is delayed while no other one is. So wake the scans that
+            # start delayed tasks, which sleep while there are none.
+            self._timed_work.wake()
         return was_woken
 
 

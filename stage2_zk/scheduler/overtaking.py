@@ -1,4 +1,4 @@
-"""Overtaking: finds tasks for agents with capacity while the front of the queue waits for full agents. Internal.
+"""Lets tasks for agents with capacity overtake while the front of the queue waits for full agents. Internal.
 
 Without it, a backlog for one machine would keep all other machines idle. Most of a long backlog is parked, so that the
 queue stays short enough to search: those tasks leave the queue until `Parking.unpark` puts them back.
@@ -31,11 +31,13 @@ class Overtaking:
     """Searches each project's part of the queue by itself, and only while one of its machines has capacity."""
 
     def __init__(self, store: TaskStore, placement: Placement, clock: Clock, parking: Parking | None = None) -> None:
+        """Set up the search for tasks that can start, while those at the front of the queue wait for full agents."""
         self._placement = placement
-        # A function from a project to its groups. The cache keeps them between calls, until `clear_cache`.
-        self._groups_of = cache(partial(_TaskGroups, store, placement, clock, parking))
+        create_index = partial(_QueueIndex, store, placement, clock, parking)
+        self._index_of_project = cache(create_index)
+        """Returns a project's ready tasks, grouped by what they require of an agent. Each index is created once."""
         self.is_searching = False
-        """Whether the last call of `next_tasks` has left a part of the queue unread."""
+        """Whether the last search has left a part of the queue unread."""
 
     def next_tasks(self, front: Sequence[Task]) -> list[Task]:
         """Return ready tasks for which an agent has capacity. Raises Unavailable.
@@ -46,8 +48,8 @@ class Overtaking:
         projects = [project for project in front_projects if self._placement.has_capacity_for_project(project)]
         found = []
         for project in projects:
-            found += self._groups_of(project).next_tasks(len(front))
-        self.is_searching = any(self._groups_of(project).has_ungrouped() for project in projects)
+            found += self._index_of_project(project).next_tasks(len(front))
+        self.is_searching = any(self._index_of_project(project).has_ungrouped() for project in projects)
         return found
 
     def replace_blocked_tasks(self, front: Sequence[Task]) -> Sequence[Task]:
@@ -64,14 +66,14 @@ class Overtaking:
             requirements = self._placement.requirements_by_task(project_tasks).values()
             is_blocked = not any(map(self._placement.has_capacity, requirements))
             if is_blocked:
-                startable = self._groups_of(project).next_tasks(len(project_tasks))
+                startable = self._index_of_project(project).next_tasks(len(project_tasks))
                 later_tasks = (task for task in startable if task not in project_tasks)
                 front = _replace_tasks(front, project, later_tasks)
         return front
 
     def clear_cache(self) -> None:
-        """Drop the cached groups of tasks. Call this when the queue is short again."""
-        self._groups_of.cache_clear()
+        """Drop the cached index of the queue. Call this when the queue is too short to need a search."""
+        self._index_of_project.cache_clear()
 
 
 def _replace_tasks(tasks: Sequence[Task], project: str, replacements: Iterator[Task]) -> list[Task]:
@@ -85,7 +87,7 @@ def _replace_tasks(tasks: Sequence[Task], project: str, replacements: Iterator[T
     return result
 
 
-class _TaskGroups:
+class _QueueIndex:
     """Groups a project's ready tasks by their requirements, in memory. The groups are only hints, like the queue."""
 
     def __init__(

@@ -18,12 +18,14 @@ class Parking:
     """Only the assigner's thread may use it, except for `mark_placeable`. Its methods raise Unavailable."""
 
     def __init__(self, store: TaskStore, term: Term, placement: Placement) -> None:
+        """Set up the parking of tasks: one that no agent can take leaves the ready queue, and sits in a wait queue."""
         self._store = store
         self._term = term
         self._placement = placement
         self._placeable_queues: dict[str, Requirements] = {}
+        """The wait queues whose tasks some agent can run once it has a free slot: their requirements, by queue name."""
         self.unparked_count = 0
-        """How many tasks `unpark` has put into the queue so far."""
+        """How many parked tasks have returned to the ready queue so far."""
 
     def park(self, deferrals: Sequence[Deferral]) -> list[str]:
         """Move tasks from the ready queue to wait queues, and return the names of those wait queues."""

@@ -48,6 +48,8 @@ PREFETCH_PAUSE = 1.5
 """For how many seconds an agent prefetches no tasks after its waiting tasks were requeued."""
 MAX_EXPLAINED_TASKS = 20
 """If all agents are full, or there is no agent, that reason is stored for this many tasks at the front of the queue."""
+_FEATURES_KNOWN_WITHOUT_DETAILS = frozenset({*STAGE_5_FIELDS, *KINDS, *CANT_LIMIT})
+"""Whether a task uses one of these features shows in the few fields that are read for every ready task."""
 AddRequiredLabels = Callable[[Sequence[Task]], Mapping[str, tuple[Task, str]]]
 """A function that finds the tasks which need more labels than they have, for example because of their secrets.
 
@@ -69,7 +71,11 @@ class Placement:
         machine_load: Callable[[Candidate], float] = lambda _: 0.0,
         add_required_labels: AddRequiredLabels | None = None,
     ) -> None:
-        """`machine_load` returns the load of an agent's machine, or 0 if it is unknown."""
+        """Set up the choice of an agent for each task. `agents` returns the live agents.
+
+        `machine_load` returns the load of an agent's machine, or 0 if it is unknown. `add_required_labels` finds the
+        tasks that need more agent labels than they ask for, for example to get their secrets.
+        """
         self._add_required_labels: AddRequiredLabels = add_required_labels or (lambda _: {})
         self._store = store
         self._get_live_agents = agents
@@ -78,12 +84,12 @@ class Placement:
         self._strategies = guard_custom_strategies(strategies)
         self._default_strategy = default_strategy
         self._pool = AgentPool()
-        self._credits = PrefetchCredits()
-        # The pool's own views are too few for a rollout, whose tasks each ask for another agent.
+        self._prefetch_limits = PrefetchCredits()
+        # This cache is large, because thousands of tasks may each be pinned to a different agent.
         self._fitting_agents = lru_cache(10_000)(self._pool.fitting)
         self._agents_of_project = lru_cache(1000)(self._find_agents_of_project)
         self._unplaceable_reason_cache: dict[tuple[Requirements, str], str] = {}
-        """Why no agent fits, by the requirements and the note of `add_required_labels`."""
+        """Why no agent can run a task, by the task's requirements and the reason for any added labels."""
         self._no_capacity_reason_cache: dict[Requirements, str] = {}
         self._live_agents: Sequence[Candidate] = ()
         self._unready_reasons: Mapping[str, str] = {}
@@ -108,10 +114,12 @@ class Placement:
         """Update the pool: the live agents, which of them are cordoned, and how many tasks they have in flight."""
         self.refresh_agents()
         now = self._clock.monotonic()
+        # To save reads, count only the tasks of agents whose count may have changed.
         agents = self.slot_watch.agents_to_recount(list(self._pool))
         counts = self._store.count_in_flight([agent.agent for agent in agents])
         for agent, in_flight in zip(agents, counts, strict=True):
             prefetch_limit = self._update_prefetch_limit(agent, in_flight, now)
+            # Record the agent's new load in the pool.
             self._pool.note(agent.agent, in_flight, prefetch_limit, self._machine_load(agent))
 
     def refresh_agents(self) -> bool:
@@ -136,9 +144,10 @@ class Placement:
         assignments: list[Assignment] = []
         deferrals: list[Deferral] = []
         waiting_for_slot: list[Task] = []
+        # Some tasks need more agent labels than they ask for, for example to get their secrets.
         with_added_labels = self._add_required_labels(tasks)
         for original in tasks:
-            task, label_note = with_added_labels.get(original.task_id) or (original, "")
+            task, why_labels_added = with_added_labels.get(original.task_id) or (original, "")
             candidates = self._pool.candidates(task)
             if len(candidates) > 0:
                 strategy_name = task.spec.strategy
@@ -152,9 +161,11 @@ class Placement:
             elif self._should_wait_for_slot(candidates):
                 waiting_for_slot.append(task)
             else:
-                # No agent fits. With the digest, the task moves to the wait queue for its requirements.
-                reason = self._explain_unplaceable(task, label_note)
-                deferrals.append(Deferral(task.task_id, reason, INITIAL_BACKOFF, requirements_digest(original)))
+                # No agent can run the task. It leaves the queue, and waits with all tasks that ask for the same.
+                reason = self._explain_unplaceable(task, why_labels_added)
+                wait_queue_key = requirements_digest(original)
+                deferrals.append(Deferral(task.task_id, reason, INITIAL_BACKOFF, wait_queue_key))
+        # Storing that a task waits for a slot costs a write, which is only worth it while the queue stands still.
         if not assignments:
             deferrals += self._explain_no_capacity(waiting_for_slot[:MAX_EXPLAINED_TASKS])
         return assignments, deferrals
@@ -165,7 +176,7 @@ class Placement:
             if answer is Answer.OK:
                 continue
             if candidate := self._pool.get(assignment.agent):
-                self._credits.record_refusal(candidate)
+                self._prefetch_limits.record_refusal(candidate)
 
     @property
     def capacity(self) -> int:
@@ -197,14 +208,16 @@ class Placement:
 
     def unplaceable_reasons(self, tasks: Sequence[Task]) -> dict[str, str]:
         """Return the reason for each task that no agent could run even with a free slot, by task id."""
+        # Some tasks need more agent labels than they ask for, for example to get their secrets.
         with_added_labels = self._add_required_labels(tasks)
         reasons = {}
         for original in tasks:
-            task, label_note = with_added_labels.get(original.task_id) or (original, "")
+            task, why_labels_added = with_added_labels.get(original.task_id) or (original, "")
             fitting_agents = self._fitting_agents(requirements_of(task))
-            all_are_cordoned = all(agent.shut for agent in fitting_agents)
-            if all_are_cordoned:
-                reasons[task.task_id] = self._explain_unplaceable(task, label_note)
+            # An agent that is `shut` is cordoned, and gets no new tasks.
+            has_usable_agent = any(not agent.shut for agent in fitting_agents)
+            if not has_usable_agent:
+                reasons[task.task_id] = self._explain_unplaceable(task, why_labels_added)
         return reasons
 
     def has_capacity_for_project(self, project: str) -> bool:
@@ -259,9 +272,9 @@ class Placement:
         """Update and return how many tasks the agent may have beyond its slots."""
         is_paused = now < self._prefetch_paused_until.get(agent.agent, now)
         if is_paused:
-            self._credits.reset_rate(agent)
+            self._prefetch_limits.reset_rate(agent)
             return 0
-        return self._credits.update_limit(agent, in_flight, now)
+        return self._prefetch_limits.update_limit(agent, in_flight, now)
 
     def _explain_no_capacity(self, tasks: Sequence[Task]) -> list[Deferral]:
         """Return a deferral for each task that waits for a free slot. The reasons are cached by requirements."""
@@ -286,25 +299,41 @@ class Placement:
         """Return why no agent can take the task now. `placeable` means that the task only waits for a free slot."""
         project_agents = self._agents_of_project(task.project)
         pinned_to = task.spec.labels.get(AGENT_LABEL)
-        if not pinned_to or len(project_agents) <= MAX_LISTED_AGENTS:
-            return explain_no_agent(task, self._pool, placeable=placeable, note=note)
-        # Each task of a rollout is pinned to another agent, so testing all agents would take quadratic time.
+        if pinned_to and len(project_agents) > MAX_LISTED_AGENTS:
+            return self._explain_pinned_task(task, pinned_to, project_agents, placeable=placeable, note=note)
+        return explain_no_agent(task, self._pool, placeable=placeable, note=note)
+
+    def _explain_pinned_task(
+        self, task: Task, pinned_to: str, project_agents: Sequence[Candidate], *, placeable: bool, note: str
+    ) -> str:
+        """Return why no agent can take a task that must run on the agent named `pinned_to`.
+
+        Only that agent and a few examples are tested, and the others are counted. With one pinned task for each agent,
+        testing them all would take quadratic time.
+        """
         sample = [self._pool.get(pinned_to), *project_agents[:MAX_LISTED_AGENTS]]
         tested = dict.fromkeys(agent for agent in sample if agent)
-        untested_count = len(project_agents) - sum(agent.ownership.serves(task.project) for agent in tested)
+        tested_in_project = sum(agent.ownership.serves(task.project) for agent in tested)
+        untested_count = len(project_agents) - tested_in_project
         return explain_no_agent(task, tested, placeable=placeable, note=note, untested=untested_count)
 
     def _choose_agent(self, task: Task, candidates: CandidateView, strategy_name: str) -> Assignment:
-        """Let the strategy choose an agent, and count the task for that agent. Raises StrategyFailed."""
+        """Let the strategy choose an agent for the task, and return that assignment. Raises StrategyFailed."""
         strategy = self._strategies[strategy_name]
         agent = strategy(task, candidates)
-        missing_strategy = "" if strategy_name == task.spec.strategy else task.spec.strategy
+
+        # Explain the choice to the user. A strategy may have a text for that, in its attribute `because`.
         template = getattr(strategy, "because", "")
+        is_fallback = strategy_name != task.spec.strategy
+        missing_strategy = task.spec.strategy if is_fallback else ""
         reason = explain_choice(strategy_name, template, agent, candidates.members, missing_strategy=missing_strategy)
+
+        # Count the task for the agent at once, so that the next choice sees the agent's new load.
         self._pool.chose(agent)
-        self._credits.record_assignment(agent)
+        self._prefetch_limits.record_assignment(agent)
         self.slot_watch.invalidate_count(agent)
         self._backoffs.pop(task.task_id, None)
+
         # The store checks this limit again, in case the count of tasks in flight (`held`) is out of date.
         max_in_flight = agent.held + free_capacity(agent, task.project)
         return Assignment(task.task_id, agent.agent, agent.boot, max_in_flight, reason)
@@ -321,9 +350,9 @@ class Placement:
 
 
 def _needs_task_details(agent: Candidate) -> bool:
-    """Return whether the agent lacks a feature whose use shows only in the full record of a task."""
-    # The use of these features is known without reading whole tasks.
-    return bool(agent.lacks.difference(STAGE_5_FIELDS, KINDS, CANT_LIMIT))
+    """Return whether tasks must be read with all their fields, to see whether this agent supports them."""
+    unsupported_features = agent.lacks
+    return not unsupported_features <= _FEATURES_KNOWN_WITHOUT_DETAILS
 
 
 def requirements_digest(task: Task) -> str:

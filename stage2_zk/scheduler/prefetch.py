@@ -1,4 +1,4 @@
-"""PrefetchCredits: computes each agent's prefetch limit, the number of tasks that it may have beyond its slots."""
+"""Computes each agent's prefetch limit, the number of tasks that it may have beyond its slots."""
 
 import math
 from dataclasses import dataclass
@@ -28,6 +28,10 @@ class _Measurement:
     """How many tasks the agent had at that time, plus those that it has got since."""
 
 
+_Progress = tuple[float, int]
+"""When an agent last finished a task or had none, and how many of its tasks have run longer than STALL_TIMEOUT."""
+
+
 class PrefetchCredits:
     """Measures how fast each agent finishes tasks, and computes how many tasks it may prefetch.
 
@@ -36,10 +40,11 @@ class PrefetchCredits:
     """
 
     def __init__(self) -> None:
+        """Start without measurements. An agent's speed decides how many tasks it may prefetch beyond its slots."""
+        # The keys are weak, so the entries of an agent disappear when it leaves.
         self._measurements: WeakKeyDictionary[Candidate, _Measurement] = WeakKeyDictionary()
         self._last_finished_at: WeakKeyDictionary[Candidate, float] = WeakKeyDictionary()
-        self._long_task_estimates: WeakKeyDictionary[Candidate, tuple[float, int]] = WeakKeyDictionary()
-        """When each agent last had no task or finished one, and how many of its tasks are known to be long."""
+        self._progress: WeakKeyDictionary[Candidate, _Progress] = WeakKeyDictionary()
 
     def record_assignment(self, candidate: Candidate) -> None:
         """Count one more task in flight for the agent."""
@@ -99,7 +104,7 @@ class PrefetchCredits:
 
         Long tasks are left out, because several that end together would look like a high rate.
         """
-        last_progress_at, long_tasks = self._long_task_estimates.get(candidate, (now, 0))
+        last_progress_at, long_tasks = self._progress.get(candidate, (now, 0))
         if now - last_progress_at > STALL_TIMEOUT:
             # No task has ended for a while, so all that are running count as long.
             long_tasks = min(in_flight_before, candidate.slots)
@@ -108,5 +113,5 @@ class PrefetchCredits:
             last_progress_at = now
         # The long tasks are assumed to have ended first.
         long_tasks_left = max(0, long_tasks - finished)
-        self._long_task_estimates[candidate] = last_progress_at, long_tasks_left
+        self._progress[candidate] = last_progress_at, long_tasks_left
         return max(0, finished - long_tasks)

@@ -17,17 +17,22 @@ class ReadyQueue:
     """The leader's view of queue:pending. Only the Assigner's thread may use it. Its methods raise Unavailable."""
 
     def __init__(self, store: TaskStore, term: Term, placement: Placement, clock: Clock) -> None:
+        """Set up the reading of ready tasks, so that tasks which have to wait don't block those behind them."""
         self._store = store
         self._term = term
         self._placement = placement
         self.parking = Parking(store, term, placement)
-        self._overtaking = Overtaking(store, placement, clock, self.parking)
-        self._stored_reasons: dict[str, str] = {}
+        """Holds the tasks that no agent can take, outside the queue."""
+        self._lookahead = Overtaking(store, placement, clock, self.parking)
+        """Searches further back in the queue for tasks that can start."""
+        self._stored_wait_reasons: dict[str, str] = {}
+        """Why each task waits, by task id, as last written to the store."""
 
     def read(self, batch: Batch) -> Iterator[Sequence[Task]]:
-        """Yield the tasks at the front of the queue, for the caller to assign.
+        """Yield up to two lists of tasks, each of which the caller assigns before it takes the next.
 
-        If some of them wait for full agents while other agents are free, then also yield later tasks for those agents.
+        The first list is the front of the queue. If some of those tasks still wait for full agents afterwards, the
+        second list has tasks from further back, for the agents that are free.
         """
         if not batch.size:
             return
@@ -36,24 +41,25 @@ class ReadyQueue:
             return
         yield self._prepare_for_placement(batch)
         if self._is_front_blocked(batch):
-            later_tasks = self._overtaking.next_tasks(batch.tasks)
-            batch.is_search_unfinished = self._overtaking.is_searching
+            later_tasks = self._find_later_tasks(batch)
             if later_tasks:
-                yield later_tasks[: batch.max_assignments - len(batch.answers)]
+                yield later_tasks
 
     def defer(self, deferrals: Sequence[Deferral], batch: Batch) -> None:
-        """Park the tasks that no agent fits outside the queue, and store why the other tasks wait."""
+        """Move the tasks that no live agent can run out of the queue, and store why the other tasks wait."""
+        # Only the tasks whose requirements no agent meets have a digest. It names the wait queue that they move to.
         unplaceable = [deferral for deferral in deferrals if deferral.requirements_digest]
         self.parking.park(unplaceable)
         batch.parked_count += len(unplaceable)
-        self._store_reasons([deferral for deferral in deferrals if not deferral.requirements_digest])
+        still_queued = [deferral for deferral in deferrals if not deferral.requirements_digest]
+        self._store_reasons(still_queued)
 
     def _read_front(self, batch: Batch) -> None:
         """Read the batch's tasks. Parked tasks that an agent can take now return to the queue first."""
         self.parking.unpark(batch.size)
         batch.tasks = self._store.ready_tasks(batch.size)
         if batch.is_whole_queue:
-            self._overtaking.clear_cache()
+            self._lookahead.clear_cache()
 
     def _prepare_for_placement(self, batch: Batch) -> Sequence[Task]:
         """Return the tasks to assign first, with all fields that the choice of their agents needs."""
@@ -63,7 +69,15 @@ class ReadyQueue:
             tasks = self._store.read_details(tasks)
         if batch.is_whole_queue:
             return tasks
-        return self._overtaking.replace_blocked_tasks(tasks)
+        # If all of a project's tasks here wait for full agents, swap them for its later tasks that can start.
+        return self._lookahead.replace_blocked_tasks(tasks)
+
+    def _find_later_tasks(self, batch: Batch) -> Sequence[Task]:
+        """Return tasks from behind the batch that can start now, and note whether the queue has unsearched tasks."""
+        later_tasks = self._lookahead.next_tasks(batch.tasks)
+        batch.is_search_unfinished = self._lookahead.is_searching
+        assignments_so_far = len(batch.answers)
+        return later_tasks[: batch.max_assignments - assignments_so_far]
 
     def _is_front_blocked(self, batch: Batch) -> bool:
         """Return whether tasks of the batch still wait at the front of a longer queue, although an agent is free."""
@@ -74,11 +88,11 @@ class ReadyQueue:
         """Store why these tasks wait, except for reasons that are stored already."""
         to_store = []
         for deferral in deferrals:
-            has_new_reason = self._stored_reasons.get(deferral.task_id) != deferral.why
+            has_new_reason = self._stored_wait_reasons.get(deferral.task_id) != deferral.why
             # With a delay, the same call takes the task out of the queue for a while, so it can't be skipped.
             if deferral.delay or has_new_reason:
                 to_store.append(deferral)
-        self._stored_reasons = {deferral.task_id: deferral.why for deferral in deferrals}
+        self._stored_wait_reasons = {deferral.task_id: deferral.why for deferral in deferrals}
         if to_store:
             answer = self._store.defer(to_store, self._term.leader, self._term.epoch)
             self._term.check([answer])

@@ -24,27 +24,34 @@ class SlotWatch:
     """
 
     def __init__(self, keys: Keys, clock: Clock, key_watch: KeyWatch | None = None) -> None:
+        """Set up the tracking of which agents may have finished tasks, so that only their tasks are counted again.
+
+        Each agent's tasks are in one Redis key. `key_watch` delivers a notification when such a key changes.
+        """
         self._keys = keys
         self._clock = clock
         self._key_watch = key_watch
         self._agents: Sequence[Candidate] = ()
         self._watched_keys: set[str] = set()
-        """The keys that have not changed since Redis was asked for their notifications."""
+        """The keys whose next change Redis will report."""
         self._up_to_date: dict[str, Candidate] = {}
         """The agents whose counts are up to date, by the keys of their lists of tasks."""
-        self._round_start = 0
-        self._next_round_at = 0.0
+        self._rotation_index = 0
+        """Notifications can be lost, so all agents are also recounted in rotation. This is its current position."""
+        self._next_rotation_at = 0.0
 
     def agents_to_recount(self, agents: Sequence[Candidate]) -> Sequence[Candidate]:
         """Return the agents whose count of tasks in flight may be out of date."""
         self._agents = agents
         if len(agents) <= MAX_AGENTS_WITHOUT_WATCH:
             return agents
+        # With many agents, rely on Redis, which reports whose list of tasks has changed.
         changed = self._take_changed_agents(self._key_watch) if self._key_watch else []
         # An agent's prefetch limit (`window`) shrinks even if none of its tasks ends.
         prefetching = [agent for agent in agents if agent.window]
-        in_rotation = self._next_round()
-        return list(dict.fromkeys([*changed, *prefetching, *in_rotation]))
+        # Such a report can be lost, so each agent is also recounted now and then.
+        due_for_recount = self._next_agents_in_rotation()
+        return list(dict.fromkeys([*changed, *prefetching, *due_for_recount]))
 
     def invalidate_count(self, agent: Candidate) -> None:
         """Mark the agent's count of tasks as out of date, because the agent was chosen for a task.
@@ -94,12 +101,12 @@ class SlotWatch:
             self._watched_keys.clear()
             self._up_to_date.clear()
 
-    def _next_round(self) -> list[Candidate]:
+    def _next_agents_in_rotation(self) -> list[Candidate]:
         """Return the next AGENTS_PER_ROUND agents of the rotation, if a round is due."""
         now = self._clock.monotonic()
-        if self._watched_keys and now < self._next_round_at:
+        if self._watched_keys and now < self._next_rotation_at:
             return []
-        self._next_round_at = now + ROUND_INTERVAL
-        self._round_start = (self._round_start + AGENTS_PER_ROUND) % len(self._agents)
-        rotated = chain(self._agents[self._round_start :], self._agents)
+        self._next_rotation_at = now + ROUND_INTERVAL
+        self._rotation_index = (self._rotation_index + AGENTS_PER_ROUND) % len(self._agents)
+        rotated = chain(self._agents[self._rotation_index :], self._agents)
         return list(islice(rotated, AGENTS_PER_ROUND))

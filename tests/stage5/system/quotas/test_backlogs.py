@@ -54,7 +54,7 @@ def test_the_owner_of_a_lent_machine_does_not_wait_for_its_guests_backlog(teams:
     queue = ReadyQueue(store, Term("leader", 1), placement, SystemClock())
     pacer = BatchPacer(placement, bool, SystemClock(), None, NO_HOOKS)
     for _ in range(30):
-        placement._credits = PrefetchCredits()
+        placement._prefetch_limits = PrefetchCredits()
         for tasks in queue.read(pacer.plan_batch(interruptible=False)):
             chosen.extend(assignment.task_id for assignment in placement.choose_agents(tasks)[0])
     assert set(chosen) == {"own", "shop-0"}
