@@ -171,7 +171,7 @@ def test_a_plain_route_repeats_a_change_only_if_that_is_safe(api: Any) -> None:
 
 
 def test_the_openapi_document_has_the_name_description_and_role_of_an_operation(api: Any) -> None:
-    paint = api.application.context.described()["paths"][PATH]["put"]
+    paint = api.application.context.openapi_document()["paths"][PATH]["put"]
     assert (paint["operationId"], paint["description"]) == ("paintLamp", "Paint a lamp. Needs the role admin.")
 
 

@@ -118,7 +118,7 @@ def _using_provider(context: Context) -> Iterator["LoginService"]:
     if login is None:
         raise Problem(NOT_FOUND, f"this server has no provider for logins (DTS_OIDC_CONFIG); {_INSTEAD}")
     rates = flask.current_app.extensions.setdefault(PATH, RateLimiter(RATE, context.clock))
-    rates.count(flask.request.remote_addr or "")
+    rates.count_request(flask.request.remote_addr or "")
     try:
         yield login
     except ProviderRefused as error:

@@ -26,13 +26,13 @@ class Boot:
     def __init__(self) -> None:
         self.now = self.slept = self.deadline = self.fence = 0.0
         self.answer, self.before_answer = Answer.OK, lambda: None
-        self.runs, self.lost = RunningAttempts(), threading.Event()
+        self.running_attempts, self.lost = RunningAttempts(), threading.Event()
         clock = SimpleNamespace(monotonic=lambda: self.now)
         self.resources = SimpleNamespace(clock=clock, settings=SimpleNamespace(grace=GRACE))
         self.fence_link = SimpleNamespace(send_deadline=lambda deadline: setattr(self, "fence", deadline))
         self.guard = OutageGuard(self, self._gate, lambda: self.slept)  # type: ignore[arg-type]
         self.reconnection = Reconnection(self.guard, self._confirm, "db1", "outage-test")
-        self.runs.on_added, self.runs.on_ended = self.guard.added, self.guard.ended
+        self.running_attempts.on_added, self.running_attempts.on_ended = self.guard.added, self.guard.ended
         self.renew()
 
     def lease_deadline(self) -> float:
@@ -57,7 +57,7 @@ class Boot:
         task = _task(name, policy)
         self.guard.start([Attempt.of(task)], task.agent, task.boot)
         meanwhile()
-        return self.runs.add([task])[0]
+        return self.running_attempts.add([task])[0]
 
     def _confirm(self, attempts: Sequence[Attempt], *_: str) -> list[Answer]:
         return [answer for answer, _ in self._gate(attempts)]
@@ -93,7 +93,7 @@ def test_the_fence_has_the_deadline_of_the_lease_while_another_task_runs(boot: B
     assert boot.fence == LIMIT
     other = boot.start("other", "requeue")
     assert boot.fence == LEASE
-    boot.runs.finish(other, success())
+    boot.running_attempts.finish(other, success())
     assert boot.fence == LIMIT
 
 
@@ -101,7 +101,7 @@ def test_other_tasks_end_before_the_lease_even_if_a_renewal_hangs(boot: Boot) ->
     backup, other = boot.start("backup", "wait"), boot.start("other", "fail")
     boot.wait(LEASE - 1)
     assert (backup.cancelled.reason, other.cancelled.reason, boot.fence) == ("", Reason.FENCED, LEASE)
-    boot.runs.finish(other, stopped_result(Reason.FENCED, -9, TIMEOUT))
+    boot.running_attempts.finish(other, stopped_result(Reason.FENCED, -9, TIMEOUT))
     assert other.result
     assert (other.result.reason, boot.fence) == (Reason.AGENT_LOST, LIMIT)
 
@@ -147,7 +147,7 @@ def test_the_limit_counts_from_the_request_and_not_from_its_answer(boot: Boot) -
 def test_a_result_keeps_the_boot_alive_until_it_is_delivered(boot: Boot) -> None:
     backup = boot.start("backup", "wait")
     boot.now = 2 * LEASE
-    boot.runs.finish(backup, success())
+    boot.running_attempts.finish(backup, success())
     assert boot.guard.survives()
     assert boot.fence == math.inf
 
